@@ -1,5 +1,5 @@
-//! One keep-alive connection: sends a request's bytes, reads and judges the reply, and connects again when the
-//! connection is gone. It never sends a request twice: a write whose reply was lost may have been applied.
+//! A keep-alive [`Connection`] sends a request, reads and classifies the reply, and reconnects when
+//! necessary. It never sends a request twice, because a write whose reply was lost may have been applied.
 
 use std::io;
 use std::time::Duration;
@@ -44,8 +44,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends one request and says what became of it. A connection that cannot be made is an error like
-    /// others, after a growing pause, so that a server that is away is not met with a storm.
+    /// Sends one request and returns its outcome. A failed connect counts as an error after an exponential
+    /// backoff, so that an unavailable server is not flooded.
     pub(crate) async fn exchange(&mut self, request: &[u8]) -> Outcome {
         if self.connect().await.is_err() {
             self.backoff = (self.backoff * 2).clamp(Duration::from_millis(1), BACKOFF_MAX);

@@ -1,5 +1,5 @@
-//! The time that it takes to create a database. No load like the others: a group takes only so many databases, so their number is
-//! bounded, and they are dropped again.
+//! Measures how long it takes to create a database. A group limits its number of databases, so this creates a
+//! fixed number instead of running for a duration, and drops them afterwards.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use super::session::Session;
 use super::tally::Tally;
 use super::target::Target;
 
-/// A twentieth of what a group takes by default.
+/// A twentieth of a group's default limit.
 pub(crate) const DATABASES: u32 = 500;
 
 /// Creates `count` databases, one after the other, and drops them, also after an error.

@@ -1,5 +1,5 @@
-//! What the disk gives, measured in the same run as the server on it: append 4 KiB, fdatasync, again. No server
-//! that answers after its fsync can be faster at one connection, so figures are read against this.
+//! Measures the latency of a 4 KiB append and fdatasync, as a baseline for the same run. A server that
+//! replies after its fsync cannot be faster than this on one connection.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// Latency of append and fdatasync.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Disk {
-    /// How often it was done.
+    /// The number of samples.
     pub(crate) count: u64,
     /// Median, milliseconds.
     pub(crate) p50_ms: f64,

@@ -1,10 +1,10 @@
-//! `orion bench`: measures any server that speaks Hrana over HTTP, from one process on the same machine or
-//! another. What it counts as an operation is an acknowledged request; errors are listed by code, and after
-//! workloads that insert it counts the rows and says whether all that was acknowledged is there.
+//! `orion bench` measures any server that speaks Hrana over HTTP, from a local or remote process. Only
+//! acknowledged requests count as operations, and errors are listed by code. After a workload that inserts,
+//! it counts the rows and checks that every acknowledged row exists.
 //!
-//! The client shares the machine with the server in our own measurements, so it is made to be cheap: requests
-//! are byte templates, replies are read by a parser that knows only what it needs, one thread drives many
-//! connections. The disk is measured in the same run, because no figure means anything without it.
+//! The client often shares a machine with the server, so it is designed to be cheap. Requests are byte
+//! templates, replies go through a minimal parser, and one thread drives many connections. Each run also
+//! measures the disk, because write figures are meaningless without that baseline.
 
 mod connection;
 mod create;
@@ -59,17 +59,18 @@ pub fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// For one thread's requests.
+/// Builds a single-threaded runtime.
 fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()
 }
 
-/// Prepares, runs, and counts what is there. `disk` was measured just before.
+/// Prepares the workload, runs it and checks the row count. `disk` was measured just before.
 fn measure(load: &Load, disk: Option<disk::Disk>) -> anyhow::Result<Report> {
     measure_beside(load, disk, || Ok(()))
 }
 
-/// The same with other work, which `begin` starts and which ends when it is dropped. Rows are counted without it.
+/// Like [`measure`], with background work that `begin` starts and that stops when its result is dropped. Rows
+/// are counted while that work is not running.
 fn measure_beside<Other>(
     load: &Load,
     disk: Option<disk::Disk>,

@@ -1,10 +1,11 @@
-//! Runs a workload. Two ways to send:
-//! - *closed loop*: each connection sends its next request when the last one is answered. Shows what can be
-//!   reached; its latencies are kind to a server that stalls, because a stalled client asks nothing.
-//! - *open loop*: requests are due at a fixed rate, and latency counts from when a request was *due*, so that a
-//!   stall is charged to every request that would have come in it (no coordinated omission).
+//! A [`Load`] runs a workload in one of two modes:
+//! - *Closed loop*: each connection sends its next request when the previous reply arrives. This shows the
+//!   maximum throughput. Its latencies understate stalls, because a stalled client sends nothing.
+//! - *Open loop*: requests are due at a fixed rate, and latency counts from when a request was *due*. So a
+//!   stall counts against every request that was due during it (no coordinated omission).
 //!
-//! Each thread has a runtime of its own with its share of the connections and of the rate; nothing is shared on the way.
+//! Each thread has its own runtime and its part of the connections and the rate. Threads share no mutable
+//! state.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -33,7 +34,7 @@ pub struct Load {
     pub threads: usize,
     pub(crate) warm_up: Duration,
     pub(crate) duration: Duration,
-    /// Requests a second of an open loop.
+    /// The request rate of an open loop, per second. `None` for a closed loop.
     pub(crate) rate: Option<f64>,
 }
 
@@ -77,7 +78,7 @@ struct Shared {
     window: Window,
 }
 
-/// The share of one of so many threads.
+/// Runs the connections of thread number `thread` out of `threads`.
 fn work(shared: &Arc<Shared>, thread: usize, threads: usize) -> anyhow::Result<Tally> {
     let runtime = super::runtime().context("cannot start a runtime")?;
     let _entered = runtime.enter();

@@ -12,7 +12,7 @@ use super::suite::SuiteOptions;
 use super::target::Target;
 use super::workload::Workload;
 
-/// An open loop's requests a second.
+/// The valid rates of an open loop, in requests per second.
 const RATES: RangeInclusive<f64> = 0.001..=1e8;
 
 /// Measure a server. The tables `bench_insert` and `bench_select` stay in its database, and so do the databases `bench-<number>`.
@@ -66,13 +66,13 @@ enum Command {
 pub enum Plan<'a> {
     /// One workload.
     One(Workload, &'a Settings),
-    /// So many databases are created.
+    /// Create this many databases.
     Create(u32, &'a Common),
-    /// All of them.
+    /// Run the whole suite.
     Suite(&'a SuiteOptions),
 }
 
-/// Whom to ask, and what to report.
+/// The server to measure, and the output options.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Common {
     /// The server, with the database as its path if not the default one.
@@ -127,7 +127,7 @@ pub enum Output {
 }
 
 impl Options {
-    /// What the line asks for.
+    /// Validates the command line and returns what to run.
     pub fn plan(&self) -> anyhow::Result<Plan<'_>> {
         let (workload, settings) = match &self.command {
             Command::Suite(options) => return Ok(Plan::Suite(options)),

@@ -1,10 +1,10 @@
-//! What a reply means for the count: done, certainly not done, or not known. An error is never an operation,
-//! also when it comes inside a 200, as errors of statements do.
+//! Classifies a reply as an [`Outcome`]: applied, certainly not applied, or unknown. An error never counts as
+//! an operation, even inside a 200 response, where statement errors arrive.
 
 use memchr::memmem::find;
 use serde::Deserialize;
 
-/// What became of one request.
+/// The outcome of one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Acknowledged in full.
@@ -15,11 +15,11 @@ pub enum Outcome {
     Unknown(String),
 }
 
-/// Of every pipeline: its statement or batch, and its `close`.
+/// The results of every pipeline: its statement or batch, and its `close`.
 const RESULTS: usize = 2;
 
-/// Judges the reply to a pipeline. The usual good one is recognised without parsing: inside a JSON string every quote is
-/// escaped, so `"error"` and `"message"` with bare quotes can only be keys or values of the protocol.
+/// Classifies the reply to a pipeline. A successful reply is recognized without parsing. JSON escapes every
+/// quote inside a string, so `"error"` and `"message"` with bare quotes can only belong to the protocol.
 pub(crate) fn judge(code: u16, body: &[u8]) -> Outcome {
     if !(200..300).contains(&code) {
         return transport_error(code, body);
@@ -105,7 +105,7 @@ fn transport_error(status: u16, body: &[u8]) -> Outcome {
         .and_then(|failure| failure.code);
     match code {
         Some(code) => Failure { code: Some(code) }.into_outcome(),
-        // Without a code of ours a proxy may have answered for a server that went on with the work.
+        // Without an error code, a proxy may have replied while the server continued the work.
         None if status >= 500 || status == 408 => Outcome::Unknown(format!("HTTP_{status}")),
         None => Outcome::Refused(format!("HTTP_{status}")),
     }

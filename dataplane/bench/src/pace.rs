@@ -1,7 +1,8 @@
-//! When the requests of an open loop are due.
+//! [`Pace`] schedules the requests of an open loop.
 //!
-//! By a timer of the kernel that the thread of the connections waits for: the runtime's own tick in milliseconds, which would be most of the latency
-//! that is to be measured. It is set only while a connection has nothing to do, so a loop that is behind costs the machine what a closed one does.
+//! It uses a kernel timer (timerfd), because Tokio's millisecond resolution would be most of the measured
+//! latency. The timer is armed only while a connection is idle, so an open loop that is behind schedule costs
+//! no more CPU than a closed loop.
 
 use std::io;
 use std::ops::Range;
@@ -16,23 +17,23 @@ use tokio::sync::Mutex;
 
 /// One thread's share of the requests.
 pub(super) struct Pace {
-    /// Of all threads together, a second.
+    /// Requests per second, over all threads.
     rate: f64,
     run: Range<Instant>,
     threads: u64,
-    /// Connections that have nothing to do wait for it in turn.
+    /// Idle connections queue on this lock.
     next: Mutex<Next>,
 }
 
 struct Next {
-    /// Among the requests of all threads.
+    /// The number of the next request, counted over all threads.
     number: u64,
-    /// It is read like a pipe: a count, when it has expired.
+    /// The timerfd. Like a pipe, it becomes readable with a count when it expires.
     timer: pipe::Receiver,
 }
 
 impl Pace {
-    /// For one of so many threads, within its runtime.
+    /// Creates the schedule of one thread. Must be called inside that thread's runtime.
     pub(super) fn new(rate: f64, run: Range<Instant>, thread: usize, threads: usize) -> io::Result<Pace> {
         let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
         let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
@@ -47,7 +48,8 @@ impl Pace {
         })
     }
 
-    /// Waits for the next request to be due and says when it was; after the last one, for the end of the run.
+    /// Waits until the next request is due and returns its due time. After the last request, waits for the
+    /// end of the run.
     pub(super) async fn next(&self) -> io::Result<Instant> {
         let mut next = self.next.lock().await;
         let length = self.run.end - self.run.start;

@@ -1,5 +1,5 @@
-//! The rows' text: random, so that nothing on the way can compress or cache it, and cheap, because the
-//! generator shares its core with the server. Not for secrets.
+//! Generates the text of rows. It is random, so that no layer can compress or cache it. It is cheap, because
+//! the client may share a core with the server. It is not cryptographically secure.
 
 /// Bytes of text in a row, so that a row with its id is about 100 bytes.
 pub(crate) const PAYLOAD_BYTES: usize = 100;
@@ -12,7 +12,7 @@ const EACH: u64 = u64::from_ne_bytes([1; 8]);
 pub(crate) struct Random(u64);
 
 impl Random {
-    /// One of its own for each connection.
+    /// Creates an independently seeded generator.
     pub(crate) fn from_system() -> Random {
         Random(rand::random())
     }
@@ -31,7 +31,8 @@ impl Random {
         ((u128::from(self.next()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// Appends [`PAYLOAD_BYTES`] letters of six bits each that need no escape in JSON or SQL: `0` to `O`, and `]` to `|`.
+    /// Appends [`PAYLOAD_BYTES`] characters of six bits each. They are `0` to `O` and `]` to `|`, which need
+    /// no escaping in JSON or SQL.
     pub(crate) fn write_payload(&mut self, out: &mut Vec<u8>) {
         let words: [[u8; 8]; PAYLOAD_BYTES.div_ceil(8)] = std::array::from_fn(|_| {
             let bits = self.next();

@@ -1,7 +1,7 @@
 //! Reads HTTP/1.1 replies from a connection with `httparse`.
 //!
-//! The load generator shares the machine with the server that it measures, so it reuses one buffer and avoids a
-//! full HTTP client.
+//! The load generator shares the machine with the server that it measures, so it reuses one buffer and avoids
+//! a full HTTP client.
 
 use std::io;
 
@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 /// A head longer than this is not from a server that we measure.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
 
-/// What was answered, apart from the body, which [`Reader::body`] holds until the next read.
+/// The status of a reply. [`Reader::body`] holds its body until the next read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Status {
     /// The status code.

@@ -1,4 +1,4 @@
-//! What a run found, for people and as JSON.
+//! The [`Report`] of a run, as text or JSON.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -27,13 +27,13 @@ pub(crate) struct Report {
     pub(crate) reads: Option<Latency>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) writes: Option<Latency>,
-    /// Errors by code, of the whole run with its warm-up. Never operations.
+    /// Errors by code, for the whole run including the warm-up. They never count as operations.
     pub(crate) errors: BTreeMap<String, u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rows: Option<RowCheck>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) disk: Option<Disk>,
-    /// Of the client's cores, by their host, during the run and its warm-up.
+    /// The CPU steal time of the client's machine during the run and its warm-up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) stolen_percent: Option<f64>,
 }
@@ -109,12 +109,13 @@ impl Report {
         self.errors.values().sum()
     }
 
-    /// Whether its figures can meet a target: they are of successes only, and say nothing where others failed or rows are missing.
+    /// Whether the run can meet a target. The figures cover only successes, so they are invalid if requests
+    /// failed or the row count is wrong.
     pub(crate) fn is_sound(&self) -> bool {
         self.errors.is_empty() && self.rows.is_none_or(|rows| rows.ok)
     }
 
-    /// For people.
+    /// Writes the report as text.
     pub(crate) fn write(&self, out: &mut impl Write) -> io::Result<()> {
         write!(
             out,

@@ -1,5 +1,5 @@
-//! Statements before and after a run: tables, rows to select from, counting what was acknowledged. Not measured,
-//! so it is plain and checks everything.
+//! A [`Session`] runs the statements before and after a run: it creates tables, loads rows and counts rows.
+//! These requests are not measured, so the code is simple and checks every reply.
 
 use anyhow::{Context, bail};
 use serde_json::{Value, json};
@@ -69,7 +69,7 @@ impl Session {
         dropped.with_context(|| format!("cannot drop {name:?}"))
     }
 
-    /// A call of the admin API. The status `already` says that it was so before.
+    /// Calls the admin API. The status `already` means that there was nothing to do, and counts as success.
     async fn manage(&mut self, method: &str, path: &str, body: &str, already: u16) -> anyhow::Result<()> {
         let mut request = Vec::new();
         let head = self.target.head(method, path);

@@ -1,5 +1,5 @@
-//! Time that the host of a virtual machine gave its cores to others: `steal` in /proc/stat (proc_stat(5)). From a few percent on, rates
-//! and above all latencies are the host's and not the server's.
+//! Measures steal time, which the host of a virtual machine gave to other guests (`steal` in /proc/stat, see
+//! proc_stat(5)). Above a few percent, rates and especially latencies reflect the host more than the server.
 
 /// Ticks of all cores since the machine started.
 #[derive(Clone, Copy, Debug)]
@@ -9,14 +9,14 @@ pub(super) struct Ticks {
 }
 
 impl Ticks {
-    /// None where the system does not say.
+    /// Returns `None` if the system does not report steal time.
     pub(super) fn now() -> Option<Ticks> {
         Ticks::parse(&std::fs::read_to_string("/proc/stat").ok()?)
     }
 
     fn parse(stat: &str) -> Option<Ticks> {
         let fields = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace();
-        // Those after it are part of the first two.
+        // The fields after `steal` are already included in the first two.
         let ticks: Vec<u64> = fields.take(8).map_while(|field| field.parse().ok()).collect();
         Some(Ticks {
             stolen: *ticks.get(7)?,

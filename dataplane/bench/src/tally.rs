@@ -1,5 +1,8 @@
-//! What one thread counted, and how threads' counts are put together. The rate is of operations that end within the
-//! measured window. The histograms are of those that were due within it, whenever they end: a stall at its end would else leave no trace. Acknowledged rows are counted always, because they must be found.
+//! A [`Tally`] holds the counts of one thread, or the sum over all threads.
+//!
+//! The rate counts operations that end inside the measured [`Window`]. The histograms count operations that
+//! were due inside it, whenever they end, so that a stall at the end of the window is visible. Acknowledged
+//! rows are always counted, because the row check must find them all.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -62,7 +65,7 @@ impl Tally {
         }
     }
 
-    /// Counts what became of a request that was (to be) sent at `sent`.
+    /// Counts the outcome of a request that was sent, or was due, at `sent`.
     pub fn count(&mut self, asked: Asked, outcome: Outcome, sent: Instant, window: Window) {
         let rows = u64::from(asked.rows);
         match outcome {

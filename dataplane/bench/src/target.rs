@@ -1,5 +1,6 @@
-//! Which server is measured: parsed from `--url`, `--database` and `--token`, and turned into the fixed
-//! head of each request. Not a general URL type: plain HTTP only, because TLS would be measured with it.
+//! A [`Target`] is the server to measure. It is parsed from `--url`, `--database` and `--token`, and produces
+//! the fixed [`Head`] of each request. It supports only plain HTTP, because TLS would distort the
+//! measurement.
 
 use anyhow::{Context, bail};
 
@@ -73,8 +74,8 @@ pub struct Head {
 }
 
 impl Head {
-    /// Makes `out` a whole request: this head and what `write_body` appends. White space before a header's
-    /// value is allowed (RFC 9112, 5.1), so the length is right-aligned in its gap and nothing moves.
+    /// Fills `out` with this head and the body that `write_body` appends. Whitespace before a header value is
+    /// allowed (RFC 9112, 5.1), so the length is right-aligned in its gap and no bytes move.
     pub fn render(&self, out: &mut Vec<u8>, write_body: impl FnOnce(&mut Vec<u8>)) {
         out.clear();
         out.extend_from_slice(&self.bytes);

@@ -1,5 +1,5 @@
-//! Whole runs against a server that is only an echo of the protocol: it counts inserts, splits its replies,
-//! closes connections and refuses some, so that the counts of the client can be compared with the truth.
+//! Tests whole runs against a mock server. The mock counts inserts, splits its replies, closes connections
+//! and refuses some requests, so that the client's counts can be compared with the server's.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! What is asked: the workloads, and the generator that writes the next request's bytes. Plain Hrana over
-//! HTTP as any client would send it; nothing here is special to this server.
+//! The [`Workload`]s, and the [`Generator`] that writes the bytes of the next request. The requests are plain
+//! Hrana over HTTP, and use nothing that is specific to Orion.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ pub enum Workload {
     Select,
     /// Nine selects to one insert.
     Mixed,
-    /// So many rows a transaction, each a statement of its own with an argument, as clients' `batch` does.
+    /// This many rows per transaction, each in its own statement with an argument, like a client's `batch`.
     Bulk(u32),
     /// So many rows in one `INSERT … VALUES (…), (…)`.
     BulkValues(u32),
@@ -78,7 +78,7 @@ pub(crate) enum Class {
     Write,
 }
 
-/// What was asked.
+/// The class and row count of a generated request.
 #[derive(Clone, Copy, Debug)]
 pub struct Asked {
     pub(crate) class: Class,

@@ -1,7 +1,8 @@
-//! Pages in memory and in object storage.
+//! Stores database pages in memory and in object storage.
 //!
-//! `store` wraps the object store. `base` keeps the pages of each database there, in SlateDB. `overlay` holds the
-//! pages that are committed and not yet materialized, and the caches. `owner` records which group owns what.
+//! `store` wraps the object store. `base` keeps the pages of each database there, in SlateDB. `overlay` holds
+//! the pages that are committed and not yet materialized, and the caches. `owner` records which group owns
+//! each database.
 
 pub mod base;
 pub mod overlay;

@@ -1,4 +1,5 @@
-//! A server process of the suite: started with fresh data, stopped by its own process id, its data removed.
+//! A [`Child`] is a server process of the suite. It starts with an empty data directory. Dropping it kills
+//! the process and removes the data.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ use orion_core::signing_key::SigningKey;
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The configuration, beside the data directory.
 const CONFIG: &str = "config.yaml";
-/// Between two looks at a metric.
+/// The interval at which a metric is polled.
 const METRIC_PAUSE: Duration = Duration::from_millis(100);
 /// Ticks a second in /proc.
 const USER_HZ: u64 = 100;
@@ -39,8 +40,8 @@ pub(super) struct Child {
 }
 
 impl Child {
-    /// Starts `binary`, or this one, with a fresh data directory below `parent`, and writes a row. `config` is the text
-    /// of a configuration; empty means the defaults.
+    /// Starts `binary`, or the current executable, with a new data directory below `parent`, and writes a
+    /// row. `config` is the text of a configuration file, and may be empty.
     pub(super) fn start(
         parent: &Path,
         binary: Option<&Path>,
@@ -78,7 +79,7 @@ impl Child {
         Ok(std::fs::write(self.directory.path().join(CONFIG), config)?)
     }
 
-    /// Starts it again with nothing configured but a key of JWTs; its target has a token from then on.
+    /// Restarts the server with only a JWT key configured, and adds a token to its target.
     pub(super) fn demand_tokens(&mut self) -> anyhow::Result<()> {
         let key = SigningKey::generate()?;
         self.configure(&format!(
@@ -143,7 +144,7 @@ impl Child {
         self.status_bytes("VmRSS:")
     }
 
-    /// The most that it was since the start.
+    /// The peak resident memory since the start, in bytes.
     pub(super) fn peak_memory(&self) -> anyhow::Result<u64> {
         self.status_bytes("VmHWM:")
     }
@@ -164,7 +165,8 @@ impl Child {
     pub(super) fn cpu_time(&self) -> anyhow::Result<Duration> {
         let path = format!("/proc/{}/stat", self.process.id());
         let stat = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-        // Behind the name, which may hold anything: fields 14 and 15 of proc_pid_stat(5).
+        // Read fields 14 and 15 of proc_pid_stat(5). They follow the process name, which may contain any
+        // character.
         let (_, fields) = stat.rsplit_once(')').context("it has no name")?;
         let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
         let ticks = ticks.sum::<Result<u64, _>>()?;
@@ -211,7 +213,7 @@ impl Child {
         }
     }
 
-    /// Requests to the object store so far. Labels that nothing was counted under are not shown.
+    /// The requests to the object store so far. The metric is absent until the first request.
     pub(super) fn object_store_requests(&self) -> anyhow::Result<f64> {
         Ok(sum_of(&self.metrics()?, "orion_object_store_requests_total").unwrap_or(0.0))
     }

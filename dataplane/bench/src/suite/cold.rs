@@ -1,7 +1,8 @@
-//! The first read of a database of which nothing is in memory, from an S3 server on the same machine.
+//! Measures the first read of a database that has no pages in memory, from an S3 server on the same machine.
 //!
-//! Databases are filled and materialized, then the server is killed: the next one knows their names from its log, and
-//! has none of their pages. That the reads really asked the object store is counted and printed.
+//! The databases are filled and materialized, and then the server is killed. The restarted server knows their
+//! names from its log, but has none of their pages. The suite counts and prints the requests, to confirm that
+//! the reads reached the object store.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -113,7 +114,7 @@ impl ObjectStore {
         Ok(ObjectStore { process, words })
     }
 
-    /// What a server's configuration says about it; everything is materialized at once.
+    /// A server configuration that uses this store and materializes immediately.
     fn config(&self) -> String {
         self.section() + "materialize:\n  flush_bytes: 65536\n  age_seconds: 1\n"
     }

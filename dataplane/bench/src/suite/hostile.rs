@@ -1,4 +1,5 @@
-//! Tenants that want everything, each in its own way, in other databases than the measured one. What others notice of them is measured.
+//! Noisy neighbours: tenants that each load the server in a different way, in other databases than the
+//! measured one. The suite measures their effect on that database's latency.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +10,7 @@ use crate::runtime;
 use crate::session::{Session, request_of};
 use crate::target::Target;
 
-/// What one does, on several connections at once and again.
+/// The workload of a noisy tenant, which it repeats on several connections.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Tenant {
     /// Endless queries, sorts that need space, large writes.
@@ -18,7 +19,7 @@ pub(super) enum Tenant {
     Chatty,
     /// Queries of 5 to 10 ms.
     Busy,
-    /// Writes of as long, in four databases: each has one writer.
+    /// Writes of 5 to 10 ms. They use four databases, because each database has one writer.
     Writing,
     /// Large results and large bodies.
     Bulky,
@@ -53,7 +54,7 @@ impl Tenant {
             .collect()
     }
 
-    /// A connection each, to each database.
+    /// The statements to repeat. Each gets its own connection to each database.
     fn statements(self) -> Vec<String> {
         let count =
             |limit: &str| format!("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n{limit})");
@@ -121,7 +122,8 @@ fn repeat(mut connection: Connection, request: &[u8], stop: &AtomicBool) {
         return;
     };
     while !stop.load(Ordering::Relaxed) {
-        // Refusals are what a hostile tenant is to get. Nothing is parsed: that is as much work as the server's, on the same cores.
+        // Errors are expected for a noisy tenant. Replies are not parsed, because that would take as much CPU
+        // as the server uses, on the same cores.
         let _ = runtime.block_on(connection.request(request));
     }
 }

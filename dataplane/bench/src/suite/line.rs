@@ -1,4 +1,4 @@
-//! A line of the table.
+//! A [`Line`] is one row of the suite's result table.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use crate::load::Load;
 use crate::report::Report;
 
-/// What was measured, reached and wanted.
+/// A measurement with its result and target.
 #[derive(Clone, Debug)]
 pub(super) struct Line {
     work: String,
@@ -16,7 +16,8 @@ pub(super) struct Line {
     met: Option<bool>,
 }
 
-/// The best that another system reached on this kind of machine (docs/benchmarks.md), by the beginning of the work.
+/// Fixed reference figures for rqlite and sqld, keyed by a prefix of the row name. The suite does not measure
+/// them, so they are only a rough comparison on other hardware.
 const PEERS: [(&str, &str); 19] = [
     ("insert, 1 connection", "rqlite 1,861/s, p50 0.48 ms"),
     ("insert, 64 connections", "rqlite 8.5–12.6k/s"),
@@ -75,7 +76,8 @@ impl Line {
         Line::note(work, format!("not measured: {error:#}"))
     }
 
-    /// A run whose operations a second must reach `least`, and `also` hold. Errors and lost rows never meet a target.
+    /// A row whose target is `least` operations per second and the condition `also`. A run with errors or
+    /// lost rows never meets its target.
     pub(super) fn of(work: &str, report: &Report, least: f64, also: Option<(&str, bool)>) -> Line {
         let mut target = format!("≥ {least:.0}/s");
         let mut met = report.ops_per_second >= least && report.is_sound();
@@ -141,7 +143,7 @@ pub(super) fn summary(report: &Report) -> String {
     text
 }
 
-/// What the line of an open loop is called.
+/// The row name of an open loop.
 pub(super) fn open_loop_work(load: &Load) -> String {
     let (rate, connections) = (load.rate.unwrap_or_default(), load.connections);
     format!("open loop at {rate:.0}/s on {connections} connections, insert p99")

@@ -1,4 +1,4 @@
-//! Resident memory of the server, and what it asks the object store for when nobody asks it for anything.
+//! Measures the server's resident memory, and its requests to the object store while it is idle.
 
 use std::time::{Duration, Instant};
 
@@ -35,12 +35,13 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
 }
 
 const IDLE: &str = "requests to the object store, 10,000 databases idle";
-/// How long nothing was asked before it is idle, and how long that is measured.
+/// The server counts as idle after `QUIET` without store requests, and is then observed for `IDLE_FOR`.
 const QUIET: Duration = Duration::from_secs(5);
 const IDLE_FOR: Duration = Duration::from_secs(30);
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// After what was written has been materialized: at once, which only another start can be told.
+/// Measures once all writes are materialized. Immediate materialization needs a restart with another
+/// configuration.
 fn idle(server: &mut Child) -> anyhow::Result<Line> {
     server.configure("materialize:\n  age_seconds: 1\n")?;
     server.crash_and_restart()?;

@@ -1,7 +1,8 @@
-//! `orion bench suite`: the whole table of `docs/benchmarks.md`, against servers that it starts itself with fresh
-//! data below a directory of choice, one after another, and stops again. Every line says what was reached and
-//! what was to be reached; a line that could not be measured says why, and the others go on. Lines are told as they
-//! come, on the standard error; the whole table comes at the end.
+//! `orion bench suite` measures the workloads of `docs/benchmarks.md`.
+//!
+//! Each part starts its own servers with empty data directories, and stops them afterwards. Each [`Line`]
+//! shows a result and its target. A measurement that fails reports the reason, and the suite continues.
+//! Results are printed to standard error as they arrive, and the whole table is printed at the end.
 
 mod child;
 mod cold;
@@ -119,7 +120,7 @@ impl Suite {
         self.server_with("", &[])
     }
 
-    /// One with a configuration and an environment.
+    /// Starts a server with a configuration and environment variables.
     fn server_with(&self, config: &str, environment: &[(&'static str, String)]) -> anyhow::Result<Child> {
         Child::start(
             &self.options.dir,
@@ -141,8 +142,8 @@ impl Suite {
         }
     }
 
-    /// An open loop of inserts at half the rate of the faster of two closed ones, and on as many connections as that had: fewer would be
-    /// a limit of their own, closer to the rate.
+    /// An open loop of inserts at half the rate of the faster closed loop. It uses as many connections as
+    /// that loop, because fewer would be a bottleneck themselves.
     fn half_of(&self, [few, many]: [&Report; 2], target: &Target) -> Load {
         let faster = std::cmp::max_by(few, many, |a, b| a.ops_per_second.total_cmp(&b.ops_per_second));
         Load {

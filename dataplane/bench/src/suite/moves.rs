@@ -1,5 +1,5 @@
-//! Moves between groups that share an S3 server on the same machine: the pause that a writer sees, how the
-//! time of a move depends on the size of the database, and a drain of many small databases.
+//! Measures moves between groups that share a local S3 server: the pause that a writer sees, how the duration
+//! depends on the database's size, and the drain of many small databases.
 
 use super::child::Child;
 use super::cold::ObjectStore;

@@ -1,4 +1,4 @@
-//! Several servers of the suite that replicate one group, with one object store in a folder.
+//! [`Nodes`] runs several servers that replicate one group and share an object store in a local directory.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -17,13 +17,13 @@ use orion_core::port::free_address;
 
 /// How long anything may take.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Between two looks; part of the error of measured times.
+/// The polling interval, which adds to the error of measured times.
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// A running group.
 pub(super) struct Nodes {
     pub(super) children: Vec<Child>,
-    /// Where they look for each other.
+    /// The peer addresses of the first three nodes.
     addresses: Vec<String>,
     config: String,
     runtime: Runtime,
@@ -32,7 +32,7 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    /// Three that all vote; `config` is more of each one's configuration.
+    /// Starts three voters. `config` is appended to each node's configuration.
     pub(super) fn start(suite: &Suite, config: &str) -> anyhow::Result<Nodes> {
         let objects = tempfile::Builder::new()
             .prefix("orion-bench-objects-")
@@ -51,7 +51,7 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// One more, with an empty disk.
+    /// Adds a node with an empty disk.
     pub(super) fn add_one(&mut self, suite: &Suite) -> anyhow::Result<()> {
         let address = free_address().to_string();
         self.add(suite, &address)
@@ -95,7 +95,7 @@ impl Nodes {
         Ok(())
     }
 
-    /// Waits until all nodes answer and one of them leads; which.
+    /// Waits until all nodes respond and know a leader. Returns the leader's index.
     pub(super) fn leader(&self) -> anyhow::Result<usize> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -117,7 +117,7 @@ impl Nodes {
         }
     }
 
-    /// Lets the next node lead.
+    /// Transfers leadership to the next node.
     pub(super) fn hand_over(&self) -> anyhow::Result<()> {
         let leader = self.leader()?;
         let next = (leader + 1) % self.children.len();
@@ -152,7 +152,7 @@ impl Nodes {
         self.runtime.block_on(session.execute(None, sql)).map(drop)
     }
 
-    /// Databases more.
+    /// Creates `many` databases at the leader.
     pub(super) fn create_databases(&self, many: u32) -> anyhow::Result<()> {
         let target = &self.children[self.leader()?].target;
         self.runtime

@@ -1,4 +1,5 @@
-//! A replicated group of three: rates, reads anywhere, failures, and what it costs when nobody asks.
+//! Measures a group of three nodes: throughput, reads on all nodes, leader changes, a new member, and idle
+//! cost.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +19,7 @@ const SENT_BYTES: &str = "orion_peer_sent_bytes_total";
 const FAILOVERS: usize = 20;
 const HAND_OVERS: usize = 5;
 const IDLE_DATABASES: u32 = 1000;
-/// How long nothing was asked before it is idle, and how long that is measured.
+/// The nodes settle for `SETTLE`, and are then observed for `IDLE_FOR`.
 const SETTLE: Duration = Duration::from_secs(5);
 const IDLE_FOR: Duration = Duration::from_secs(10);
 const MIB: f64 = (1 << 20) as f64;
@@ -118,7 +119,7 @@ fn at(
     crate::measure(&load, None)
 }
 
-/// One connection, and what its rows cost on the way to a follower.
+/// Measures one connection, and the bytes per row that a follower receives.
 fn alone(suite: &Suite, nodes: &Nodes) -> anyhow::Result<Vec<Line>> {
     let leader = nodes.leader()?;
     let before = nodes.metric(SENT_BYTES)?;
@@ -174,7 +175,7 @@ fn open_loop(load: &Load) -> anyhow::Result<Line> {
     ))
 }
 
-/// The lead goes round while clients write at one node.
+/// Transfers leadership repeatedly while clients write to one node.
 fn hand_overs(suite: &Suite, nodes: &Nodes) -> anyhow::Result<Line> {
     let pause = Duration::from_secs(1);
     let load = Load {

@@ -1,4 +1,4 @@
-//! Rates and latencies of one database, and of many.
+//! Measures the throughput and latency of one node, with one database and with many.
 
 use std::time::{Duration, Instant};
 
@@ -177,7 +177,7 @@ fn open_loop(suite: &Suite, load: &Load) -> anyhow::Result<Vec<Line>> {
                 summary(&beside)
             ),
             &format!("p99 ≤ 2 × and ≤ {} ms", 2.0 * OPEN_LOOP_P99_MS),
-            // A run that missed its own target is no measure.
+            // A baseline that missed its own target does not raise the limit.
             beside.is_sound() && p99(&beside) <= 2.0 * p99(&alone).min(OPEN_LOOP_P99_MS),
         ));
     }

@@ -1,4 +1,4 @@
-//! From the start of a process to its first acknowledged write.
+//! Measures the time from the start of a server process to its first acknowledged write.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! All bases of one object store: reading at checkpoints, opening writers, and what must not cost anything while
-//! idle.
+//! [`Bases`] is the entry point to all bases of one object store. It reads at checkpoints, opens writers, and
+//! starts merges and garbage collection. It runs no background task, so an idle database costs no request.
 
 use super::merge::Merging;
 use super::prefetch::Prefetcher;
@@ -29,37 +29,41 @@ pub(crate) const READ_AHEAD_MAX: u32 = 256;
 pub struct Options {
     /// Checkpoints kept open for reading. One costs its manifest in memory (tens of KiB) and no task.
     pub open_max: usize,
-    /// Bytes of SlateDB's cache of blocks, indexes and filters, shared by all bases. Small: pages are cached by the
-    /// node above, and this mostly saves reading the index of a table again.
+    /// The size of SlateDB's cache of blocks, indexes and filters, which all bases share. It is small because
+    /// the node caches pages itself. It mostly saves reading a table's index again.
     pub block_cache_bytes: u64,
     /// Bytes of a new table. A materialization of up to this much is one object.
     pub table_bytes: usize,
-    /// Bytes that a writer may hold before they are in the object store.
+    /// Bytes that a writer may buffer before they reach the object store.
     pub unflushed_bytes_max: usize,
-    /// New tables, not yet merged, from which [`Writer::needs_compaction`] says so. Each may cost a cold read a
-    /// request.
+    /// The number of unmerged tables at which [`Writer::needs_compaction`] returns true. Each of them may
+    /// cost a cold read one request.
     pub tables_max: usize,
     /// Pages that [`Bases::pages`] returns at most.
     pub read_ahead_max: usize,
-    /// Bytes of whole tables that are held for databases that wake. Not where the object store is a folder of this machine.
+    /// The memory budget for whole tables that are prefetched for cold databases. Not used with a local
+    /// directory.
     pub waking_bytes: u32,
     /// Bound on opening and on one read.
     pub read_timeout: Duration,
-    /// Bound on one flush with its checkpoint, and on changing a manifest; at least twice the store's on one operation. A flush gets it
-    /// again while tables of any database get through.
+    /// The timeout of one flush with its checkpoint, and of a manifest change. It is at least twice the
+    /// store's operation timeout. A flush gets it again as long as table uploads of any database succeed.
     pub write_timeout: Duration,
-    /// After this a compaction only finishes the merges that it is at. Also bounds one that does not move, and a collection.
+    /// After this time a compaction only finishes its running merges. This is also the timeout of a merge
+    /// that makes no progress, and of a garbage collection.
     pub compaction_timeout: Duration,
-    /// How often a compaction that runs looks at the object store, with about eight requests.
+    /// How often a running compaction polls the object store. A poll takes about eight requests.
     pub compaction_poll: Duration,
-    /// Objects younger than this are never collected: they may belong to a writer or compaction that has not
-    /// said so yet. It must be longer than one can be stopped and still go on.
+    /// Younger objects are never collected: a writer or compaction may not have put them in a manifest yet.
+    /// This must exceed the longest pause after which one of them can still continue.
     pub garbage_age: Duration,
-    /// How long a checkpoint stays after a newer one: longer than any read transaction may last. By the clocks of those who made
-    /// them; a clock that jumps ahead by that much costs a transaction that reads its end.
+    /// How long a checkpoint is kept after a newer one exists. This must exceed the longest read transaction.
+    /// It is measured by the clocks of the nodes that created the checkpoints, so a clock that jumps ahead by
+    /// this much can make a read transaction fail.
     ///
-    /// LIMIT: each manifest names all checkpoints, and a collection reads the manifest of each. Measured with two materializations a second
-    /// of one database (16 MB/s of changes): 1,800 checkpoints, 240 MB of manifests, and 180 MB of memory while it collects.
+    /// LIMIT: each manifest lists all checkpoints, and a collection reads the manifest of each. Two
+    /// materializations a second of one database (16 MB/s of changes) mean 1,800 checkpoints, 240 MB of
+    /// manifests, and 180 MB of memory during a collection.
     pub outdated_for: Duration,
     /// SlateDB's own attempts on top of those of the object store's client.
     pub retries: u32,
@@ -92,7 +96,7 @@ pub struct Bases(pub(super) Arc<Inner>);
 
 pub(super) struct Inner {
     pub(super) store: Store,
-    /// Not for writers.
+    /// For everything except writers, which have their own handle.
     pub(super) objects: Arc<dyn ObjectStore>,
     pub(super) options: Options,
     pub(super) cache: Arc<dyn DbCache>,
@@ -103,7 +107,7 @@ pub(super) struct Inner {
     pub(super) wall: fn() -> u64,
 }
 
-/// An open checkpoint, or one that is being opened by the first who wanted it.
+/// A checkpoint that is open, or that its first reader is opening.
 struct Slot {
     reader: Arc<OnceCell<Reader>>,
     used: Instant,
@@ -116,7 +120,7 @@ impl Bases {
     }
 
     pub(super) fn with_wall(store: Store, mut options: Options, wall: fn() -> u64) -> Bases {
-        // Who gives a slow store more time means writes too.
+        // A longer timeout that is configured for a slow store applies to writes too.
         options.write_timeout = options.write_timeout.max(2 * store.timeout());
         let cache = MokaCache::new_with_opts(MokaCacheOptions {
             max_capacity: options.block_cache_bytes,
@@ -134,13 +138,13 @@ impl Bases {
         }))
     }
 
-    /// Where they are.
+    /// The object store that holds the bases.
     pub fn store(&self) -> &Store {
         &self.0.store
     }
 
-    /// The page `no` as of `at`, or `None` if it was not stored there: it is beyond the end, or was never written
-    /// (and is zeros). The header tells which.
+    /// Returns page `no` as of `at`, or `None` if it is not stored. Such a page is either beyond the end or
+    /// was never written and reads as zeros. The header tells which.
     pub async fn page(&self, at: &Checkpoint, no: PageNo) -> Result<Option<StoredPage>, Error> {
         let reader = self.reader(at).await?;
         self.or_gone(at, reader.page(no).await).await
@@ -169,7 +173,8 @@ impl Bases {
         self.or_gone(at, reader.record(key).await).await
     }
 
-    /// Keys of the first `max` records that expire after `now_ms`, with that time, as of `at`. Some may be of records that are gone.
+    /// Returns the keys and expiry times of the first `max` records that expire after `now_ms`, as of `at`.
+    /// Some keys may belong to deleted records.
     pub async fn record_keys(
         &self,
         at: &Checkpoint,
@@ -180,37 +185,39 @@ impl Bases {
         self.or_gone(at, reader.record_keys(now_ms, max).await).await
     }
 
-    /// Opens the base of a database and epoch for writing, and makes it if there is none: which fences every other
-    /// writer. The first step of a materialization; what follows it is the design's barrier.
+    /// Opens the base of a database and epoch for writing, and creates it if necessary. This fences every
+    /// other writer. It is the first step of a materialization, and the caller's barrier follows it.
     pub async fn writer(&self, database: DatabaseId, epoch: Epoch) -> Result<Writer, Error> {
         match Writer::open(self.clone(), database, epoch).await {
-            // SlateDB tells who lost the race for the first manifest by the same kind of error. Damage is found again. Tested by
+            // SlateDB reports a lost race for the first manifest with the same error kind as corruption. Real
+            // corruption is found again by the retry. Tested by
             // `two_that_make_a_base_at_once_find_no_damage`.
             Err(Error::Corrupt { .. }) => Writer::open(self.clone(), database, epoch).await,
             opened => opened,
         }
     }
 
-    /// Makes the base of `epoch`, which begins with what `at` holds, without copying pages. May be repeated with the same
-    /// checkpoint. The base of `at` must stay as long as the new one.
+    /// Creates the base of `epoch` with the content of `at`, without copying pages. It may be repeated with
+    /// the same checkpoint. The base of `at` must be kept as long as the new one.
     pub async fn clone_at(&self, at: &Checkpoint, epoch: Epoch) -> Result<(), Error> {
         super::clone::clone_at(self, at, epoch).await
     }
 
-    /// The checkpoints that [`Writer::checkpoint`] made in this base and that nobody gave up, oldest first.
+    /// Lists the checkpoints that [`Writer::checkpoint`] created in this base and that still exist, oldest
+    /// first.
     pub async fn checkpoints(&self, database: DatabaseId, epoch: Epoch) -> Result<Vec<Checkpoint>, Error> {
         super::garbage::checkpoints(self, database, epoch).await
     }
 
-    /// Gives up a checkpoint: its pages go with a later collection. Doing it again is no error. Works beside an open
-    /// writer, its own or another node's.
+    /// Deletes a checkpoint. A later collection removes its pages. This is idempotent, and works while a
+    /// writer is open on any node.
     pub async fn delete_checkpoint(&self, at: &Checkpoint) -> Result<(), Error> {
         self.forget(at);
         super::garbage::delete_checkpoint(self, at).await
     }
 
-    /// Merges tables until there is nothing left to merge, and now and then deletes what
-    /// nothing needs. What checkpoints hold does not change. Beside an open writer, which learns of it with its next checkpoint.
+    /// Merges tables until nothing is left to merge, and occasionally collects garbage. The content of
+    /// checkpoints does not change. A writer may be open, and sees the result at its next checkpoint.
     pub async fn merge(
         &self,
         database: DatabaseId,
@@ -220,7 +227,7 @@ impl Bases {
         super::merge::merge(self, database, epoch, tables).await
     }
 
-    /// Ends merges early, those that are under way and later ones: the node stops. The next leader does the rest.
+    /// Cancels running and future merges because the node is stopping. The next leader does the rest.
     pub fn end_merges(&self) {
         self.0.merging.stop.cancel();
     }
@@ -230,12 +237,14 @@ impl Bases {
         self.0.options.outdated_for
     }
 
-    /// Deletes what no checkpoint needs and the head does not use, if it is older than [`Options::garbage_age`].
+    /// Deletes objects older than [`Options::garbage_age`] that neither a checkpoint nor the latest manifest
+    /// uses.
     pub async fn collect_garbage(&self, database: DatabaseId, epoch: Epoch) -> Result<(), Error> {
         super::garbage::collect(self, database, epoch).await
     }
 
-    /// Before a purge: waits for something that may itself wait for a merge of the database, and ends those meanwhile.
+    /// Awaits `wait`, which may depend on a merge of the database, and cancels such merges meanwhile. Used
+    /// before a purge.
     pub async fn without_merges<T>(&self, database: DatabaseId, wait: impl Future<Output = T>) -> T {
         self.0.merging.ended_for(database, wait).await
     }
@@ -245,7 +254,7 @@ impl Bases {
         drop(self.without_merges(database, self.0.merging.lock(database)).await);
     }
 
-    /// Waits until a merge of the database would be ended.
+    /// Waits until merges of the database are being cancelled.
     #[cfg(any(test, feature = "testing"))]
     pub async fn merge_is_unwanted(&self, database: DatabaseId) {
         self.0.merging.unwanted(database).await;
@@ -256,17 +265,17 @@ impl Bases {
     /// The caller knows that no branch or clone needs its objects.
     pub async fn purge(&self, database: DatabaseId) -> Result<(), Error> {
         self.0.readers.lock().retain(|at, _| at.database != database);
-        // A merge would go on to write, and nobody would delete that.
+        // A running merge would keep writing objects that nothing deletes later.
         let _guard = self.without_merges(database, self.0.merging.lock(database)).await;
         super::purge::purge(&self.0.store, database).await
     }
 
-    /// Closes the checkpoint for reading, if it is open: after a newer one took its place.
+    /// Closes the reader of a checkpoint that a newer one has replaced.
     pub fn forget(&self, at: &Checkpoint) {
         self.0.readers.lock().remove(at);
     }
 
-    /// Closes what nobody has read for `idle`. Reads that are under way end well.
+    /// Closes the readers that were unused for `idle`. Reads in progress still complete.
     pub fn close_idle(&self, idle: Duration) {
         let now = Instant::now();
         let mut readers = self.0.readers.lock();
@@ -286,8 +295,8 @@ impl Bases {
         Path::from(format!("db/{database}/{:020}", epoch.0))
     }
 
-    /// SlateDB separates databases in a shared cache by this number. The ids of tables in the keys are random, so an
-    /// equal number for two databases would do no harm either.
+    /// SlateDB separates databases in a shared cache by this number. A collision is harmless, because cache
+    /// keys also contain random table ids.
     pub(super) fn cache_scope(database: DatabaseId, epoch: Epoch) -> u64 {
         xxhash_rust::xxh3::xxh3_64_with_seed(database.as_bytes(), epoch.0)
     }
@@ -324,13 +333,13 @@ impl Bases {
         reader
     }
 
-    /// A table that is missing is damage only if its checkpoint still exists: it may have been deleted, and its tables
-    /// collected, while a slow reader held on to it.
+    /// A missing table means corruption only if its checkpoint still exists. The checkpoint may have been
+    /// deleted, and its tables collected, while a slow reader held it.
     async fn or_gone<T>(&self, at: &Checkpoint, outcome: Result<T, Error>) -> Result<T, Error> {
         let Err(error @ (Error::Corrupt { .. } | Error::SlateDb(_))) = outcome else {
             return outcome;
         };
-        // The question would fail too, and SlateDB repeats it without an end.
+        // The check would fail too, and SlateDB would retry it forever.
         if matches!(error.kind(), super::Kind::Denied | super::Kind::Unavailable) {
             return Err(error);
         }
@@ -344,9 +353,10 @@ impl Bases {
     }
 }
 
-/// [`bounded`] for what waits for the upload of tables, which take turns with those of all databases.
+/// Like [`bounded`], for an operation that waits for table uploads. These queue with those of all databases.
 ///
-/// INVARIANT: while uploads begin and none fails it has as long as a merge. Else all would be uploaded again, and on a slow link never end. Tested by
+/// INVARIANT: while uploads start and none fails, the operation has as much time as a merge. Otherwise all
+/// tables would be uploaded again, which never ends on a slow link. Tested by
 /// `a_flush_outlasts_its_time_while_tables_get_through`.
 pub(super) async fn bounded_upload<T>(
     bases: &Bases,
@@ -373,7 +383,7 @@ pub(super) async fn bounded_upload<T>(
     }
 }
 
-/// Bounds `operation` and sorts SlateDB's error.
+/// Runs `operation` with a timeout and classifies SlateDB's error.
 pub(super) async fn bounded<T>(
     (database, epoch): (DatabaseId, Epoch),
     what: &'static str,

@@ -1,20 +1,22 @@
-//! The blocks of tables, between SlateDB's compression and the object store: the one place where it calls us while it makes a table,
-//! or reads those that it merges.
+//! Limits the compression ratio of table blocks, which bounds the memory of a merge.
 //!
-//! SlateDB reads ahead by compressed bytes, and decompresses all that it has read at once. Pages of zeros are a two-hundredth of their
-//! size in LZ4, and their merge took gigabytes. So such a block is compressed less well. It is still plain LZ4
-//! (<https://github.com/lz4/lz4/blob/dev/doc/lz4_Block_format.md>), after its length as four bytes, and nothing is undone when it is read.
+//! SlateDB measures its read-ahead in compressed bytes and decompresses all of it at once. LZ4 shrinks pages
+//! of zeros about 200 times, so merging them would take gigabytes. [`Blocks`] is a `BlockTransformer`, which
+//! SlateDB calls between its compression and the object store. It re-encodes such a block with less
+//! compression. The result is still a four-byte length followed by plain LZ4
+//! (<https://github.com/lz4/lz4/blob/dev/doc/lz4_Block_format.md>), so reading needs no extra step.
 
 use bytes::Bytes;
 use slatedb::BlockTransformer;
 
-/// LIMIT: no block holds more than so many times its stored bytes. Tested by `pages_of_zeros_are_stored_at_an_eighth_of_their_size`.
+/// LIMIT: the highest ratio of a block's content to its stored size. Tested by
+/// `pages_of_zeros_are_stored_at_an_eighth_of_their_size`.
 const RATIO_MAX: usize = 8;
 
-/// In the upper half of a sequence's first byte: the number of its literals goes on in the bytes that follow.
+/// In the upper half of an LZ4 token, this value means that the literal count continues in the next bytes.
 const LONG: usize = 15;
 
-/// Lets other threads run between two blocks, and keeps to [`RATIO_MAX`].
+/// Enforces [`RATIO_MAX`] on the blocks that are written.
 pub(super) struct Blocks;
 
 #[async_trait::async_trait]
@@ -28,7 +30,7 @@ impl BlockTransformer for Blocks {
     }
 }
 
-/// The same content, with its beginning as it is. None where the block is long enough.
+/// Re-encodes a block with its beginning uncompressed. Returns `None` if the block is already long enough.
 fn loosened(block: &[u8]) -> Option<Vec<u8>> {
     let (size, packed) = block.split_first_chunk()?;
     let bytes = u32::from_le_bytes(*size) as usize;

@@ -1,24 +1,25 @@
-//! A point in a database's history whose pages stay readable.
+//! A [`Checkpoint`] identifies one version of a database whose pages stay readable in the base.
 
 use orion_api::{DatabaseId, Epoch, Version};
 use serde::{Deserialize, Serialize};
 use slatedb::VersionedManifest;
 use uuid::Uuid;
 
-/// Names the pages of `database` exactly as of (`epoch`, `version`), held by a SlateDB checkpoint without expiry.
+/// Identifies the pages of `database` as of (`epoch`, `version`). A SlateDB checkpoint without expiry holds
+/// them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Checkpoint {
-    /// Whose pages.
+    /// The database.
     pub database: DatabaseId,
-    /// The epoch under whose path they are.
+    /// The epoch of the base that holds the pages.
     pub epoch: Epoch,
-    /// The last version in them.
+    /// The last version that the pages include.
     pub version: Version,
     /// SlateDB's id of the checkpoint. Two checkpoints of one version have different ids and equal pages.
     pub id: Uuid,
 }
 
-/// `e<epoch>-v<version>`: for people who look into a manifest, and for finding orphans after a crash.
+/// Returns `e<epoch>-v<version>`. The name makes manifests readable, and identifies orphans after a crash.
 pub(super) fn name(epoch: Epoch, version: Version) -> String {
     format!("e{epoch}-v{version}")
 }
@@ -27,9 +28,10 @@ pub(super) fn name(epoch: Epoch, version: Version) -> String {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Kept {
     pub(super) checkpoint: Checkpoint,
-    /// When it was made, in milliseconds since 1970, by the clock of whoever made it.
+    /// The creation time in milliseconds since 1970, by the clock of the node that created it.
     pub(super) made_ms: u64,
-    /// When the log named a newer one in its place, as far as this writer knows: one that nobody heard of may be newer than it by far.
+    /// When the log replaced it with a newer checkpoint, as far as this writer knows. This can be much later
+    /// than the creation of the next checkpoint, which may be an orphan.
     pub(super) replaced_ms: u64,
 }
 

@@ -1,12 +1,14 @@
-//! The time that SlateDB sees.
+//! A clock for SlateDB that never goes backwards for a base.
 //!
-//! Tables and merges are named by the time of their beginning, and SlateDB refuses a name that is older than one it has. By the wall clock
-//! alone, one that was a day ahead for a second, here or on the leader before, would keep a base from being written to for a day.
+//! SlateDB names tables and merges by their start time, and refuses a name that is older than an existing
+//! one. If the wall clock of this node or of the previous leader were briefly a day ahead, the base would
+//! refuse writes for a day.
 //!
-//! INVARIANT: a base's time is never before what it has stored, nor before the wall clock. Where it is ahead of that it goes at half
-//! speed, until they meet. Tested by `a_base_is_written_and_merged_after_a_clock_was_ahead`.
+//! INVARIANT: a [`Clock`] is never behind the times that its base has stored, nor behind the wall clock.
+//! While it is ahead of the wall clock, it runs at half speed. Tested by
+//! `a_base_is_written_and_merged_after_a_clock_was_ahead`.
 //!
-//! LIMIT: garbage is collected by the wall clock, so that of a base which is ahead stays that much longer.
+//! LIMIT: garbage collection uses the wall clock, so a base whose clock is ahead keeps its garbage longer.
 
 use chrono::{DateTime, Utc};
 use futures::future::BoxFuture;
@@ -17,12 +19,12 @@ use slatedb_common::clock::{SystemClock, SystemClockTicker};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Of one writer, or of one merge.
+/// The clock of one writer or one merge.
 #[derive(Debug)]
 pub(super) struct Clock {
     /// Milliseconds since 1970.
     wall: fn() -> u64,
-    /// What it showed last, since 1970, and when.
+    /// The last reading as time since 1970, and when it was taken.
     shown: Mutex<(Duration, Instant)>,
 }
 
@@ -32,7 +34,7 @@ impl Clock {
         Arc::new(Clock { wall, shown })
     }
 
-    /// From now on it is not before any table that a writer has made.
+    /// Advances the clock to the newest table that a writer has created.
     pub(super) fn follow_tables(&self, manifest: &VersionedManifest) {
         let new = manifest
             .l0()
@@ -43,12 +45,12 @@ impl Clock {
         self.follow(names.map(|name| name.timestamp_ms()).chain(written));
     }
 
-    /// The same of merges.
+    /// Advances the clock to the newest merge.
     pub(super) fn follow_merges(&self, merges: Option<&VersionedCompactions>) {
         let all = merges
             .into_iter()
             .flat_map(VersionedCompactions::recent_compactions);
-        // One that was killed is taken up again some time after its last heartbeat.
+        // SlateDB resumes a killed merge some time after its last heartbeat.
         let heard = |merge: &Compaction| merge.worker().map_or(0, |worker| worker.last_heartbeat_ms);
         self.follow(all.map(|merge| merge.id().timestamp_ms().max(heard(merge))));
     }

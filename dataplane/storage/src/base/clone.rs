@@ -1,10 +1,12 @@
-//! A base that begins as another epoch's base at a checkpoint: no page is copied.
+//! Creates the base of a new epoch from a checkpoint of another base, without copying pages.
 //!
-//! The new base's manifest names the old one's tables, and the old one's manifest gets a checkpoint of its own that keeps them
-//! (it has no name, so that nobody takes it for one of a version). What is compacted later lies below the new path alone.
+//! The new manifest refers to the tables of the old base. The old manifest gets an extra checkpoint that
+//! keeps these tables. That checkpoint has no name, so it is not mistaken for the checkpoint of a version.
+//! Later compactions write only below the new path.
 //!
-//! CRASH: SlateDB writes the new manifest, the old one's checkpoint, and then says in the new manifest that it is whole: done
-//! again with the same checkpoint it goes on where it stopped, and with another one it refuses.
+//! CRASH: SlateDB writes the new manifest, then the checkpoint in the old base, and then marks the new
+//! manifest as complete. A retry with the same checkpoint resumes the clone. A retry with another one is
+//! refused.
 
 use super::bases::{Bases, bounded};
 use super::{Checkpoint, Error};

@@ -1,11 +1,11 @@
-//! Merging the tables of a base, once, when the caller says so.
+//! Runs one compaction of a base, on demand.
 //!
-//! SlateDB's compactor is a pair of loops that poll for work for ever. Here it runs until its scheduler has
-//! nothing left to propose and nothing is under way, and is then stopped; that is told by the scheduler itself, which
-//! sees the state at every poll. Which tables to merge is SlateDB's size-tiered choice: a page is rewritten a number
-//! of times that grows with the logarithm of the database's size, not at each merge.
+//! SlateDB's compactor is a pair of loops that poll for work forever. [`compact`] runs it until the scheduler
+//! has nothing left to propose and no merge is running, and then stops it. [`Scheduler`] detects this,
+//! because it sees the state at every poll. SlateDB's size-tiered policy chooses the tables, so the number of
+//! times that a page is rewritten grows only with the logarithm of the database's size.
 //!
-//! SlateDB tries a merge that failed again for ever, and tells only its log. That too is seen by the scheduler.
+//! SlateDB retries a failed merge forever and only logs the failure. The scheduler detects that too.
 
 use super::bases::{Bases, bounded};
 use super::blocks::Blocks;
@@ -29,21 +29,25 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// Merges of one base at once: new tables do not wait for a large one, which takes minutes.
+/// Concurrent merges of one base. With two, new tables do not wait for a large merge, which takes minutes.
 const AT_ONCE: usize = 2;
 
-/// LIMIT: tables or runs in one merge, but for that of all runs. Up to 24 MiB of each are in memory: three reads, which `blocks` lets
-/// be eight times their stored size. Tested by `many_tables_are_merged_a_few_at_a_time`.
+/// LIMIT: the tables or runs in one merge, except in the merge of all runs. Each source takes up to 24 MiB of
+/// memory: three reads, which `blocks` lets expand eight times. Tested by
+/// `many_tables_are_merged_a_few_at_a_time`.
 const SOURCES_MAX: usize = 8;
 
-/// LIMIT: beyond so many runs the newest are merged whatever their sizes; the tiers of a TB have fewer. Large and small ones in turn, as a nightly job
-/// leaves them, never are otherwise: a thousand in a year, each of which a cold read asks. Tested by `runs_of_unlike_sizes_do_not_pile_up`.
+/// LIMIT: above this many runs, the newest are merged whatever their sizes. The tiers of 1 TB need fewer.
+/// Size tiers never merge alternating large and small runs, which a nightly job leaves, and a cold read
+/// searches every run. Tested by `runs_of_unlike_sizes_do_not_pile_up`.
 pub(super) const RUNS_MAX: usize = 24;
 
-/// Polls that find a merge waiting for its worker, at which it is taken for failing: one that does not fail is taken up at the next.
+/// A merge counts as failing once this many polls have found it waiting for its worker. A healthy merge
+/// starts by the next poll.
 const WAITS_MAX: usize = 20;
 
-/// LIMIT: so many time-outs a merge may last that moves: six hours, for some hundred GB.
+/// LIMIT: how many timeouts a merge may last while it makes progress. This is six hours, enough for a few
+/// hundred GB.
 const TIMEOUTS_MAX: u32 = 36;
 
 /// Which tables are merged.
@@ -51,15 +55,15 @@ const TIMEOUTS_MAX: u32 = 36;
 pub enum Tables {
     /// Those whose merge makes reads cheaper.
     Due,
-    /// All into one run. Pages that a database no longer has would else stay in a large run until as much was written again.
+    /// All tables, into one run. Otherwise deleted pages stay in a large run until as much is written again.
     All,
 }
 
-/// Ends when there is nothing left to merge, or it is to end. The caller has the database's turn, and does not drop
-/// this: SlateDB's loops would go on for ever.
+/// Merges until nothing is left to merge or the merge is cancelled. The caller holds the database's merge
+/// lock. It must not drop this future, or SlateDB's loops would run forever.
 ///
-/// INVARIANT: a merge that cannot succeed ends soon: it holds one of few places that all databases share. Tested by
-/// `a_merge_of_a_damaged_table_gives_up`.
+/// INVARIANT: a merge that cannot succeed ends soon, because it holds one of a few permits that all databases
+/// share. Tested by `a_merge_of_a_damaged_table_gives_up`.
 pub(super) async fn compact(
     bases: &Bases,
     (database, epoch): (DatabaseId, Epoch),
@@ -94,7 +98,8 @@ pub(super) async fn compact(
 fn options(options: &Options) -> CompactorOptions {
     let tiers = SizeTieredCompactionSchedulerOptions {
         min_compaction_sources: options.tables_max.clamp(2, 4),
-        // Not `SOURCES_MAX`: with so many runs of one size SlateDB merges no new tables, and the writer would stop.
+        // Not `SOURCES_MAX`: with this many runs of one size, SlateDB merges no new tables, and the writer
+        // would stop.
         max_compaction_sources: 64,
         sorted_run_consolidation_threshold: RUNS_MAX,
         ..SizeTieredCompactionSchedulerOptions::default()
@@ -110,7 +115,7 @@ fn options(options: &Options) -> CompactorOptions {
             compactions_poll_interval: options.compaction_poll,
             max_concurrent_compactions: AT_ONCE,
             max_subcompactions: 1,
-            // For each source, and all at the beginning: one is merged while the next comes.
+            // Every source starts these fetches at once. One is merged while the next one arrives.
             bytes_to_fetch: 1 << 20,
             max_fetch_tasks: 2,
             compression_codec: Some(CompressionCodec::Lz4),
@@ -121,12 +126,12 @@ fn options(options: &Options) -> CompactorOptions {
     }
 }
 
-/// What one run is to do, and how far it is.
+/// The plan and the progress of one compaction.
 #[derive(Default)]
 struct Progress {
-    /// What is merged one after the other, each when nothing else is under way.
+    /// The remaining steps. Each starts when no other merge is running.
     steps: Mutex<VecDeque<Step>>,
-    /// Of each merge that has not ended, how often it was found waiting.
+    /// For each unfinished merge, the number of polls that found it waiting.
     waits: Mutex<HashMap<u128, usize>>,
     idle: Notify,
     fails: Notify,
@@ -135,10 +140,11 @@ struct Progress {
 }
 
 impl Progress {
-    /// Waits until others are to have their turn: a database that is written to always has more to merge.
+    /// Waits until this compaction should yield to other databases. A busy database always has more to merge.
     ///
-    /// INVARIANT: merges that are under way then go on as long as blocks move. SlateDB resumes one behind its last table, and pages that were deleted make
-    /// none: that of a large shrink would begin anew for ever. Tested by `a_merge_outlasts_its_time_while_it_moves`.
+    /// INVARIANT: merges that are running at that time continue as long as they read or write blocks. SlateDB
+    /// resumes a merge after its last output table, and deleted pages produce none. So the merge after a
+    /// large shrink would restart forever. Tested by `a_merge_outlasts_its_time_while_it_moves`.
     async fn overdue(&self, options: &Options) {
         let (began, timeout) = (Instant::now(), options.compaction_timeout);
         tokio::time::sleep(timeout).await;
@@ -165,7 +171,7 @@ impl BlockTransformer for Progress {
     }
 }
 
-/// Tells when there is nothing left to do.
+/// Supplies the scheduler that signals when no work is left.
 struct UntilIdle(Arc<Progress>);
 
 impl CompactionSchedulerSupplier for UntilIdle {
@@ -190,13 +196,14 @@ enum Step {
     Runs,
 }
 
-/// INVARIANT: the long merge has no new table. SlateDB merges those in one compaction at a time: the next ones would pile up for hours,
-/// and stop the writer. Tested by `a_writer_goes_on_beside_the_merge_of_all_tables`.
+/// INVARIANT: the long merge includes no new table. SlateDB merges new tables in only one compaction at a
+/// time, so later ones would pile up for hours and stop the writer. Tested by
+/// `a_writer_goes_on_beside_the_merge_of_all_tables`.
 ///
-/// LIMIT: where the first step does not end, the next leader knows nothing of the second.
+/// LIMIT: if the first step does not finish, the next leader does not know about the second.
 const OF_ALL: [Step; 2] = [Step::NewTables, Step::Runs];
 
-/// Into a run of their own.
+/// Plans a merge of the new tables into a new run.
 fn of_new_tables(state: &CompactorStateView) -> Option<CompactionSpec> {
     let (new, runs) = (state.manifest().l0(), state.manifest().compacted());
     let sources = Vec::from_iter(new.iter().map(|table| SourceId::SstView(table.id)));
@@ -204,7 +211,7 @@ fn of_new_tables(state: &CompactorStateView) -> Option<CompactionSpec> {
     (!sources.is_empty()).then(|| CompactionSpec::new(sources, next))
 }
 
-/// Into the oldest one.
+/// Plans a merge of all runs into the oldest one.
 fn of_runs(state: &CompactorStateView) -> Option<CompactionSpec> {
     let runs = state.manifest().compacted();
     let sources = Vec::from_iter(runs.iter().map(|run| SourceId::SortedRun(run.id)));
@@ -212,7 +219,7 @@ fn of_runs(state: &CompactorStateView) -> Option<CompactionSpec> {
     (sources.len() > 1).then(|| CompactionSpec::new(sources, oldest))
 }
 
-/// Of its oldest sources, which are the last.
+/// Restricts a merge to its oldest [`SOURCES_MAX`] sources, which are the last in the list.
 fn narrowed(merge: CompactionSpec) -> CompactionSpec {
     match (merge.sources().last_chunk::<SOURCES_MAX>(), merge.destination()) {
         (Some(oldest), Some(destination)) => CompactionSpec::new(oldest.to_vec(), destination),
@@ -275,7 +282,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_merge_outlasts_its_time_while_it_moves() {
         let options = Options::default();
-        // In time-outs: for how long blocks move, when another merge takes the place of the first, and when all is over.
+        // The columns, in timeouts: how long blocks move, when another merge replaces the first, and when the
+        // wait ends.
         for (moves, lasts, expected) in [(0, 99, 1), (3, 99, 3), (99, 5, 5), (99, 99, TIMEOUTS_MAX)] {
             let (progress, began) = (Progress::default(), Instant::now());
             let merges = async {

@@ -1,4 +1,4 @@
-//! What can go wrong with a base, as kinds that say what the caller must do.
+//! The errors of a base. The [`Kind`] of an [`Error`] tells the caller what to do.
 
 use super::Checkpoint;
 use crate::store::{self, Corruption};
@@ -12,13 +12,13 @@ use std::time::Duration;
 pub enum Kind {
     /// Another writer was opened later. Drop this one and begin again from the barrier.
     Fenced,
-    /// Stored content is damaged or missing. Never served, and not repaired: a person must bring the object back.
+    /// Stored content is damaged or missing. It is neither served nor repaired: an operator must restore it.
     Corrupt,
     /// The checkpoint or the whole base is gone. Use a newer checkpoint.
     NotFound,
-    /// The object store does not answer in time. The outcome of a write is unknown: drop the writer, then retry.
+    /// The object store timed out or failed. The outcome of a write is unknown: drop the writer, then retry.
     Unavailable,
-    /// The object store refuses us. A person must look.
+    /// The object store denied access. An operator must fix that.
     Denied,
     /// The caller's mistake, or a format of a later release.
     Invalid,
@@ -30,7 +30,7 @@ pub enum Error {
     /// Another writer was opened later.
     #[error("the base of {database}, epoch {epoch}, was opened by another writer")]
     Fenced {
-        /// Whose base.
+        /// The database.
         database: DatabaseId,
         /// Its epoch.
         epoch: Epoch,
@@ -38,22 +38,22 @@ pub enum Error {
     /// Stored content is not what was written.
     #[error("the base of {database}, epoch {epoch}, is damaged: {what}")]
     Corrupt {
-        /// Whose base.
+        /// The database.
         database: DatabaseId,
         /// Its epoch.
         epoch: Epoch,
         /// The page, object or area.
         what: String,
-        /// What noticed it, if not this module.
+        /// SlateDB's error, if SlateDB detected the damage.
         #[source]
         source: Option<Box<slatedb::Error>>,
     },
-    /// A merge of its tables was tried many times.
+    /// A merge of the base's tables failed repeatedly.
     #[error(
         "the tables of {database} cannot be merged: one may be damaged, and the log says what SlateDB found"
     )]
     MergeFails {
-        /// Whose base.
+        /// The database.
         database: DatabaseId,
     },
     /// The checkpoint does not exist (any more).
@@ -62,7 +62,7 @@ pub enum Error {
     /// A format version that this release does not know.
     #[error("the base of {database} has {what} of format {format}, which this release does not know")]
     Format {
-        /// Whose base.
+        /// The database.
         database: DatabaseId,
         /// Page, header.
         what: &'static str,
@@ -83,7 +83,7 @@ pub enum Error {
         /// The limit.
         after: Duration,
     },
-    /// The writer failed before, and what it would write now could not be relied on.
+    /// The writer failed earlier, so further writes through it would be unreliable.
     #[error("the writer failed before; open a new one")]
     Spent,
 }
@@ -102,7 +102,7 @@ impl Error {
         }
     }
 
-    /// Sorts an error of SlateDB by its kind and by the types of its sources, never by its text.
+    /// Classifies a SlateDB error by its kind and by the types of its sources, never by its text.
     pub(super) fn of(database: DatabaseId, epoch: Epoch, error: slatedb::Error) -> Error {
         let what = match Corruption::find(&error) {
             Some(damage) => damage.to_string(),

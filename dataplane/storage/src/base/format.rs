@@ -1,15 +1,15 @@
-//! Keys and values of a base.
+//! The format of the keys and values in a base.
 //!
 //! | key | value |
 //! |---|---|
 //! | `h` | header: format byte (1), XXH3-64 of the rest (8 bytes), protobuf [`Header`] |
 //! | `p`, page number (4 bytes) | format byte (1), version that last wrote the page (8 bytes), [`checksum`] of the image (8 bytes), image |
 //! | `r`, the record's own key | format byte (2), XXH3-64 of key and the rest (8 bytes), when it expires (8 bytes, ms since 1970, 0 for never), content |
-//! | `x`, when it expires (8 bytes), the record's own key | format byte (1); written with each record that expires, so that those whose time is over are one scan |
+//! | `x`, when it expires (8 bytes), the record's own key | format byte (1); written with each record that expires, so that one scan finds the expired records |
 //!
-//! All numbers big-endian, so that pages lie in the order of their numbers and a range of pages is one scan.
-//! The checksum of a page covers database and number: a page stored or fetched under a wrong name does not pass.
-//! It is the one that came from the VFS with the page; it is computed here anew only to be compared.
+//! All numbers are big-endian, so pages sort by number and one scan reads a range of pages. The checksum of a
+//! page covers the database id and the page number, so a page under the wrong key fails verification. It
+//! equals the checksum that the VFS computed for the page.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use orion_api::{DatabaseId, Epoch, Version};
@@ -45,9 +45,10 @@ pub struct StoredPage {
 /// What a checkpoint holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// Whose pages.
+    /// The database.
     pub database: DatabaseId,
-    /// Written in this epoch. A base that was cloned has its parent's header until its first own materialization.
+    /// The epoch that wrote the header. A cloned base has its parent's header until its first
+    /// materialization.
     pub epoch: Epoch,
     /// The last version in it.
     pub version: Version,
@@ -112,7 +113,7 @@ pub(super) fn expiry_key(expires_at_ms: u64, key: &[u8]) -> Bytes {
     full.freeze()
 }
 
-/// The record's own key.
+/// Extracts the record's key from an expiry key.
 pub(super) fn expired_key(expiry: &[u8]) -> Option<&[u8]> {
     expiry.strip_prefix(&[EXPIRY])?.get(EXPIRY_PREFIX - 1..)
 }
@@ -122,7 +123,7 @@ pub(super) fn expiry(key: &[u8]) -> Option<(&[u8], u64)> {
     Some((expired_key(key)?, read_u64(&key[1..EXPIRY_PREFIX])?))
 }
 
-/// Those of the records that expire after `now_ms`.
+/// The range of expiry keys of the records that expire after `now_ms`.
 pub(super) fn expiries_after(now_ms: u64) -> Range<Bytes> {
     expiry_key(now_ms.saturating_add(1), &[])..Bytes::from_static(&[EXPIRY + 1])
 }
@@ -138,7 +139,7 @@ pub(super) fn encode_page(database: DatabaseId, no: PageNo, version: Version, im
     value.freeze()
 }
 
-/// The image is copied out: the value is a part of a table's block, which it would otherwise keep in memory whole.
+/// Copies the image, because `value` is a slice of a table block and would keep the whole block in memory.
 pub(super) fn decode_page(database: DatabaseId, no: PageNo, value: &[u8]) -> Result<StoredPage, Damage> {
     check_format(FORMAT, value)?;
     let (prefix, image) = value.split_at_checked(PAGE_PREFIX).ok_or(Damage::Corrupt)?;
@@ -160,7 +161,7 @@ pub(super) fn encode_record(key: &[u8], expires_at_ms: u64, content: &[u8]) -> B
 
 /// When it expires, and the content.
 pub(super) fn decode_record(key: &[u8], value: &[u8]) -> Result<(u64, Bytes), Damage> {
-    // Of format 1, those without an expiry, none was ever released.
+    // Record format 1, which had no expiry, was never released.
     let (sum, rest) = split_sum(RECORD_FORMAT, value)?;
     let mut summed = key.to_vec();
     summed.extend_from_slice(rest);

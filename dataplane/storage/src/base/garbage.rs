@@ -1,4 +1,4 @@
-//! Giving up checkpoints, and deleting what then nothing needs.
+//! Deletes checkpoints, and collects the objects that no checkpoint needs any more.
 
 use super::bases::{Bases, bounded};
 use super::{Checkpoint, Error, checkpoint};
@@ -12,7 +12,7 @@ pub(super) async fn delete_checkpoint(bases: &Bases, at: &Checkpoint) -> Result<
     let delete = admin.delete_checkpoint(at.id);
     let timeout = bases.0.options.write_timeout;
     match bounded((at.database, at.epoch), "deleting a checkpoint", timeout, delete).await {
-        // Damage to SlateDB is also a manifest that is not there: the whole base was purged.
+        // SlateDB also reports a missing manifest as corruption. Then the whole base was purged.
         Err(error @ Error::Corrupt { .. }) => match checkpoint_exists(bases, at).await {
             Ok(false) => Ok(()),
             Ok(true) | Err(_) => Err(error),
@@ -26,7 +26,7 @@ pub(super) async fn checkpoint_exists(bases: &Bases, at: &Checkpoint) -> Result<
     Ok(all.iter().any(|one| one.id == at.id))
 }
 
-/// Asks the newest manifest. One that is not there has no checkpoints.
+/// Reads the checkpoints from the newest manifest. A base without a manifest has none.
 pub(super) async fn checkpoints(
     bases: &Bases,
     database: DatabaseId,
@@ -56,7 +56,8 @@ pub(super) async fn collect(bases: &Bases, database: DatabaseId, epoch: Epoch) -
         wal_options: None,
         wal_fence_options: None,
         detach_options: None,
-        // Without them a writer that looks away for longer than the age limit overwrites history unnoticed.
+        // Without boundary files, a writer that pauses for longer than the age limit could silently overwrite
+        // history.
         boundary_files_enabled: true,
         ..GarbageCollectorOptions::default()
     };
@@ -83,7 +84,7 @@ pub(super) async fn manifest_exists(
     Ok(found.is_some())
 }
 
-/// The newest merges, if there ever was one.
+/// Reads the newest compaction state, if the base was ever compacted.
 pub(super) async fn merges(
     bases: &Bases,
     database: DatabaseId,

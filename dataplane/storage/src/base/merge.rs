@@ -1,4 +1,5 @@
-//! Merging the tables of a base, one merge of a database at a time, beside its writer.
+//! Coordinates the merges of a node. [`Merging`] allows one merge per database at a time, and cancels merges
+//! for a purge or a shutdown. A merge runs concurrently with the database's writer.
 
 use super::bases::Bases;
 use super::{Error, Tables, compaction};
@@ -10,21 +11,22 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 use tokio_util::sync::CancellationToken;
 
-/// Who merges on this node.
+/// The state of the merges on this node.
 #[derive(Default)]
 pub(super) struct Merging {
-    /// One at a time: a second one would fence the first, and begin its work anew.
+    /// One lock per database. A second merge would fence the first and redo its work.
     locks: Mutex<HashMap<DatabaseId, Weak<AsyncMutex<()>>>>,
-    /// When garbage was last collected after a merge, as long as that counts.
+    /// When garbage was last collected after a merge. Entries expire after the pause.
     collected: Mutex<HashMap<DatabaseId, Instant>>,
     /// Databases whose merge is to end, because a purge waits for it.
     purged: watch::Sender<HashSet<DatabaseId>>,
-    /// Ends all of them.
+    /// Cancels all merges.
     pub(super) stop: CancellationToken,
 }
 
 impl Merging {
-    /// True once in a `pause`. A collection reads the manifest of each checkpoint, and a busy database has hundreds.
+    /// Returns true once per `pause`. A collection reads the manifest of each checkpoint, and a busy database
+    /// has hundreds.
     fn may_collect(&self, database: DatabaseId, pause: Duration, now: Instant) -> bool {
         let mut collected = self.collected.lock();
         collected.retain(|_, at| now < *at + pause);
@@ -40,7 +42,7 @@ impl Merging {
         self.stop.run_until_cancelled(is_purged).await;
     }
 
-    /// Waits for what a merge of a database that is purged may hold up: that may last for hours, and is ended.
+    /// Cancels the database's merges while it awaits `wait`. A merge could otherwise delay a purge for hours.
     pub(super) async fn ended_for<T>(&self, database: DatabaseId, wait: impl Future<Output = T>) -> T {
         self.purged.send_if_modified(|all| all.insert(database));
         let waited = wait.await;
@@ -48,7 +50,7 @@ impl Merging {
         waited
     }
 
-    /// Waits until nobody merges the tables of this database.
+    /// Acquires the merge lock of a database.
     pub(super) async fn lock(&self, database: DatabaseId) -> OwnedMutexGuard<()> {
         let guard = {
             let mut locks = self.locks.lock();
@@ -78,7 +80,7 @@ pub(super) async fn merge(
     if !merging.may_collect(database, bases.0.options.garbage_age / 3, Instant::now()) {
         return merged;
     }
-    // Also after one that failed: what it merged before is garbage too.
+    // Collect after a failed merge too: its completed steps have left garbage.
     let collect = merging
         .stop
         .run_until_cancelled(bases.collect_garbage(database, epoch));

@@ -1,7 +1,7 @@
-//! The base: a database's materialized pages, in a SlateDB of its own per epoch, in the object store.
+//! The base holds a database's materialized pages in the object store, in one SlateDB per epoch.
 //!
-//! What it is not: it decides nothing. When to materialize, at which version, whether this node may, and which
-//! checkpoints are still needed, is for the group and its state machine. Nobody but them calls it.
+//! This module makes no decisions. The group and its state machine decide when to materialize, at which
+//! version, whether this node may do so, and which checkpoints are still needed.
 //!
 //! ## Layout
 //! ```text
@@ -11,21 +11,22 @@
 //! db/<database id>/<epoch>/gc/…                       how far manifests were deleted
 //! db/<database id>/owner/<epoch>                      see [`crate::owner`]
 //! ```
-//! `<epoch>` has 20 digits. There is no `wal/`: see [`no_wal`]. Keys and values: [`format`].
+//! `<epoch>` has 20 digits. There is no `wal/`: see [`no_wal`]. [`format`] describes keys and values.
 //!
 //! ## Rules
-//! - INVARIANT: nobody reads the head. A [`Checkpoint`] is made once, by [`Writer::checkpoint`], and what is read
-//!   at it never changes, whatever is written, compacted or collected later, until it is deleted.
-//! - INVARIANT: what is handed out passed its checksum over database, page number and bytes, and the manifest by
-//!   which it was found passed its own. Anything else is [`Error::Corrupt`].
-//! - One writer at a time: opening fences. A fenced writer finds out at its next [`Writer::checkpoint`].
-//! - Nothing runs by itself: no polling, no compaction, no collection, no task for a reader. An idle database
-//!   costs no request; a closed one costs nothing.
+//! - INVARIANT: readers never read SlateDB's latest state, only a [`Checkpoint`]. [`Writer::checkpoint`]
+//!   creates it once. Until it is deleted, no write, compaction or collection changes its content.
+//! - INVARIANT: every returned page has passed its checksum over database, page number and bytes. The
+//!   manifest that led to it has passed its own checksum. Anything else is [`Error::Corrupt`].
+//! - A base has one writer at a time. Opening a writer fences the previous one, which finds out at its next
+//!   [`Writer::checkpoint`].
+//! - Nothing runs in the background: no polling, compaction, collection or reader task. An idle database
+//!   costs no request, and a closed one costs nothing.
 //!
 //! ## Crashes
-//! CRASH: before a checkpoint's manifest is written, its tables are garbage that a later collection removes. After it,
-//! but before the log knows of it, the checkpoint is an orphan: [`Bases::checkpoints`] lists all there are, and
-//! whoever knows which are wanted deletes the others.
+//! CRASH: until a checkpoint's manifest is written, its tables are garbage that a later collection removes.
+//! After that, and until the log records it, the checkpoint is an orphan. [`Bases::checkpoints`] lists all
+//! checkpoints, so the caller can delete those that it does not need.
 
 mod bases;
 mod blocks;

@@ -1,10 +1,10 @@
-//! A write-ahead log that is not there.
+//! A stub that replaces SlateDB's write-ahead log.
 //!
-//! The Raft log is the WAL: SlateDB runs with its own turned off. Left to itself it still probes `wal/` with
-//! HEAD requests that grow with the number of opens and leaves a fence object there at each. Fencing needs
-//! neither: without a WAL everything a writer can change goes through the manifest, whose writes are put-if-absent
-//! under consecutive numbers and carry the writer's epoch. So the initialization that opens the WAL is replaced by this one,
-//! which does nothing, and there never is an object under `wal/`.
+//! The Raft log is the WAL, so SlateDB's own is turned off. By default SlateDB still probes `wal/` with HEAD
+//! requests, whose number grows with each open, and writes a fence object there each time. Fencing needs
+//! neither. Without a WAL, every change goes through the manifest, which is written by put-if-absent under
+//! consecutive numbers and carries the writer's epoch. So [`NoWal`] replaces the WAL's initialization and
+//! does nothing, and `wal/` stays empty.
 
 use async_trait::async_trait;
 use slatedb::RowEntry;

@@ -1,10 +1,12 @@
-//! The object store as a checkpoint sees it while it is opened.
+//! [`Opening`] wraps the object store for one checkpoint reader, to save requests on a cold read.
 //!
-//! SlateDB finds the newest manifest twice, and each time reads that of the checkpoint, which is mostly the same one: seven requests in a row
-//! before a cold database gives its first page. The second time can tell nothing new of a checkpoint, so it gets the answers of the first.
-//! And where its database wakes (`prefetch.rs`), ranges of tables come from memory.
+//! When SlateDB opens a checkpoint, it twice finds the newest manifest and reads the checkpoint's manifest,
+//! which is usually the same object. That makes seven sequential requests before the first page. A checkpoint
+//! is immutable, so the second round is served from the responses of the first. While a database is
+//! prefetched (`prefetch.rs`), the wrapper also serves table ranges from memory.
 //!
-//! INVARIANT: it hides no change from who waits for one: a list makes it forget, and it answers only so often. Tested by
+//! INVARIANT: a caller that polls for a change sees it. A list clears the cached responses, and only
+//! [`ANSWERS_MAX`] reads are served from them. Tested by
 //! `what_has_changed_is_seen_after_a_list_and_by_who_goes_on_asking`.
 
 use async_trait::async_trait;
@@ -23,7 +25,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The checkpoint's manifest twice, the one after the newest, and the boundary of garbage collection.
+/// Enough for the checkpoint's manifest (twice), the manifest after the newest, and the garbage boundary.
 const ANSWERS_MAX: usize = 4;
 
 /// None: there is no such object.
@@ -41,7 +43,7 @@ pub(super) struct Opening {
 pub(super) struct Awake<'a>(&'a Opening);
 
 impl Awake<'_> {
-    /// One that cannot be had is read by ranges.
+    /// Fetches a whole table. If that fails, the table is read by ranges as usual.
     pub(super) async fn hold(&self, table: Path) {
         if let Ok(Some(whole)) = self.0.whole(&table).await {
             self.0.tables.lock().insert(table, whole);
@@ -86,7 +88,7 @@ impl Opening {
         }
     }
 
-    /// From now on all goes to the object store.
+    /// Stops caching responses, because the checkpoint is open.
     pub(super) fn end(&self) {
         *self.seen.lock() = None;
     }
@@ -98,7 +100,7 @@ impl Opening {
     fn held(&self, path: &Path, wanted: &GetRange) -> Option<GetResult> {
         let (meta, whole) = self.tables.lock().get(path)?.clone();
         let range = wanted.as_range(whole.len() as u64).ok()?;
-        // What SlateDB caches of it must not keep all of it.
+        // Copy the range, so that SlateDB's cache does not keep the whole table alive.
         let part = Bytes::copy_from_slice(&whole[range.start as usize..range.end as usize]);
         Some(found(meta, range, part))
     }
@@ -132,8 +134,8 @@ impl fmt::Display for Opening {
 #[async_trait]
 impl ObjectStore for Opening {
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
-        // INVARIANT: what fails its checksum is asked of the store: it may have been garbled on its way. Tested by
-        // `a_table_that_was_garbled_when_its_base_woke_is_read_again`.
+        // INVARIANT: a retry after a checksum failure goes to the store, because the copy in memory may have
+        // been corrupted in transit. Tested by `a_table_that_was_garbled_when_its_base_woke_is_read_again`.
         if ObjectStoreCallTag::from_extensions(&options.extensions).is_some_and(|tag| tag.retry.is_some()) {
             self.tables.lock().remove(path);
         }

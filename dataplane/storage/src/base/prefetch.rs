@@ -1,10 +1,13 @@
-//! A small database that is cold gets its tables whole, all at once.
+//! Prefetches all tables of a small, cold database concurrently.
 //!
-//! Its schema alone may lie on dozens of scattered pages, and each is looked for in several tables, one request after the other: with 18 MB and a store
-//! 60 ms away the first query took 3 s. For a few seconds the tables are held as they are stored, so the page cache gets only what is read. A range
-//! that is wanted before they are here is asked for as ever, over the same link.
+//! The schema alone may span dozens of scattered pages, and each lookup searches several tables with
+//! sequential requests. With a distant store, the first query would take seconds. [`Bases::wake`] instead
+//! holds the whole tables in memory for a few seconds, in their stored form, so the page cache receives only
+//! pages that are read. A range that is needed before its table arrives is requested as usual, over the same
+//! link.
 //!
-//! LIMIT: [`Options::waking_bytes`](super::Options::waking_bytes) in each [`HELD`], half for one database, and each database once in a [`PAUSE`].
+//! LIMIT: the [`Prefetcher`] admits [`Options::waking_bytes`](super::Options::waking_bytes) per [`HELD`], at
+//! most half of that for one database, and each database once per [`PAUSE`].
 
 use super::{Bases, Checkpoint};
 use futures::{StreamExt, stream};
@@ -18,13 +21,14 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 /// Long enough for an application's first requests.
 const HELD: Duration = Duration::from_secs(5);
 
-/// A database that is cold again sooner is one of more than the page cache holds: a steady load over those would read all of them again and again.
+/// If a database is cold again sooner, the active databases exceed the page cache. A steady load over them
+/// would otherwise prefetch all of them again and again.
 const PAUSE: Duration = Duration::from_secs(600);
 
 /// More than a small base has, unless its merges fail.
 const TABLES_AT_ONCE: usize = 16;
 
-/// Who may.
+/// Decides which databases may be prefetched.
 pub(super) struct Prefetcher {
     bytes: u32,
     /// A permit for each byte.
@@ -67,12 +71,14 @@ impl Bases {
         prefetcher.bytes > 0 && !is_paused(&prefetcher.woken.lock(), database)
     }
 
-    /// Holds the tables of `at` in memory until it ends, if there is room. Who reads hears of failures.
+    /// Holds the tables of `at` in memory until this future ends, if the budget allows. Errors are ignored
+    /// here, and reported to the readers of the pages.
     ///
-    /// INVARIANT: meanwhile no page costs a request. Tested by `a_base_that_wakes_is_read_without_requests_for_a_while`.
+    /// INVARIANT: meanwhile no page costs a request. Tested by
+    /// `a_base_that_wakes_is_read_without_requests_for_a_while`.
     pub async fn wake(&self, at: &Checkpoint) {
-        // INVARIANT: also the wait for others' attempts ends: each miss makes such a task, as long as the store hangs. Tested by
-        // `waking_ends_in_time_where_the_store_hangs`.
+        // INVARIANT: the timeout also covers the wait for other tasks that open the reader. While the store
+        // hangs, every miss spawns such a task. Tested by `waking_ends_in_time_where_the_store_hangs`.
         let Ok(Ok(reader)) = timeout(self.0.options.read_timeout, self.reader(at)).await else {
             return;
         };

@@ -1,4 +1,4 @@
-//! One checkpoint, open for reading. Pinned: it polls nothing, has no task, and dropping it closes it.
+//! A [`Reader`] reads one checkpoint. It does not poll and has no task, and dropping it closes it.
 
 use super::bases::{Bases, Inner, bounded};
 use super::format::{self, Damage, Header, StoredPage};
@@ -50,7 +50,7 @@ impl Reader {
         &self.objects
     }
 
-    /// Where its tables are, and about how many bytes they have.
+    /// Returns the paths of the checkpoint's tables and their approximate total size.
     pub(super) fn tables(&self) -> (Vec<Path>, u64) {
         let manifest = self.slate.manifest();
         let paths = PathResolver::new(Bases::path(self.at.database, self.at.epoch), &manifest);

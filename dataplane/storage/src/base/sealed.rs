@@ -1,13 +1,14 @@
-//! A checksum around the objects that SlateDB keeps without one: manifests and states of compactions.
+//! Adds a checksum to the objects that SlateDB stores without one: manifests and compaction states.
 //!
-//! SlateDB checks the blocks of its tables, and pages have a checksum of their own. A manifest has neither: a flipped bit
-//! in it can drop a table from the list, and then an *older* image of a page, whose checksum is right, would be served. So
-//! these objects get a trailer on the way out, which is checked and cut off on the way in.
+//! SlateDB verifies table blocks, and pages have their own checksum, but a manifest has neither. A flipped
+//! bit in it can drop a table from the list, and a reader would then get an *older* page image with a valid
+//! checksum. So [`Sealed`] appends a trailer to these objects on write, and verifies and strips it on read.
 //!
-//! Format: content, XXH3-64 of path and content (8 bytes, big-endian), `orion-1\n` (8 bytes). The path is in it because
-//! manifests are consecutive versions of one thing: one copied under another number would pass otherwise.
+//! Format: content, XXH3-64 of path and content (8 bytes, big-endian), `orion-1\n` (8 bytes). The checksum
+//! covers the path, so that a manifest that was copied to another number fails verification.
 //!
-//! LIMIT: other tools of SlateDB do not read these manifests. Sizes in lists include the trailer; nobody looks at them.
+//! LIMIT: other SlateDB tools cannot read these manifests. Sizes in listings include the trailer, but are
+//! unused.
 
 use crate::store::Corruption;
 use async_trait::async_trait;
@@ -40,10 +41,11 @@ impl Sealed {
         Arc::new(Sealed { objects, is_closed })
     }
 
-    /// From now on manifests go nowhere, as if the process had died. For a writer that is closed: SlateDB would write one more, which has no
-    /// checkpoint that anybody heard of, and logs an error if it cannot.
+    /// Discards all later manifest writes, as if the process had died. A closing SlateDB writer would write
+    /// one more manifest, which holds no checkpoint in use, and logs an error if that fails.
     ///
-    /// INVARIANT: a writer's end leaves no object: its database may have been purged meanwhile. Tested by `a_writer_that_is_closed_writes_nothing`.
+    /// INVARIANT: closing a writer creates no object, because its database may have been purged meanwhile.
+    /// Tested by `a_writer_that_is_closed_writes_nothing`.
     pub(super) fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
     }
@@ -52,8 +54,8 @@ impl Sealed {
         self.is_closed.load(Ordering::Relaxed)
     }
 
-    /// INVARIANT: a closed writer uploads no table. Without a WAL, SlateDB repeats a failed upload for ever and
-    /// keeps its memtables, unless the error is of this kind. Tested by
+    /// INVARIANT: a closed writer uploads no table. Without a WAL, SlateDB retries a failed upload forever
+    /// and keeps its memtables, unless the error is of this kind. Tested by
     /// `a_writer_that_was_given_up_stops_uploading`.
     fn check_open(&self) -> Result<()> {
         match self.is_closed() {

@@ -1,12 +1,14 @@
-//! The writer of one base: the hands of a materialization.
+//! The [`Writer`] of one base, through which a materialization stores its changes.
 //!
-//! Order of use: [`Bases::writer`] (fences), the caller's barrier, pages and deletions, records, the header,
-//! [`Writer::checkpoint`]. Writes go to memory and, once they fill a table, to the object store; nobody sees any of it until
-//! the checkpoint is made. A writer that failed or timed out is spent: what it wrote may or may not be there, and only a
-//! new one, after a new barrier, can tell.
+//! The order of use is: [`Bases::writer`] (which fences), the caller's barrier, pages and deletions, records,
+//! the header, and [`Writer::checkpoint`]. Writes are buffered in memory and uploaded once they fill a table.
+//! Readers see none of them until the checkpoint exists. A writer that failed or timed out is unusable
+//! ([`Error::Spent`]). Its writes may or may not be stored, and only a new writer after a new barrier can
+//! tell.
 //!
-//! LIMIT: a flush of SlateDB waits for ever when there are too many new tables, and so do writes behind it. So before
-//! each batch and each flush the tables are counted, and merged first if there is not ample room.
+//! LIMIT: with too many unmerged tables, a SlateDB flush blocks forever, and so do later writes. So the
+//! writer counts the tables before each batch and each flush, and merges first if there are [`TABLES_HIGH`]
+//! or more.
 
 use super::bases::{Bases, bounded, bounded_upload};
 use super::blocks::Blocks;
@@ -29,14 +31,13 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// SlateDB's limit on new tables, at which it would stop without an error. Far above any count that this module lets
-/// come up.
+/// SlateDB's limit on unmerged tables, at which it blocks without an error. This module stays far below it.
 const TABLES_LIMIT: usize = 256;
 
-/// New tables at which a writer merges by itself before it goes on, whatever the caller does.
+/// The number of unmerged tables at which a writer merges before it continues.
 pub(super) const TABLES_HIGH: usize = 64;
 
-/// How often a writer that waits for a merge looks whether there is room.
+/// How often a writer that waits for a merge counts the tables again.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Bytes of values in one batch; a batch is copied as a whole on its way into the memtable.
@@ -45,7 +46,7 @@ const BATCH_BYTES: usize = 1 << 20;
 /// Expired records that are deleted together.
 const EXPIRED_AT_ONCE: usize = 1000;
 
-/// Bytes of a table that hold so many, with keys of the usual length.
+/// The bytes of a table that hold [`EXPIRED_AT_ONCE`] keys of the usual length.
 const EXPIRED_READ_AHEAD: usize = 128 << 10;
 
 /// Records that are read at once: each may be a request.
@@ -61,9 +62,9 @@ pub struct Writer {
     bases: Bases,
     database: DatabaseId,
     epoch: Epoch,
-    /// Checkpoints there are: found when opening, or made since. SlateDB's own view lags behind what was made.
+    /// The checkpoints that were found at opening or created since. SlateDB's own view lags behind.
     checkpoints: Vec<Kept>,
-    /// Number of the manifest that the newest checkpoint holds: it must be in the object store as long as that.
+    /// The number of the newest checkpoint's manifest, which must exist as long as that checkpoint does.
     anchor: Option<u64>,
     spent: bool,
 }
@@ -103,7 +104,7 @@ impl Writer {
         })
     }
 
-    /// Whose base this is.
+    /// The database that this base belongs to.
     pub fn database(&self) -> DatabaseId {
         self.database
     }
@@ -139,16 +140,16 @@ impl Writer {
         self.write(batch).await
     }
 
-    /// Deletes the pages above `page_count` that a database of `old_page_count` pages may have had. Besides, pages
-    /// that a shrink in between removed, and that exist again without having been written since, must be deleted with
-    /// [`Writer::delete_pages`].
+    /// Deletes the pages above `page_count` that a database of `old_page_count` pages may have had. The
+    /// caller must also use [`Writer::delete_pages`] for pages that an intermediate shrink removed, and that
+    /// exist again without having been written.
     pub async fn delete_pages_above(&mut self, page_count: u32, old_page_count: u32) -> Result<(), Error> {
         let removed = page_count.saturating_add(1)..=old_page_count;
         self.delete_pages(removed.filter_map(PageNo::new)).await
     }
 
-    /// Writes a record, which expires at `expires_at_ms` (milliseconds since 1970, 0 for never). Its key is at
-    /// most 64 KiB less ten bytes.
+    /// Writes a record that expires at `expires_at_ms` (milliseconds since 1970, 0 for never). Its key is at
+    /// most 64 KiB minus ten bytes.
     pub async fn put_record(&mut self, key: &[u8], expires_at_ms: u64, content: &[u8]) -> Result<(), Error> {
         let mut batch = Batch::default();
         let value = format::encode_record(key, expires_at_ms, content);
@@ -160,11 +161,12 @@ impl Writer {
         self.write(batch).await
     }
 
-    /// Deletes the records whose time was over at `now_ms`; that of none was before `earliest_ms`. Reads the object store.
+    /// Deletes the records that have expired at `now_ms`. No record expires before `earliest_ms`. This reads
+    /// the object store.
     ///
-    /// INVARIANT: what was deleted before is not read again. Its tombstones stay until all tables are merged, in a large database for ever: after some
-    /// days of keyed writes a scan of them outlasted its time, and nothing was materialized any more. Tested by
-    /// `expired_records_cost_no_more_after_many_days`.
+    /// INVARIANT: keys that were deleted earlier are not scanned again. Their tombstones stay until all
+    /// tables are merged, which may be never in a large database. Scanning them would eventually time out and
+    /// block all materializations. Tested by `expired_records_cost_no_more_after_many_days`.
     pub async fn delete_expired_records(&mut self, earliest_ms: u64, now_ms: u64) -> Result<(), Error> {
         let mut from = Bound::Included(format::expiry_key(earliest_ms, &[]));
         loop {
@@ -185,14 +187,14 @@ impl Writer {
         }
     }
 
-    /// Some, as long as there are any.
+    /// Counts the expired records, up to one batch.
     #[cfg(test)]
     pub(super) async fn expired(&mut self, now_ms: u64) -> usize {
         let all = Bound::Included(format::expiry_key(0, &[]));
         self.expired_records(all, now_ms).await.expect("read").len()
     }
 
-    /// Keys of the first expiries that are over.
+    /// Returns the next batch of expiry keys whose time has passed.
     async fn expired_records(&mut self, from: Bound<Bytes>, now_ms: u64) -> Result<Vec<Bytes>, Error> {
         let keys = (
             from,
@@ -219,8 +221,8 @@ impl Writer {
         self.spend_on_failure(scanned)
     }
 
-    /// Whether the record that is there now is over: it may be a newer one than its expiry was written for. One that is
-    /// damaged is left to whoever reads it.
+    /// Checks for each expiry key whether the current record has expired. The record may be newer than the
+    /// key. A damaged record is kept, so that its reader gets the error.
     async fn check_records(&mut self, expired: Vec<Bytes>, now_ms: u64) -> Result<Vec<(Bytes, bool)>, Error> {
         let slate = &self.slate;
         let check = |expiry: Bytes| async move {
@@ -230,7 +232,7 @@ impl Writer {
             let is_over = record.is_some_and(|expires_at_ms| expires_at_ms <= now_ms);
             Ok((expiry, is_over))
         };
-        // Neighbours one after the other: at once each of them would ask for the block that they share.
+        // Read neighbouring keys sequentially. Concurrent reads would each request the block that they share.
         let rows = expired.chunks(expired.len().div_ceil(READS_AT_ONCE).max(1));
         let rows = rows.map(|row| stream::iter(row.to_vec()).then(&check).boxed());
         let checks = stream::select_all(rows).try_collect();
@@ -254,15 +256,16 @@ impl Writer {
         self.write(batch).await
     }
 
-    /// Makes everything written so far durable, and a checkpoint `e<epoch>-v<version>` of it that never expires.
+    /// Makes all writes durable and creates a checkpoint `e<epoch>-v<version>` that never expires.
     ///
-    /// [`Error::Fenced`] if another writer was opened meanwhile: then nothing of this became visible to anybody.
-    /// [`Error::Corrupt`] if what the base had before is not in the object store any more.
+    /// Returns [`Error::Fenced`] if another writer was opened meanwhile. None of the writes became visible
+    /// then. Returns [`Error::Corrupt`] if the base's earlier content is no longer in the object store.
     ///
-    /// INVARIANT: a checkpoint is made only of a base that was seen just before. SlateDB knows it from memory,
-    /// and into an emptied bucket it would write a manifest that names tables which do not exist; the log would then give up
-    /// what it has. Tested by `a_base_that_is_wiped_under_its_writer_is_not_built_upon`. (A table that is missing alone
-    /// is found by who reads it.)
+    /// INVARIANT: the writer checks that the base still exists just before it creates a checkpoint. SlateDB
+    /// works from memory, and would write a manifest with missing tables into an emptied bucket. The log
+    /// would then discard its copy of the data. Tested by
+    /// `a_base_that_is_wiped_under_its_writer_is_not_built_upon`. (A single missing table is detected only
+    /// when it is read.)
     pub async fn checkpoint(&mut self, version: Version) -> Result<Checkpoint, Error> {
         self.free_memory(TABLES_HIGH).await?;
         let seen = self.see().await;
@@ -289,7 +292,7 @@ impl Writer {
         Ok(made)
     }
 
-    /// Looks for the newest checkpoint's manifest. One request.
+    /// Checks that the newest checkpoint's manifest exists. One request.
     async fn see(&mut self) -> Result<(), Error> {
         let Some(number) = self.anchor else {
             return Ok(());
@@ -302,25 +305,28 @@ impl Writer {
                 what: format!("manifest {number} is gone: the base was deleted while it was in use"),
                 source: None,
             }),
-            // Garbled on its way, or damaged: something is there. What it is matters to who reads it.
+            // The manifest is damaged or was corrupted in transit, but it exists. Readers will report any
+            // damage.
             Err(Error::Corrupt { .. }) => Ok(()),
             Err(error) => Err(error),
         }
     }
 
-    /// The checkpoints of this base, oldest first, except what others gave up since this writer was opened. Asks nobody.
+    /// Returns the checkpoints of this base, oldest first, without a request. Deletions by others since this
+    /// writer was opened are not reflected.
     pub fn checkpoints(&self) -> Vec<Checkpoint> {
         self.checkpoints.iter().map(|kept| kept.checkpoint).collect()
     }
 
-    /// The log named another one in the place of this.
+    /// Records that the log has replaced `at` with another checkpoint.
     pub fn replaced(&mut self, at: &Checkpoint) {
         for kept in self.checkpoints.iter_mut().filter(|kept| kept.checkpoint == *at) {
             kept.replaced_ms = now_ms();
         }
     }
 
-    /// Those of them that there is a newer one than for [`Options::outdated_for`](super::Options), whoever made them.
+    /// Returns the checkpoints that have had a successor for [`Options::outdated_for`](super::Options),
+    /// whichever node created them.
     pub fn outdated(&self) -> Vec<Checkpoint> {
         let before = now_ms().saturating_sub(self.bases.0.options.outdated_for.as_millis() as u64);
         let and_next = self.checkpoints.iter().zip(self.checkpoints.iter().skip(1));
@@ -328,14 +334,14 @@ impl Writer {
         outdated.map(|(kept, _)| kept.checkpoint).collect()
     }
 
-    /// Gives up a checkpoint of this base; see [`Bases::delete_checkpoint`].
+    /// Deletes a checkpoint of this base; see [`Bases::delete_checkpoint`].
     pub async fn delete_checkpoint(&mut self, at: &Checkpoint) -> Result<(), Error> {
         self.bases.delete_checkpoint(at).await?;
         self.checkpoints.retain(|known| known.checkpoint != *at);
         Ok(())
     }
 
-    /// Whether there are enough new tables for a merge to pay. Asks nobody.
+    /// Whether enough tables are unmerged for a merge to be worthwhile. Sends no request.
     pub fn needs_compaction(&self) -> bool {
         self.tables() >= self.bases.0.options.tables_max
     }
@@ -345,13 +351,13 @@ impl Writer {
         self.slate.manifest().l0().len()
     }
 
-    /// Into which tables were merged.
+    /// The number of sorted runs.
     #[cfg(test)]
     pub(super) fn runs(&self) -> usize {
         self.slate.manifest().compacted().len()
     }
 
-    /// Of all tables, about.
+    /// The approximate size of all tables.
     pub fn bytes(&self) -> u64 {
         let manifest = self.slate.manifest();
         let new = manifest.l0().iter().map(|table| table.estimate_size());
@@ -359,7 +365,7 @@ impl Writer {
             .sum()
     }
 
-    /// Merges tables until nothing is left to merge, and learns of it.
+    /// Merges tables until nothing is left to merge, and reloads the manifest.
     pub async fn compact(&mut self) -> Result<(), Error> {
         let bases = self.bases.clone();
         let _guard = bases.0.merging.lock(self.database).await;
@@ -367,7 +373,7 @@ impl Writer {
         self.refresh().await
     }
 
-    /// Learns of what was merged.
+    /// Reloads the manifest, to see the result of merges.
     async fn refresh(&mut self) -> Result<(), Error> {
         let refresh = bounded(
             self.base(),
@@ -413,7 +419,8 @@ impl Writer {
         self.spend_on_failure(written.map(|_| ()))
     }
 
-    /// See LIMIT at the head.
+    /// Merges, or waits for a merge, if at least `tables` tables are unmerged. See the LIMIT in the module
+    /// head.
     async fn free_memory(&mut self, tables: usize) -> Result<(), Error> {
         if self.spent {
             return Err(Error::Spent);
@@ -422,7 +429,7 @@ impl Writer {
             let bases = self.bases.clone();
             let guard = bases.0.merging.lock(self.database);
             let guard = tokio::time::timeout(POLL_INTERVAL, guard).await;
-            // Somebody merges, or did: there may be room already.
+            // Another task may have merged enough tables by now.
             self.refresh().await?;
             if guard.is_ok() && self.tables() >= tables {
                 compaction::compact(&bases, self.base(), Tables::Due).await?;
@@ -446,8 +453,8 @@ impl Writer {
     }
 }
 
-/// SlateDB's tasks and what it holds in memory outlive its handle unless it is closed, and a writer that failed, or whose
-/// materialization was cancelled, is just dropped. Spawned without a supervisor: it ends by itself within the time-out.
+/// SlateDB's tasks and memory outlive its handle unless it is closed, and a failed or cancelled writer is
+/// simply dropped. The closing task needs no supervisor, because it ends within the timeout.
 impl Drop for Writer {
     fn drop(&mut self) {
         if self.objects.is_closed() {
@@ -471,7 +478,7 @@ struct Batch {
     bytes: usize,
 }
 
-/// A SlateDB that does nothing by itself.
+/// Settings that turn off all of SlateDB's background work.
 fn settings(options: &super::Options) -> Settings {
     Settings {
         flush_interval: None,

@@ -1,4 +1,4 @@
-//! Page images of all databases of the node, up to a limit in bytes.
+//! The [`PageCache`] holds page images of all databases of the node, up to a limit in bytes.
 
 use super::disk_cache::DiskCache;
 use orion_api::{DatabaseId, Epoch, Version};
@@ -8,11 +8,12 @@ use quick_cache::{DefaultHashBuilder, Lifecycle, OptionsBuilder, Weighter};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The part of a full cache for pages that were used again. The rest holds what was read ahead until its reader comes to it: in the
-/// library's 3 % six scans at once pushed out each other's pages, and took six times the requests.
+/// The fraction of a full cache for pages that were used more than once. The rest holds read-ahead pages
+/// until they are read. With the library's default of 3 % for those, concurrent scans evict each other's
+/// pages.
 const HOT: f64 = 0.8;
 
-/// One content for ever: the page as the version left it.
+/// Identifies a page as one version wrote it. The content for a key never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Key {
     pub(super) database: DatabaseId,
@@ -42,7 +43,8 @@ impl Weighter<Key, Image> for Bytes {
     }
 }
 
-/// Where what is pushed out goes. Not what is removed: versions that nobody asks for any more would be most of it.
+/// Passes evicted pages to the disk cache. Removed pages are not passed on, because obsolete versions would
+/// fill most of it.
 #[derive(Clone, Debug)]
 struct Below(Option<Arc<DiskCache>>);
 
@@ -71,7 +73,7 @@ impl PageCache {
         PageCache::over(bytes_max, None)
     }
 
-    /// The same, which leaves to `disk` what it has no room for.
+    /// A cache of at most `bytes_max` that evicts pages to `disk`.
     pub fn over(bytes_max: u64, disk: Option<Arc<DiskCache>>) -> PageCache {
         let expected = (bytes_max / 4224).clamp(16, 1 << 20) as usize;
         let options = OptionsBuilder::new()
@@ -96,16 +98,17 @@ impl PageCache {
         found
     }
 
-    /// Whether that is there. It counts as no use of it.
+    /// Whether the image is in memory. This does not count as a use.
     pub(super) fn has(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version) -> bool {
         self.images.contains_key(&Key::new(of, no, version))
     }
 
-    /// The same in memory or on the disk.
+    /// Whether the image is in memory or in the disk cache.
     pub(super) fn has_anywhere(&self, key: Key) -> bool {
         self.images.contains_key(&key) || self.disk().is_some_and(|disk| disk.has(key))
     }
 
+    /// The disk cache that receives evicted pages, if there is one.
     pub fn disk(&self) -> Option<&Arc<DiskCache>> {
         self.disk.as_ref()
     }
@@ -115,12 +118,12 @@ impl PageCache {
         self.images.insert(Key::new(of, no, version), image);
     }
 
-    /// Lets go of an image, if it is there.
+    /// Removes an image, if it is cached.
     pub fn remove(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version) {
         self.images.remove(&Key::new(of, no, version));
     }
 
-    /// Bytes that it has room for.
+    /// The capacity in bytes.
     pub(super) fn capacity(&self) -> u64 {
         self.images.capacity()
     }

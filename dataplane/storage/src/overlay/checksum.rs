@@ -1,4 +1,4 @@
-//! A database's pages at one version, in one number: what members compare.
+//! A checksum of all pages of a database at one version, which members compare to detect divergence.
 //!
 //! XXH3-64 over the page size and page count (4 bytes each, big-endian) and, for each page in order, the
 //! [`checksum`](orion_core::page::checksum) of its image (8 bytes, big-endian).
@@ -9,7 +9,7 @@ use orion_core::page::{Checksum, checksum};
 use std::sync::Arc;
 use xxhash_rust::xxh3::Xxh3;
 
-/// The number of `snapshot`.
+/// Computes the checksum of `snapshot`.
 pub async fn sum(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>) -> Result<Checksum, WalkError> {
     let (extent, database) = (snapshot.extent, snapshot.database);
     let mut sum = Xxh3::new();

@@ -1,7 +1,9 @@
-//! What the differences of an overlay are made against, where no cache has it: after a restart, or on a new leader.
+//! Fetches the base images that an overlay's deltas apply to, when no cache has them. This happens after a
+//! restart or on a new leader.
 //!
-//! INVARIANT: many are asked for at once. One after the other, a thousand changed rows of a large database kept it from being materialized for
-//! two minutes, in which its overlay filled up. Tested by `what_cold_differences_need_is_read_at_once`.
+//! INVARIANT: the images are requested concurrently. Sequential requests for a thousand changed rows could
+//! delay a materialization for minutes, while the overlay fills up. Tested by
+//! `what_cold_differences_need_is_read_at_once`.
 
 use super::{Pages, Snapshot};
 use crate::base::Checkpoint;
@@ -9,15 +11,16 @@ use futures::{StreamExt, stream};
 use orion_core::page::{Image, PageNo};
 use std::collections::HashMap;
 
-/// LIMIT: such requests of a node at a time.
+/// LIMIT: concurrent requests of this kind per node.
 pub(super) const AT_ONCE: usize = 64;
 
-/// A request counts once for each so many bytes. On a slow link 64 spans would run out of their time together, and clients' reads with them.
+/// A request takes one permit per this many bytes. On a slow link, 64 whole spans would all time out, and so
+/// would clients' reads.
 const REQUEST_BYTES: u64 = 64 << 10;
 
 impl Pages {
-    /// The images of those of the `changed` pages, which are in order, that need the object store. It ends at the first failure: who reads the
-    /// others one by one learns what that was.
+    /// Returns the images of those `changed` pages that need the object store. `changed` must be sorted. This
+    /// stops at the first failure, which the caller sees when it reads the remaining pages one by one.
     pub async fn cold(
         &self,
         snapshot: &Snapshot,
@@ -53,7 +56,7 @@ impl Pages {
         })
     }
 
-    /// By one request.
+    /// Reads the `wanted` pages with one request.
     async fn read_cold(
         &self,
         snapshot: &Snapshot,
@@ -73,7 +76,7 @@ impl Pages {
             }
         };
         let stored = self.waits.bounded_without_thread(read).await.ok()?.ok()?;
-        // Each at once: a cache that is full keeps little of what is new.
+        // Resolve each page right away, because a full cache soon evicts new entries.
         let resolved = stored.iter().filter(|(no, _)| wanted.binary_search(no).is_ok());
         let resolved = resolved.filter_map(|page| {
             self.keep_stored(snapshot, std::slice::from_ref(page));

@@ -1,12 +1,19 @@
-//! Pages that the page cache has pushed out, on the local disk: where the object store is far away, each would cost a request.
+//! A cache on the local disk for pages that the page cache has evicted. With a remote object store, each of
+//! them would otherwise cost a request.
 //!
-//! One file without a name is a ring of *segments*, each written at once over the oldest; where a page lies is known in memory only. So it begins empty
-//! at each start, and nothing that a process has left can be taken for a page of another history. Keys are the page cache's, and exact for ever.
+//! The [`DiskCache`] is one unnamed file, used as a ring of *segments*. [`Ring`] writes a whole segment at a
+//! time over the oldest one. The index is only in memory, so the cache is empty after each start and cannot
+//! serve a page of another history. It uses the page cache's keys, whose content never changes.
 //!
-//! INVARIANT: no page comes back without its checksum, which never left memory. A disk that fails costs requests and nothing else. Tested by
-//! `a_page_that_was_damaged_on_the_disk_is_not_served` and `what_the_disk_does_not_take_is_let_go`.
-//! INVARIANT: it leaves [`RESERVE`] of the file system to the log, and gives back what is missing of that within a second. Tested by `it_gives_its_room_to_the_log`.
-//! LIMIT: in memory are [`WAITING_SEGMENTS`], and about 45 bytes for each page. Tested by `pages_wait_for_the_disk_up_to_a_limit`.
+//! INVARIANT: every page that is read back is verified against a checksum that stayed in memory. A failing
+//! disk only costs requests. Tested by `a_page_that_was_damaged_on_the_disk_is_not_served` and
+//! `what_the_disk_does_not_take_is_let_go`.
+//!
+//! INVARIANT: the cache leaves [`RESERVE`] of the file system to the log, and shrinks within a second when
+//! less is free. Tested by `it_gives_its_room_to_the_log`.
+//!
+//! LIMIT: memory holds up to [`WAITING_SEGMENTS`], and about 45 bytes per page. Tested by
+//! `pages_wait_for_the_disk_up_to_a_limit`.
 
 use super::cache::Key;
 use crate::store::InPieces;
@@ -23,16 +30,16 @@ use std::time::Duration;
 
 const SEGMENT_BYTES: u64 = 4 << 20;
 
-/// So many may wait to be written. What is pushed out beyond that is let go.
+/// How many segments of pages may wait to be written. Further evicted pages are dropped.
 const WAITING_SEGMENTS: u64 = 8;
 
-/// Of the file, for a smaller page too: that bounds their number.
+/// The least space that a page takes in the file. This bounds the number of small pages.
 const BLOCK_BYTES: u64 = 4096;
 
 /// What log and local snapshots need with the default limits.
 const RESERVE: u64 = 3 << 30;
 
-/// How often it looks at the room of the file system.
+/// How often the free space of the file system is checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The node's cache of pages on its disk.
@@ -41,7 +48,8 @@ pub struct DiskCache {
     file: File,
     segment_bytes: u64,
     segments_max: u64,
-    /// Of keys: whole ones would be most of the index. It is secret, so that no client can make two meet.
+    /// Hashes the keys, which would otherwise be most of the index. The seed is secret, so that clients
+    /// cannot cause collisions.
     hasher: RandomState,
     state: Mutex<State>,
     segment_waits: Condvar,
@@ -49,9 +57,11 @@ pub struct DiskCache {
 
 #[derive(Debug, Default)]
 struct State {
-    /// By the hash of the key. No hash table: all who read would wait while one of a million pages grows.
+    /// The index, by key hash. It is not a hash table, because resizing one with a million pages would block
+    /// all readers.
     places: BTreeMap<u64, Place>,
-    /// In the order of a scan, which the system then reads ahead.
+    /// Pages that wait to be written. They are sorted in scan order, so that the kernel's read-ahead helps
+    /// later.
     waiting: BTreeMap<Key, Image>,
     waiting_bytes: u64,
     counts: Counts,
@@ -63,16 +73,16 @@ struct Place {
     checksum: Checksum,
 }
 
-/// What a disk cache has, and has done.
+/// The size and the counters of a disk cache.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Of its file.
+    /// The size of the file.
     pub bytes: u64,
-    /// What that may grow to, by its limit and the room of the file system.
+    /// The size that the file may reach, given its limit and the free space of the file system.
     pub capacity_bytes: u64,
     pub hits: u64,
     pub misses: u64,
-    /// Pages that did not come back as they were, and segments that were not written.
+    /// Pages that could not be read back intact, and segments that could not be written.
     pub errors: u64,
 }
 
@@ -86,7 +96,8 @@ fn stored_size_of(image: &Image) -> u64 {
 }
 
 impl DiskCache {
-    /// Of at most `bytes_max`, in the file system of `directory`. Its thread ends when nobody else has it.
+    /// Starts a cache of at most `bytes_max` in the file system of `directory`. Its thread ends when the last
+    /// other reference is dropped.
     pub fn start(directory: &Path, bytes_max: u64) -> io::Result<Arc<DiskCache>> {
         let mut ring = Ring::new(tempfile::tempfile_in(directory)?, bytes_max, SEGMENT_BYTES);
         ring.check_free_space();
@@ -126,7 +137,7 @@ impl DiskCache {
             Some(_) => state.counts.hits += 1,
             None => state.counts.misses += 1,
         }
-        // Else its segment was used again meanwhile.
+        // If the index entry has changed, the segment was reused meanwhile, which is not an error.
         if found.is_none() && place.is_some() && state.places.get(&hash).copied() == place {
             state.places.remove(&hash);
             state.counts.errors += 1;
@@ -146,11 +157,12 @@ impl DiskCache {
         state.places.contains_key(&hash) || state.waiting.contains_key(&key)
     }
 
-    /// Bytes that it would take now without letting any go.
+    /// The bytes that the cache can accept now without dropping pages.
     pub(super) fn takes_bytes(&self) -> u64 {
         (WAITING_SEGMENTS * self.segment_bytes).saturating_sub(self.state.lock().waiting_bytes)
     }
 
+    /// The current size and counters.
     pub fn counts(&self) -> Counts {
         self.state.lock().counts
     }
@@ -158,18 +170,19 @@ impl DiskCache {
 
 /// Writes the file.
 pub struct Ring {
+    /// The cache that this ring writes for.
     pub cache: Arc<DiskCache>,
     /// Of each segment of the file, the hashes of what was written there.
     segments: Vec<Vec<u64>>,
     /// The segment that is written next.
     next: usize,
-    /// As many as there may be, by the last look.
+    /// How many segments the file may have, according to the last check of free space.
     room: usize,
     errors_told: u64,
 }
 
 impl Ring {
-    /// It takes nothing before [`Ring::fit`].
+    /// Creates a ring, which accepts no pages until [`Ring::fit`] is called.
     pub fn new(file: File, bytes_max: u64, segment_bytes: u64) -> Ring {
         let cache = DiskCache {
             file,
@@ -207,7 +220,7 @@ impl Ring {
         self.fit(system.map_or(0, |system| system.f_bavail.saturating_mul(system.f_frsize)));
     }
 
-    /// Becomes smaller if the file system has too few `free_bytes`, and learns how large it may be.
+    /// Computes the capacity from the file system's `free_bytes`, and shrinks the file if it is too large.
     pub fn fit(&mut self, free_bytes: u64) {
         let segment_bytes = self.cache.segment_bytes;
         let spare = free_bytes.saturating_add(self.bytes()).saturating_sub(RESERVE);
@@ -227,9 +240,10 @@ impl Ring {
         self.segments.len() as u64 * self.cache.segment_bytes
     }
 
-    /// A segment's worth of what waits. False if there is not so much.
+    /// Writes one segment of waiting pages. Returns false if less than a segment is waiting.
     ///
-    /// The lock is taken for one page at a time: who pushes one out may be a thread that serves connections.
+    /// The lock is taken for one page at a time, because a thread that evicts a page may also serve
+    /// connections.
     pub fn write_next(&mut self) -> bool {
         let Some(pages) = self.next_pages() else {
             return false;
@@ -288,7 +302,7 @@ impl Ring {
         Ok(())
     }
 
-    /// Forgets what lies in a segment, but for pages that lie in another one by now.
+    /// Removes a segment's pages from the index, except those that are now in another segment.
     fn clear(&mut self, segment: usize) {
         let is_here = |place: &Place| place.offset / self.cache.segment_bytes == segment as u64;
         for hash in std::mem::take(&mut self.segments[segment]) {
@@ -299,7 +313,7 @@ impl Ring {
         }
     }
 
-    /// Each time that they have doubled.
+    /// Logs a warning each time the error count has doubled.
     fn tell_of_errors(&mut self) {
         let errors = self.cache.counts().errors;
         if errors > 2 * self.errors_told {
@@ -319,7 +333,7 @@ mod tests {
     use orion_core::page::PageNo;
     use std::ops::RangeInclusive;
 
-    /// Of four pages.
+    /// A segment of four pages.
     const SEGMENT: u64 = 4 * BLOCK_BYTES;
     const PAGE: usize = 1024;
 

@@ -1,14 +1,14 @@
-//! How many records are still to be relied on: counted by when their time is over.
+//! [`Expiries`] counts a database's records by expiry time.
 //!
-//! Part of a database's state, the same on every member: a commit adds its records, a materialization that
-//! deleted those whose time was over (by the clock of the leader that made it) takes them away. So counting
-//! needs neither the records nor the object store.
+//! The counts are part of the database's state and equal on every member. A commit adds its records. A
+//! materialization subtracts the expired records that it deleted, by the clock of the leader that ran it. So
+//! counting needs neither the records nor the object store.
 //!
-//! LIMIT: an entry for each time that differs; who writes records rounds their times.
+//! LIMIT: there is one entry per distinct time, so writers of records round their expiry times.
 
 use imbl::OrdMap;
 
-/// Records by the time after which nobody may rely on them, in milliseconds since 1970.
+/// The number of records for each expiry time, in milliseconds since 1970.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expiries {
     by_time: OrdMap<u64, u64>,
@@ -16,7 +16,7 @@ pub struct Expiries {
 }
 
 impl Expiries {
-    /// A record was written. One without an end is not counted.
+    /// Counts `many` new records. Records that never expire are not counted.
     pub fn add(&mut self, expires_at_ms: u64, many: u64) {
         if expires_at_ms > 0 {
             *self.by_time.entry(expires_at_ms).or_default() += many;
@@ -24,7 +24,7 @@ impl Expiries {
         }
     }
 
-    /// Those whose time was over at `now_ms` are gone.
+    /// Removes the records that have expired at `now_ms`.
     pub fn forget(&mut self, now_ms: u64) {
         let (_, at, later) = self.by_time.split_lookup(&now_ms);
         let gone = at.unwrap_or(0) + self.over(now_ms.saturating_sub(1));
@@ -32,22 +32,22 @@ impl Expiries {
         self.all -= gone;
     }
 
-    /// Records whose time is not over at `now_ms`.
+    /// The number of records that have not expired at `now_ms`.
     pub fn live(&self, now_ms: u64) -> u64 {
         self.all - self.over(now_ms)
     }
 
-    /// Records whose time is over at `now_ms`.
+    /// The number of records that have expired at `now_ms`.
     pub fn over(&self, now_ms: u64) -> u64 {
         self.by_time.range(..=now_ms).map(|(_, many)| many).sum()
     }
 
-    /// When the first one's time is over.
+    /// The earliest expiry time.
     pub fn earliest(&self) -> Option<u64> {
         self.by_time.get_min().map(|(time, _)| *time)
     }
 
-    /// Times with how many records end then.
+    /// Each expiry time with its number of records.
     pub fn iter(&self) -> impl Iterator<Item = (u64, u64)> {
         self.by_time.iter().map(|(time, many)| (*time, *many))
     }

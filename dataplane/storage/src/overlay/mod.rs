@@ -1,24 +1,24 @@
-//! Versions of a database that are committed but not yet in the object store, and how a page of a version
-//! is found.
+//! The overlay holds the versions of a database that are committed but not yet in the object store, and finds
+//! the pages of a version.
 //!
-//! A [`Snapshot`] is one immutable version. Applying a commit makes the next one, which shares everything
-//! that did not change with the one before; readers that hold an old one keep exactly that. Nothing here
-//! locks, and nothing waits, but for [`Pages::page`], which may read the object store and is called on SQL
-//! threads.
+//! A [`Snapshot`] is one immutable version. Applying a commit creates the next snapshot, which shares all
+//! unchanged data with the previous one. Readers keep the snapshot that they hold. Snapshots need no locks
+//! and never block. [`Pages::page`] may block on the object store, and is called on SQL threads.
 //!
 //! # How a page is found
 //! 1. A page above the version's page count does not exist.
-//! 2. The snapshot has a [`Slot`] for the page if it changed since the checkpoint: an image or a difference.
-//! 3. Without a slot: above `base_limit` (the fewest pages that any version since the checkpoint had) it is
-//!    zeros, because what the base holds there was cut off; else the base as of the checkpoint has it.
+//! 2. If the page changed since the checkpoint, the snapshot has a [`Slot`] for it, with an image or a delta.
+//! 3. A page without a slot is read from the base at the checkpoint, unless it is above `base_limit`, the
+//!    lowest page count since the checkpoint. Such a page was truncated, and reads as zeros.
 //!
-//! Images are cached for the node under (database, epoch, page, version that wrote it). That key names
-//! exactly one content for ever, so nothing in the cache is ever invalid. What memory has no room for goes to the local disk, where the
-//! object store is a remote one.
+//! The node caches images under the key (database, epoch, page, version that wrote it). The content for a key
+//! never changes, so the cache needs no invalidation. With a remote object store, images that are evicted
+//! from memory go to the local disk.
 //!
-//! INVARIANT: applying a commit never reads the base and never waits for the object store: differences against
-//! it are kept as they came, and resolved at a read or at materialization.
-//! INVARIANT: an image is handed out only if its checksum is the one that was logged with it.
+//! INVARIANT: applying a commit never reads the base and never waits for the object store. Deltas against the
+//! base are kept as they are, and resolved by a read or a materialization.
+//!
+//! INVARIANT: an image is returned only if its checksum matches the one in the log.
 
 mod cache;
 mod checksum;

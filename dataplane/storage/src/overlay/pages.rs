@@ -1,4 +1,5 @@
-//! Getting the image of a page of a snapshot: cache, overlay, disk cache, base.
+//! [`Pages`] resolves a page of a snapshot to its image, from the overlay, the page cache, the disk cache or
+//! the base.
 
 use super::Expiries;
 use super::cache::{Key, PageCache};
@@ -25,20 +26,25 @@ use tokio_util::context::TokioContext;
 /// Bytes of an overlay that take a tenth of a millisecond to free.
 const DISCARD_FROM: u64 = 128 << 10;
 
-/// By then brief readers, the materializer and the writer of a busy database have let go of the version.
+/// By then, inline readers, the materializer and the writer of a busy database have released the version.
 const DISCARD_AFTER: Duration = Duration::from_millis(20);
 
-/// LIMIT: records that are read for those who hold no thread meanwhile. Each may have 256 KiB.
+/// LIMIT: concurrent record reads by async callers. Each record may have 256 KiB.
 const RECORDS_AT_ONCE: usize = 256;
 
 /// What reading a page needs besides the snapshot; one for the node.
 pub struct Pages {
+    /// The node's cache of page images.
     pub cache: PageCache,
+    /// The materialized pages in the object store.
     pub bases: Arc<Bases>,
+    /// The checkpoints that running walks still read.
     pub walked: Walked,
+    /// Filters of the record keys that each checkpoint may hold.
     pub stored_keys: StoredKeys,
+    /// Decides when a miss also reads neighbouring pages.
     pub read_ahead: ReadAhead,
-    /// None on a slow link.
+    /// Warms the disk cache in the background. `None` on a slow link.
     pub warming: Option<Arc<Warming>>,
     runtime: Handle,
     pub(super) waits: Waits,
@@ -56,6 +62,7 @@ impl std::fmt::Debug for Pages {
 }
 
 impl Pages {
+    /// Creates the node's page reader. Reads of the base run on `runtime` and fail after `base_timeout`.
     pub fn new(cache: PageCache, bases: Arc<Bases>, runtime: Handle, base_timeout: Duration) -> Pages {
         Pages {
             read_ahead: ReadAhead::new(cache.capacity()),
@@ -72,7 +79,7 @@ impl Pages {
         }
     }
 
-    /// The same, which fetch large databases into the disk cache if the link to the object store `is_fast`.
+    /// Enables warming of the disk cache for large databases, if the link to the object store `is_fast`.
     pub fn with_warming(self, is_fast: bool) -> Pages {
         Pages {
             warming: is_fast.then(Arc::default),
@@ -80,7 +87,7 @@ impl Pages {
         }
     }
 
-    /// Others of the same bases, which keep nothing.
+    /// Returns a reader of the same bases that caches no pages.
     pub fn without_cache(&self) -> Pages {
         let (bases, runtime) = (Arc::clone(&self.bases), self.runtime.clone());
         Pages::new(PageCache::new(0), bases, runtime, self.waits.longest)
@@ -91,7 +98,8 @@ impl Pages {
         self.read(snapshot, no, ReadMode::Blocking)
     }
 
-    /// The image of a page of `snapshot`, zeros where it was never written, as far as `patience` goes.
+    /// Returns the image of a page of `snapshot`, or zeros if it was never written. `read_mode` says whether
+    /// the read may block.
     pub fn read(&self, snapshot: &Snapshot, no: PageNo, read_mode: ReadMode) -> Result<Image, ReadError> {
         match snapshot.slot(no) {
             Some(slot) => self.slot_image(snapshot, no, slot, read_mode),
@@ -107,7 +115,7 @@ impl Pages {
         self.read(snapshot, no, ReadMode::NonBlocking).ok()
     }
 
-    /// Keeps the `images` that the proposer of a commit has, where the overlay of `after` has only differences.
+    /// Caches the `images` that the proposer of a commit has, for pages that `after` holds only as deltas.
     pub fn keep_new(&self, after: &Snapshot, images: &[(PageNo, Image)]) {
         for (no, image) in images
             .iter()
@@ -118,23 +126,26 @@ impl Pages {
         }
     }
 
-    /// Lets go of what a page was in `before`, because a commit changed it: nobody who begins now reads that, and whoever still
-    /// does has it made anew.
+    /// Removes a page's image in `before` from the cache, because a commit changed the page. New readers do
+    /// not need that image, and remaining readers rebuild it.
     ///
-    /// INVARIANT: what only the object store has besides the cache stays while reads, or differences against it, need it: the
-    /// object store may be away. Tested by `a_troubled_object_store_stops_only_writes_and_only_at_the_limit`.
+    /// INVARIANT: an image that only the object store could supply again stays cached while reads or deltas
+    /// need it, because the store may be unavailable. Tested by
+    /// `a_troubled_object_store_stops_only_writes_and_only_at_the_limit`.
     pub fn forget(&self, before: &Snapshot, no: PageNo) {
         if let Some(version) = delta_version(before, no) {
             self.cache.remove((before.database, before.epoch), no, version);
         }
     }
 
-    /// `after` has a newer checkpoint than `before`: keeps the keys and the images that left the overlay by that. And the images of pages that went there and
-    /// changed meanwhile, of which it has only the differences since: what they differ from left the cache when they changed, see `forget`.
+    /// Caches the record keys and images that left the overlay because `after` has a newer checkpoint than
+    /// `before`. Also caches the materialized image of pages that have changed again since. `after` has only
+    /// deltas for them, and [`Pages::forget`] removed the image that these apply to.
     ///
-    /// INVARIANT: a page that was in memory stays there, also on a member that had only its difference, and did not read it. Tested by
-    /// `a_member_that_reads_nothing_stays_warm_over_materializations`.
-    /// LIMIT: as far as the cache has room for its old image too, until the next checkpoint.
+    /// INVARIANT: a page that was in memory stays there, even on a member that had only its delta and never
+    /// read it. Tested by `a_member_that_reads_nothing_stays_warm_over_materializations`.
+    ///
+    /// LIMIT: this requires that the cache can also hold the page's old image until the next checkpoint.
     pub fn keep_materialized(&self, before: &Snapshot, after: &Snapshot, records_expired_ms: u64) {
         if let Some(at) = &after.checkpoint {
             self.stored_keys.carry_over(before, **at, records_expired_ms);
@@ -144,7 +155,7 @@ impl Pages {
             match &slot.content {
                 Content::Image(image) => self.cache.put(of, no, slot.version, image.clone()),
                 _ if self.cache.has(of, no, slot.version) || self.is_cold(before, no) => {}
-                // It is cached by that.
+                // Resolving the image caches it.
                 Content::Delta { .. } => drop(self.slot_image(before, no, slot, ReadMode::NonBlocking)),
             }
         }
@@ -161,8 +172,9 @@ impl Pages {
         }
     }
 
-    /// There is a newer checkpoint than that of `before`: lets go of what pages were in the one before that. Not yet of what they are in
-    /// its own, which readers who began a moment ago want, and would ask the object store for.
+    /// Called when `before` gets a newer checkpoint. Removes the images that the checkpoint of `before` had
+    /// replaced. The images of that checkpoint itself stay, because recent readers would otherwise request
+    /// them from the object store.
     pub fn forget_replaced(&self, before: &Snapshot) {
         for (no, version) in before.replaced.iter() {
             self.cache.remove((before.database, before.epoch), *no, *version);
@@ -172,8 +184,8 @@ impl Pages {
         }
     }
 
-    /// Frees an overlay that is in the object store now, aside: 8 MiB of small changes take 5 ms, which whoever is the last to have it would
-    /// make a client wait for.
+    /// Frees a materialized overlay on the blocking pool. Freeing 8 MiB of small changes takes 5 ms, which
+    /// would otherwise delay a client of the thread that drops the last reference.
     pub fn discard(&self, before: Arc<Snapshot>) {
         if before.overlay_bytes < DISCARD_FROM {
             return;
@@ -181,14 +193,15 @@ impl Pages {
         self.runtime.spawn(async move {
             tokio::time::sleep(DISCARD_AFTER).await;
             let freed = durable::run_blocking(move || drop(before));
-            // The runtime ends, and frees it too.
+            // On an error the runtime is shutting down, which frees the overlay too.
             let _ = freed.await;
         });
     }
 
-    /// Goes down the differences to an image that is at hand, and up again in one copy of it.
+    /// Follows the chain of deltas back to an available image, and applies them to one copy of it.
     ///
-    /// INVARIANT: the new image takes the place of an earlier difference's: a follower that reads what changes would fill its cache with those. Tested by
+    /// INVARIANT: the new image replaces the cached image of an earlier delta. Otherwise a follower that
+    /// reads a changing page would fill its cache with old images. Tested by
     /// `a_follower_that_reads_each_change_keeps_one_image_of_it`.
     fn slot_image(
         &self,
@@ -224,7 +237,7 @@ impl Pages {
             return Err(corrupt(no, detail));
         };
         self.cache.put(of, no, slot.version, image.clone());
-        // Unless who still wants that could make it only by the object store.
+        // Keep the earlier image if a remaining reader would need the object store to rebuild it.
         let is_at_hand = |stored| self.cache.has(of, no, stored);
         if let Some(version) = outdated.filter(|_| slot.stored_version().is_none_or(is_at_hand)) {
             self.cache.remove(of, no, version);
@@ -269,7 +282,7 @@ impl Pages {
         Ok(image)
     }
 
-    /// Asks the base for a page, and where that pays for its neighbours too.
+    /// Reads a page from the base, with its neighbours if read-ahead is worthwhile.
     fn fetch(
         &self,
         snapshot: &Snapshot,
@@ -289,7 +302,7 @@ impl Pages {
                 self.bases.pages(checkpoint, span).await
             };
             let pages = match self.block_on(checkpoint, no, read) {
-                // A damaged neighbour is not this reader's trouble.
+                // A damaged neighbour must not fail this read.
                 Err(ReadError::Corrupt { .. }) => Vec::new(),
                 pages => pages?,
             };
@@ -303,8 +316,9 @@ impl Pages {
 
     /// Caches pages of the snapshot's checkpoint.
     ///
-    /// INVARIANT: under the version that a read of this snapshot would ask for, and not at all where it would not ask the base: what
-    /// was overwritten or cut off since is no page of it. Tested by `every_page_of_every_pinned_version_is_what_was_committed`.
+    /// INVARIANT: a page is cached under the version that a read of this snapshot would look up. A page that
+    /// was overwritten or truncated since the checkpoint is not cached. Tested by
+    /// `every_page_of_every_pinned_version_is_what_was_committed`.
     pub(super) fn keep_stored(&self, snapshot: &Snapshot, pages: &[(PageNo, StoredPage)]) {
         let of = (snapshot.database, snapshot.epoch);
         for (no, page) in pages
@@ -328,7 +342,7 @@ impl Pages {
         }
     }
 
-    /// The value of a record with an end at a checkpoint, for who holds no thread while it waits. One whose time is over may be missing.
+    /// Reads an expiring record at a checkpoint without blocking a thread. An expired record may be missing.
     pub async fn stored_record(
         &self,
         at: &Checkpoint,
@@ -344,7 +358,8 @@ impl Pages {
             let _guard = self.records.acquire().await;
             self.bases.record(at, key).await
         });
-        // Connections to the object store belong to the runtime that opens them, which is not to be a client's loop.
+        // A connection to the object store belongs to the runtime that opens it, which must not be an event
+        // loop that serves clients.
         let read = TokioContext::new(read, self.runtime.clone());
         of_base(PageNo::FIRST, read.await)
     }
@@ -370,19 +385,20 @@ impl Pages {
         self.waits.threads()
     }
 
-    /// Whether this thread waits for it, and the last one did in vain. For work that has no thread yet: whether any of its database does.
+    /// Whether `thread` is waiting for the object store for `database`, and the last such wait failed.
+    /// Without a thread, any thread that waits for the database counts.
     pub fn waits_in_vain(&self, thread: Option<ThreadId>, database: DatabaseId) -> bool {
         self.waits.in_vain(thread, database)
     }
 }
 
-/// The version that changed a page last, if the overlay has a difference of that.
+/// The version that last changed a page, if the overlay holds that change as a delta.
 fn delta_version(snapshot: &Snapshot, no: PageNo) -> Option<Version> {
     let slot = snapshot.slot(no)?;
     slot.prior().map(|_| slot.version)
 }
 
-/// What a read of the base came to, or after how long it was given up.
+/// Converts the result of a base read, or the duration after which it timed out.
 fn of_base<T>(page: PageNo, read: Result<Result<T, base::Error>, Duration>) -> Result<T, ReadError> {
     match read {
         Ok(Ok(value)) => Ok(value),
@@ -415,17 +431,20 @@ pub(super) fn zeros(snapshot: &Snapshot) -> Image {
 /// A snapshot as SQLite's readers see it.
 #[derive(Debug)]
 pub struct SnapshotView {
+    /// The version that is read.
     pub snapshot: Arc<Snapshot>,
+    /// The node's page reader.
     pub pages: Arc<Pages>,
+    /// Whether reads may block.
     pub read_mode: ReadMode,
 }
 
 /// Whether a read may wait for the object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadMode {
-    /// No: the thread serves connections.
+    /// The read must not block, because the thread serves connections.
     NonBlocking,
-    /// On SQL threads.
+    /// The read may block. For SQL threads.
     Blocking,
 }
 

@@ -1,15 +1,19 @@
-//! When a page that no cache has brings its neighbours along. A request to the object store takes as long for a megabyte as for a few
-//! pages, so a scan that asks for one page at a time reads some hundred kilobytes a second.
+//! Decides when a cache miss also reads neighbouring pages. A request to the object store takes about as long
+//! for a megabyte as for a few pages, so a scan that requests single pages reads only a few hundred KB/s.
 //!
-//! A database is cut into *spans* of equal size. One is read as a whole when several of the node's latest misses fell into it, or a span next
-//! to it was just read: that finds scans in both directions, also of tables whose pages lie between others'. Misses that are scattered over a
-//! database larger than the cache hardly ever meet, and cost a page each. Of one that fits into the cache all spans are read whole once half of the latest misses are its own.
+//! [`ReadAhead`] divides a database into *spans* of equal size. It reads a whole span when several of the
+//! node's recent misses fell into it, or when an adjacent span was just read. This detects scans in both
+//! directions, even of tables whose pages are interleaved with others. Random misses in a database that is
+//! larger than the cache rarely share a span, and cost one page each. If a database fits into the cache and
+//! causes half of the recent misses, all its spans are read whole.
 //!
-//! INVARIANT: the latest misses of the thread that asks can show a scan too: among those of many scans at once the node's show none. Tested by
-//! `many_scans_at_once_cost_what_each_does_alone`.
-//! LIMIT: a query that jumps about in a larger database takes a round trip for each page, until the disk cache has it (`warming.rs`).
+//! INVARIANT: the recent misses of the calling thread can also reveal a scan. With many concurrent scans, the
+//! node's list reveals none. Tested by `many_scans_at_once_cost_what_each_does_alone`.
 //!
-//! Only decides; `pages.rs` and `cold.rs` read.
+//! LIMIT: random access to a larger database takes one round trip per page, until the disk cache has the
+//! pages (`warming.rs`).
+//!
+//! This module only decides. `pages.rs` and `cold.rs` do the reading.
 
 use crate::base;
 use orion_api::DatabaseId;
@@ -22,25 +26,25 @@ use std::ops::RangeInclusive;
 /// Misses of the node that are remembered.
 const RECENT: usize = 64;
 
-/// Of a thread: enough for a join of a few scans.
+/// Misses that are remembered per thread: enough for a join of a few scans.
 const RECENT_OWN: usize = 16;
 
-/// LIMIT: spans that threads read at a time, which are in no cache yet.
+/// LIMIT: spans that threads read concurrently. Their memory is not part of any cache yet.
 pub(super) const SPANS_AT_ONCE: usize = 32;
 
 /// Misses in a span that are read one by one: a point query has about as many.
 pub(super) const SINGLE_MAX: usize = 4;
 
-/// Misses of a thread in one database that a point query does not have, also where nothing is cached.
+/// More misses of one thread in one database than a point query has, even with an empty cache.
 const COLD_MISSES: usize = 6;
 
-/// The page cache has room for so many spans at least: twice as many as the latest misses can be in.
+/// The page cache holds at least this many spans: twice as many as the recent misses can touch.
 const SPANS_MIN: u64 = 2 * RECENT as u64;
 
-/// Of the pages of one request, at most.
+/// The most page bytes that one request reads.
 pub(super) const REQUEST_BYTES: u32 = 1 << 20;
 
-/// Pages that are best asked of the base at once: as many as it gives, or fewer large ones.
+/// The number of pages to request at once: the base's limit, or fewer if pages are large.
 pub(super) fn request_pages(size: PageSize) -> u32 {
     (REQUEST_BYTES / size.bytes()).min(base::READ_AHEAD_MAX)
 }
@@ -78,13 +82,13 @@ impl Misses {
         all.any(|other| other.was_read_whole && other.span.abs_diff(miss.span) == distance)
     }
 
-    /// Whether `miss` looks like a scan's after these.
+    /// Whether `miss` continues a scan, given these earlier misses.
     fn show_scan(&self, miss: Miss) -> bool {
         let in_span = self.of(miss.database).filter(|other| other.span == miss.span);
         self.was_read(miss, 1) || in_span.count() >= SINGLE_MAX
     }
 
-    /// Of the node's: each of many databases may have all misses of its thread.
+    /// Only meaningful for the node's list. Each of many databases may cause all misses of its own thread.
     fn are_mostly_of(&self, database: DatabaseId) -> bool {
         self.of(database).count() >= RECENT / 2
     }
@@ -95,7 +99,7 @@ impl Misses {
     }
 }
 
-/// Into half of a cache.
+/// Whether the database fits into half of the cache.
 fn fits(extent: Extent, cache_bytes: u64) -> bool {
     extent.bytes() <= cache_bytes / 2
 }
@@ -114,7 +118,7 @@ impl ReadAhead {
         fitting.min(request_pages(size).into()) as u32
     }
 
-    /// Pages that are known to be `wanted`, in order, as they are best asked for: those of a span together if they are many.
+    /// Groups the sorted `wanted` pages into requests. The pages of a span share a request if there are many.
     pub(super) fn together<'a>(&self, wanted: &'a [PageNo], size: PageSize) -> Vec<&'a [PageNo]> {
         let span = |no: &PageNo| (no.get() - 1) / self.span_pages(size).max(1);
         let spans = wanted.chunk_by(|a, b| span(a) == span(b));
@@ -125,17 +129,18 @@ impl ReadAhead {
         spans.flat_map(requests).collect()
     }
 
-    /// Whether a miss that is not noted yet shows a database to be cold as a whole: it is of the page that every connection reads first, or follows many.
+    /// Whether a miss, before it is recorded, shows that the whole database is cold. That is so for page 1,
+    /// which every connection reads first, and after many other misses.
     pub(super) fn is_cold_start(database: DatabaseId, no: PageNo) -> bool {
         no == PageNo::FIRST || OWN.with_borrow(|own| own.of(database).count() >= COLD_MISSES)
     }
 
-    /// Whether a database has most of the node's misses, and is too large to come to the page cache by that.
+    /// Whether a database causes most of the node's misses and is too large for the page cache.
     pub(super) fn is_busy_and_large(&self, database: DatabaseId, extent: Extent) -> bool {
         !fits(extent, self.cache_bytes) && self.recent.lock().are_mostly_of(database)
     }
 
-    /// Notes a miss. Answers the pages to read for it, if those are more than the one.
+    /// Records a miss. Returns the range to read, if it is more than the missed page.
     pub(super) fn missed(
         &self,
         database: DatabaseId,
@@ -152,7 +157,7 @@ impl ReadAhead {
         };
         OWN.with_borrow_mut(|own| {
             let all = &mut *self.recent.lock();
-            // Not twice: another reader is at it, or it cannot be read as a whole.
+            // Do not read a span twice: another reader is fetching it, or it cannot be read as a whole.
             let is_new = !all.was_read(miss, 0) && !own.was_read(miss, 0);
             let is_busy = fits(extent, self.cache_bytes) && all.are_mostly_of(database);
             miss.was_read_whole =

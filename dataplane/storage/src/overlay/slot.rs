@@ -1,4 +1,5 @@
-//! One page at the version that last changed it.
+//! A [`Slot`] holds the latest change of one page in the overlay: a full image, or a delta against the page's
+//! [`Prior`] state.
 
 use bytes::Bytes;
 use orion_api::{DatabaseId, Version};
@@ -6,7 +7,7 @@ use orion_core::entry::{PageChange, PageContent};
 use orion_core::page::{Checksum, Delta, Image, PageNo, PageSize, checksum, zeros};
 use std::sync::Arc;
 
-/// What a slot takes besides its content, with the two counts of its `Arc`: more than the difference of a small row.
+/// The overhead of a slot, including the two counts of its `Arc`. It exceeds the delta of a small row.
 const SLOT_BYTES: u64 = (size_of::<Slot>() + 2 * size_of::<usize>()) as u64;
 
 /// A change of a page that is not in the base yet.
@@ -18,28 +19,36 @@ pub struct Slot {
     pub checksum: Checksum,
     /// The image, or how to get it.
     pub content: Content,
-    /// Differences in a row that the log has since an image.
+    /// The number of consecutive deltas in the log since the page's last full image.
     pub depth: u8,
-    /// Its image is made from what the base has.
+    /// Whether the image depends on a page in the base.
     needs_base: bool,
 }
 
 /// How a slot gives the image.
 #[derive(Debug)]
 pub enum Content {
-    /// All of it.
+    /// The full image.
     Image(Image),
-    /// A difference against what the page was before.
-    Delta { delta: Box<[u8]>, prior: Prior },
+    /// A delta against the page's previous content.
+    Delta {
+        /// The encoded changes.
+        delta: Box<[u8]>,
+        /// The content that they apply to.
+        prior: Prior,
+    },
 }
 
-/// What a page is before a change.
+/// The content of a page before a change.
 #[derive(Clone, Debug)]
 pub enum Prior {
     /// It does not exist, or was never written.
     Zeros,
     /// What the base has, unchanged since `version`.
-    Stored { version: Version },
+    Stored {
+        /// The version that last wrote the page.
+        version: Version,
+    },
     /// A change that is in the overlay.
     Slot(Arc<Slot>),
 }
@@ -58,10 +67,12 @@ impl Slot {
         })
     }
 
-    /// The same, but differences that need no base become an image once they take a quarter of one: those of a page that fills up row by
-    /// row would take twice its size, and its image as much again in the cache. Who proposed the change has the image `at_hand`.
+    /// Like [`Slot::changed`], but replaces a chain of deltas with an image once the chain takes a quarter of
+    /// a page and does not depend on the base. Otherwise a page that fills row by row would take twice its
+    /// size in deltas, plus its image in the cache. The proposer of the change has the image `at_hand`.
     ///
-    /// INVARIANT: that depends on the log alone, not on what a member has at hand: the leader's limits bound the overlays of all that do so. Tested by
+    /// INVARIANT: the decision depends only on the log, not on the images that a member has. So the leader's
+    /// limits bound the overlay of every member. Tested by
     /// `a_page_that_is_changed_again_and_again_takes_one_image_on_every_member`.
     pub(super) fn condensed(
         change: &PageChange,
@@ -85,7 +96,7 @@ impl Slot {
             return Some(Slot::image(version, sum, image.clone(), depth));
         }
         let slot = Slot::changed(change, version, prior)?;
-        // One that does not lead to its checksum stays as it came: who reads it is told.
+        // Keep a delta that fails its checksum unchanged, so that its reader gets the error.
         let image = slot.resolved((database, change.number()?), size);
         Some(image.map_or(slot, |image| Slot::image(version, sum, image, depth)))
     }
@@ -131,7 +142,8 @@ impl Slot {
         self.image_after(page, &first.unwrap_or_else(|| zeros(size.len())), &deltas)
     }
 
-    /// Its image: `before`, changed by the `deltas` of its chain since, the newest first. None if they do not lead to its checksum.
+    /// Applies `deltas`, which are ordered newest first, to `before`. Returns `None` if the result does not
+    /// match this slot's checksum.
     pub(super) fn image_after(
         &self,
         (database, no): (DatabaseId, PageNo),
@@ -155,7 +167,7 @@ impl Slot {
         })
     }
 
-    /// What it is a difference against, if it is one.
+    /// The content that this slot's delta applies to. `None` for an image.
     pub fn prior(&self) -> Option<&Prior> {
         match &self.content {
             Content::Image(_) => None,
@@ -163,7 +175,7 @@ impl Slot {
         }
     }
 
-    /// As of which version the page is in the base, where its image is made from that.
+    /// The version of the base page that the image depends on, if it depends on one.
     pub fn stored_version(&self) -> Option<Version> {
         if !self.needs_base {
             return None;
@@ -208,7 +220,7 @@ impl Slot {
 }
 
 impl Prior {
-    /// Differences in a row that the log has of it.
+    /// The number of consecutive deltas that the log has for the page.
     pub fn depth(&self) -> u8 {
         match self {
             Prior::Slot(slot) => slot.depth,

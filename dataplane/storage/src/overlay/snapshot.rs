@@ -1,4 +1,5 @@
-//! One version of one database.
+//! A [`Snapshot`] is one immutable version of a database: a checkpoint in the base, plus the pages and
+//! records that changed since.
 
 use super::Expiries;
 use super::cache::Key;
@@ -12,31 +13,40 @@ use orion_core::page::{Chain, Extent, Image, PageNo, PageSize};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Differences in a row after which the leader writes a full image.
+/// The number of consecutive deltas after which the leader logs a full image.
 ///
-/// With 16, as designed, the images were two thirds of the log: 776 bytes an inserted row of 100 bytes. With 64 they are
-/// a third, and resolving a whole chain costs some 60 µs where nothing of it is cached.
+/// A lower limit makes the log larger. With 64, images are a third of the log for inserts of 100-byte rows,
+/// and resolving a whole uncached chain takes about 60 µs.
 pub const CHAIN_MAX: u8 = 64;
 
 /// A record that is not in the base yet. An empty value says that it was deleted.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StoredRecord {
+    /// The version that wrote the record.
     pub version: Version,
+    /// The content, or empty after a deletion.
     pub value: Bytes,
+    /// The expiry time in milliseconds since 1970, or 0 for never.
     pub expires_at_ms: u64,
 }
 
 /// An immutable version of a database. Cloning shares the pages.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
+    /// The database.
     pub database: DatabaseId,
+    /// The epoch of the database's current owner.
     pub epoch: Epoch,
+    /// The last commit that this snapshot includes.
     pub version: Version,
+    /// The chain hash at `version`.
     pub chain: Chain,
+    /// The page size and page count.
     pub extent: Extent,
     /// The newest checkpoint of the base; `None` while nothing was materialized.
     pub checkpoint: Option<Arc<Checkpoint>>,
-    /// Pages without a slot or a note are as of this version: the checkpoint's when the database was loaded.
+    /// The version of pages that have neither a slot nor an entry in `version_index`. It starts as the
+    /// checkpoint's version when the database is loaded.
     pub origin: Version,
     /// Pages above this, without a slot, are zeros.
     pub base_limit: u32,
@@ -44,17 +54,19 @@ pub struct Snapshot {
     pub base_page_count: u32,
     /// Versions since the checkpoint that had fewer pages than the one before, with their page counts.
     shrinks: Arc<[(Version, u32)]>,
-    /// Pages with the versions that the checkpoint before had: readers of earlier snapshots may still want them.
+    /// Page versions of the previous checkpoint that the current one replaced. Readers of earlier snapshots
+    /// may still need them.
     pub(super) replaced: Arc<[(PageNo, Version)]>,
     /// Pages that changed since the checkpoint.
     slots: OrdMap<PageNo, Arc<Slot>>,
-    /// Pages that went into the base since the database was loaded, with the version that wrote each: its key in the page cache.
+    /// The page version index. For each page that was materialized since the database was loaded, it has the
+    /// version that wrote the page, which is part of its cache key.
     ///
-    /// INVARIANT: a materialization touches the notes of its own pages only, because entries wait while it is applied. Tested by
-    /// `a_materialization_leaves_the_notes_of_other_pages_alone`.
+    /// INVARIANT: a materialization updates only the index entries of its own pages, because log entries wait
+    /// while it is applied. Tested by `a_materialization_leaves_the_notes_of_other_pages_alone`.
     pub version_index: OrdMap<PageNo, Version>,
     records: OrdMap<Bytes, StoredRecord>,
-    /// Of all its records, in the overlay and in the base.
+    /// The expiry times of all records, in the overlay and in the base.
     pub expiries: Expiries,
     /// Bytes of memory of the changes and records that are not in the base.
     pub overlay_bytes: u64,
@@ -64,7 +76,7 @@ pub struct Snapshot {
     pub changed_since: Option<Instant>,
 }
 
-/// What a version keeps in memory. Those of one database are ordered by age.
+/// The memory that a version keeps alive. Footprints of one database are ordered by age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Footprint {
     /// What had left the overlay until then.
@@ -73,9 +85,9 @@ pub struct Footprint {
 }
 
 impl Footprint {
-    /// Bytes that it has and a later one has not, at most.
+    /// An upper bound on the bytes that this version holds and `later` does not share.
     pub fn beside(self, later: Footprint) -> u64 {
-        // One that came in a snapshot from the leader counts anew, and shares nothing.
+        // A version from the leader's snapshot restarts the count, and shares nothing.
         let left = later.left_bytes.checked_sub(self.left_bytes);
         left.map_or(self.overlay_bytes, |left| left.min(self.overlay_bytes))
     }
@@ -140,7 +152,8 @@ impl Snapshot {
         (no.get() <= self.base_limit).then(|| self.version_index.get(&no).map_or(self.origin, |noted| *noted))
     }
 
-    /// Under which a read would look for what the checkpoint has of a page. None where it would not: that was overwritten or cut off since.
+    /// The cache key of the checkpoint's image of a page. `None` if the page was overwritten or truncated
+    /// since.
     pub(super) fn stored_key(&self, no: PageNo) -> Option<Key> {
         let version = match self.slot(no) {
             Some(slot) => slot.stored_version(),
@@ -149,12 +162,12 @@ impl Snapshot {
         Some(Key::new((self.database, self.epoch), no, version?))
     }
 
-    /// It has so many slots and notes that going through all of them takes a millisecond or more.
+    /// Whether iterating over all slots and index entries takes a millisecond or more.
     pub fn is_large(&self) -> bool {
         self.slots.len() + self.version_index.len() >= LARGE_SLOTS
     }
 
-    /// What whoever reads it keeps in memory.
+    /// The memory that a reader of this snapshot keeps alive.
     pub fn footprint(&self) -> Footprint {
         Footprint {
             left_bytes: self.left_bytes,
@@ -162,12 +175,12 @@ impl Snapshot {
         }
     }
 
-    /// How many notes it has.
+    /// The number of entries in the page version index.
     pub fn version_index_len(&self) -> u64 {
         self.version_index.len() as u64
     }
 
-    /// The same version without its notes. What the page cache has of its base is not found any more.
+    /// Returns the same version without its page version index. Cached base pages are no longer found.
     pub fn without_version_index(&self) -> Snapshot {
         Snapshot {
             origin: self
@@ -208,8 +221,8 @@ impl Snapshot {
         }
     }
 
-    /// The next version. `None` if the commit makes no sense for this database, which its checks rule out. Who proposed it
-    /// has the `images` of its pages, in the order of their numbers.
+    /// Returns the next version, or `None` if the commit does not fit this database, which earlier checks
+    /// rule out. The proposer passes the `images` of the commit's pages, sorted by page number.
     pub fn apply(
         &self,
         body: &CommitBody,
@@ -282,14 +295,15 @@ impl Snapshot {
             .shrinks
             .iter()
             .copied()
-            // An earlier one that left more hides nothing that this one does not: the list is no longer than the database.
+            // This shrink supersedes earlier ones that left more pages. So the list is never longer than the
+            // database.
             .filter(|(_, count)| *count < page_count)
             .chain([(self.version, page_count)])
             .collect();
     }
 
-    /// The same version when everything up to the checkpoint's is in the base, but for the records whose time
-    /// was over at `records_expired_ms`.
+    /// Returns the same version on top of a newer checkpoint. The checkpoint lacks the records that had
+    /// expired at `records_expired_ms`.
     pub fn materialized(
         &self,
         checkpoint: Arc<Checkpoint>,
@@ -326,7 +340,8 @@ impl Snapshot {
             };
             let before = self.stored_version(no).filter(|before| Some(*before) != stored);
             replaced.extend(before.map(|version| (no, version)));
-            // Without one it is an image or made from zeros: nobody asks for its note until the next materialization has written one.
+            // Otherwise the page is an image or builds on zeros, and its index entry is unused until the next
+            // materialization writes one.
             next.version_index.extend(stored.map(|version| (no, version)));
         }
         next.replaced = replaced.into();
@@ -356,7 +371,7 @@ impl Snapshot {
         self.slots = slots.collect();
         self.records = records.collect();
         self.count_bytes();
-        // Not by the bytes: a version that changed nothing must reach the base too.
+        // Compare versions, not bytes: a version that changed nothing must reach the base too.
         let stored = self
             .checkpoint
             .as_ref()
@@ -378,7 +393,8 @@ impl Snapshot {
     }
 }
 
-/// Not by the map's own split, which goes through all of it: a database that vacuums itself is cut by each commit.
+/// Removes and returns the entries above `page_count`. The map's own split visits every entry, which is too
+/// slow when auto-vacuum truncates the database in each commit.
 pub fn remove_above<T: Clone>(pages: &mut OrdMap<PageNo, T>, page_count: u32) -> Vec<T> {
     let above = pages.keys().rev().take_while(|no| no.get() > page_count);
     let above: Vec<PageNo> = above.copied().collect();

@@ -1,11 +1,14 @@
-//! Which records a checkpoint may have, by hashes of their keys.
+//! [`StoredKeys`] keeps hashes of the record keys in a checkpoint, to skip lookups of keys that do not exist.
 //!
-//! An idempotency key is nearly always new. Without this each keyed write would ask the base, whose newest checkpoint must be opened
-//! first: for a database that is written to now and then, a third of a second where a write takes a millisecond.
+//! An idempotency key is nearly always new. Without this filter, each keyed write would read the base, and
+//! first open its newest checkpoint. For a database with occasional writes, that adds about 300 ms to a write
+//! of 1 ms.
 //!
-//! INVARIANT: of a checkpoint nothing is known, or all records whose time is not over. They are read from the base once, and a later checkpoint has none
-//! but those and the overlay's. Tested by `every_page_of_every_pinned_version_is_what_was_committed`.
-//! LIMIT: [`BYTES_MAX`] for all databases. Records without an end are not known.
+//! INVARIANT: the filter of a checkpoint is either absent or covers all unexpired records. The keys are read
+//! from the base once. A later checkpoint has only these keys and those of the overlay. Tested by
+//! `every_page_of_every_pinned_version_is_what_was_committed`.
+//!
+//! LIMIT: [`BYTES_MAX`] for all databases. Records that never expire are not covered.
 
 use super::{Expiries, Snapshot};
 use crate::base::{self, Bases, Checkpoint};
@@ -17,7 +20,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Two million keys.
 const BYTES_MAX: u64 = 16 << 20;
 
-/// More are not read while a write waits. A database with so many is busy, and its checkpoint open.
+/// The most keys that are read while a write waits. A database with more is busy, so its checkpoint is open.
 const READ_MAX: usize = 10_000;
 
 const MINUTE_MS: u64 = 60_000;
@@ -38,7 +41,7 @@ impl Key {
     }
 }
 
-/// In order. None: the base has too many.
+/// Sorted keys. `None` if the base has too many.
 type Keys = Option<Arc<[Key]>>;
 
 #[derive(Clone, Debug)]
@@ -50,13 +53,13 @@ impl Weighter<Checkpoint, Keys> for Bytes {
     }
 }
 
-/// Of the newest checkpoints of a node's databases.
+/// The key filters for the newest checkpoints of a node's databases.
 #[derive(Debug)]
 pub struct StoredKeys(Cache<Checkpoint, Keys, Bytes>);
 
 impl StoredKeys {
     pub(super) fn new() -> StoredKeys {
-        // Each shard has room for the most that a database keeps.
+        // Each shard is large enough for the largest filter of one database.
         let options = OptionsBuilder::new()
             .estimated_items_capacity(1024)
             .weight_capacity(BYTES_MAX)
@@ -71,14 +74,15 @@ impl StoredKeys {
         ))
     }
 
-    /// Whether `at` certainly has no record of this key whose time is not over.
+    /// Whether `at` certainly has no unexpired record with this key.
     pub fn lacks(&self, at: &Checkpoint, key: &[u8]) -> bool {
         let hash = Key::new(key, 0).hash;
         let keys = self.0.get(at).flatten();
         keys.is_some_and(|keys| keys.binary_search_by_key(&hash, |key| key.hash).is_err())
     }
 
-    /// Reads those of `at`, unless they are known, or `counted` to be too many. Also those that only this node's clock takes for over.
+    /// Loads the keys of `at`, unless they are known or `counted` shows that there are too many. This
+    /// includes keys that have expired only by this node's clock.
     pub(super) async fn learn(
         &self,
         bases: &Bases,
@@ -103,7 +107,8 @@ impl StoredKeys {
         self.0.get_or_insert_async(at, read).await.map(drop)
     }
 
-    /// `next` is the checkpoint after that of `before`. It has no records whose time was over at `expired_ms`.
+    /// Derives the filter of `next` from `before`, which has the previous checkpoint. `next` has no records
+    /// that had expired at `expired_ms`.
     pub(super) fn carry_over(&self, before: &Snapshot, next: Checkpoint, expired_ms: u64) {
         let stored = match &before.checkpoint {
             Some(at) => self.0.peek(&**at).flatten(),
@@ -120,7 +125,7 @@ impl StoredKeys {
         self.0.insert(next, Some(in_order(live)));
     }
 
-    /// There is a newer one.
+    /// Drops the filter of a checkpoint that was replaced.
     pub(super) fn forget(&self, at: &Checkpoint) {
         self.0.remove(at);
     }
@@ -128,7 +133,7 @@ impl StoredKeys {
 
 fn in_order(keys: impl Iterator<Item = Key>) -> Arc<[Key]> {
     let mut keys = Vec::from_iter(keys);
-    // This sort finds those that are in order already.
+    // The stable sort is fast for runs that are already sorted.
     keys.sort();
     keys.dedup();
     keys.into()

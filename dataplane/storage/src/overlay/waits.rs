@@ -1,8 +1,10 @@
-//! How long threads wait for the object store. Each read of the base holds an SQL thread, so while the store hangs, a few cold databases
-//! would take all of them from those whose pages are in memory.
+//! [`Waits`] limits how long threads wait for the object store. Each read of the base blocks an SQL thread.
+//! While the store hangs, a few cold databases could otherwise take all threads from databases that are in
+//! memory.
 //!
-//! INVARIANT: while nothing comes from the store at most [`LONG_MAX`] threads wait for longer than [`SHORT`]; while so many do, others hardly wait at all. One
-//! that is only busy fails nobody by that. Tested by `a_store_that_hangs_holds_few_threads` and `a_store_that_is_busy_is_waited_for`.
+//! INVARIANT: while the store sends nothing, at most [`LONG_MAX`] threads wait longer than [`SHORT`]. Once
+//! that many do, further reads fail almost at once. A store that is merely busy causes no such failure.
+//! Tested by `a_store_that_hangs_holds_few_threads` and `a_store_that_is_busy_is_waited_for`.
 
 use orion_api::DatabaseId;
 use parking_lot::Mutex;
@@ -13,7 +15,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// The pool of SQL threads grows by more than these.
+/// The most threads in a long wait. The SQL thread pool can grow by more than this.
 pub const LONG_MAX: usize = 96;
 
 /// Longer than a healthy store takes, and well within the deadline of a commit that waits for a thread.
@@ -31,7 +33,7 @@ pub(super) struct Waits {
     pub(super) longest: Duration,
     long: Semaphore,
     threads: Mutex<HashMap<ThreadId, (DatabaseId, Instant)>>,
-    /// A read that a thread waited for found no object store, and none has since: how much had come from it by then.
+    /// Set while the last blocking read found the store unavailable: the bytes received from it until then.
     failed_at: Mutex<Option<u64>>,
 }
 
@@ -53,7 +55,7 @@ impl Drop for Waiting<'_> {
 }
 
 impl Waits {
-    /// None takes longer than `longest`.
+    /// No wait takes longer than `longest`.
     pub(super) fn new(longest: Duration) -> Waits {
         Waits {
             longest,
@@ -63,14 +65,15 @@ impl Waits {
         }
     }
 
-    /// That wait now.
+    /// The number of threads that are waiting.
     pub(super) fn threads(&self) -> usize {
         self.threads.lock().len()
     }
 
-    /// A thread's read is over. `received` grows with all that comes from the store.
+    /// Records the end of a blocking read. `received` is the total of bytes received from the store.
     ///
-    /// INVARIANT: one that SlateDB's cache answered says nothing of the store. Tested by `only_the_store_itself_shows_that_it_is_back`.
+    /// INVARIANT: a read that SlateDB's cache served does not show that the store has recovered. Tested by
+    /// `only_the_store_itself_shows_that_it_is_back`.
     pub(super) fn note_end(&self, has_failed: bool, received: u64) {
         let mut failed_at = self.failed_at.lock();
         if has_failed || *failed_at != Some(received) {
@@ -78,7 +81,8 @@ impl Waits {
         }
     }
 
-    /// Whether the last wait was in vain, and this thread waits for a database; any, if none is named.
+    /// Whether the last wait failed and `thread` is waiting for `database`. Without a thread, any thread
+    /// counts.
     pub(super) fn in_vain(&self, thread: Option<ThreadId>, database: DatabaseId) -> bool {
         if self.failed_at.lock().is_none() {
             return false;
@@ -102,7 +106,8 @@ impl Waits {
         runtime.block_on(self.bounded(read, received))
     }
 
-    /// What `read` gives, or the time after which it was given up. `received` grows with all that comes from the store.
+    /// Returns the result of `read`, or the time after which it was abandoned. `received` returns the total
+    /// of bytes received from the store.
     async fn bounded<T>(
         &self,
         read: impl Future<Output = T>,
@@ -129,7 +134,7 @@ impl Waits {
         timeout_at(end, read).await.map_err(|_| self.longest)
     }
 
-    /// The same for a task, of which any number may wait.
+    /// A plain timeout for async tasks, any number of which may wait.
     pub(super) async fn bounded_without_thread<T>(
         &self,
         read: impl Future<Output = T>,

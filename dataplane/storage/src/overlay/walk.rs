@@ -1,7 +1,8 @@
-//! All pages of a database at one version, in their order: for who compares members, and for who takes a copy.
+//! A [`Walk`] reads all pages of one database version in order, to compare members or to export a copy.
 //!
-//! Every page is read as a reader would get it, from the overlay or the base, and so every checksum on the way is looked at
-//! too. The base is read in ranges, beside the page cache: going through a whole database must not empty it for everybody.
+//! It resolves every page as a normal reader would, from the overlay or the base, and so verifies every
+//! checksum. It reads the base in ranges and bypasses the page cache, so that it does not evict other
+//! readers' pages.
 
 use super::pages::zeros;
 use super::read_ahead::request_pages;
@@ -15,7 +16,8 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Ranges are asked for together up to this. One after the other a store 60 ms away gives 8 MB a second; with more, a slow link lets all of them run out of their time.
+/// The bytes of ranges that are requested concurrently. Sequential requests to a store 60 ms away yield only
+/// 8 MB/s. With more, all of them would time out on a slow link.
 const AHEAD_BYTES: usize = 4 << 20;
 
 type Images = HashMap<PageNo, Image>;
@@ -45,12 +47,13 @@ impl WalkError {
     }
 }
 
-/// Checkpoints that walks on this node read: a large database and a slow client take longer than an outdated one is kept.
+/// The checkpoints that walks on this node are reading. With a large database and a slow client, a walk lasts
+/// longer than an outdated checkpoint is kept.
 #[derive(Default)]
 pub struct Walked(Mutex<Vec<Weak<Checkpoint>>>);
 
 impl Walked {
-    /// For as long as the answer lives.
+    /// Registers the checkpoint until the returned handle is dropped.
     fn hold(&self, checkpoint: Checkpoint) -> Arc<Checkpoint> {
         let held = Arc::new(checkpoint);
         let mut all = self.0.lock();
@@ -71,14 +74,15 @@ impl Walked {
 pub struct Walk {
     pages: Arc<Pages>,
     snapshot: Arc<Snapshot>,
-    /// The first page that was not given; none behind the last.
+    /// The next page to return. `None` once the page number would overflow.
     next: Option<u32>,
-    /// What the base has of the ranges from there on.
+    /// Running reads of the base for the next ranges.
     ahead: VecDeque<AbortOnDropHandle<Result<Images, base::Error>>>,
     _held: Option<Arc<Checkpoint>>,
 }
 
 impl Walk {
+    /// Starts a walk at page 1, and marks the snapshot's checkpoint as in use until the walk is dropped.
     pub fn new(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>) -> Walk {
         Walk {
             pages: Arc::clone(pages),
@@ -89,7 +93,7 @@ impl Walk {
         }
     }
 
-    /// What `of` makes of each of the next pages; nothing behind the last.
+    /// Maps the next batch of pages with `of`. Returns an empty list after the last page.
     pub async fn next<T: Send + 'static>(
         &mut self,
         of: impl Fn(PageNo, Image) -> T + Send + 'static,
@@ -102,7 +106,7 @@ impl Walk {
         let at_once = request_pages(page_size);
         let last_of = |first: u32| count.min(first.saturating_add(at_once - 1));
         let last = last_of(first);
-        // Who fails or leaves half-way asks for all of them again.
+        // After an error or a cancellation, the next call requests all ranges again.
         let mut ahead = std::mem::take(&mut self.ahead);
         let ranges = AHEAD_BYTES / (at_once as usize * page_size.len());
         for first in (first..=count)
@@ -120,7 +124,7 @@ impl Walk {
         let stored = ahead.pop_front().ok_or(WalkError::Stopped)?.await;
         let stored = stored.map_err(|_| WalkError::Stopped)??;
         let (pages, snapshot) = (Arc::clone(&self.pages), Arc::clone(&self.snapshot));
-        // Resolving differences may read the base: on a thread where waiting is allowed.
+        // Resolving deltas may read the base, so it runs on the blocking pool.
         let given = tokio::task::spawn_blocking(move || {
             let numbers = (first..=last).filter_map(PageNo::new);
             let one = |no| Ok(of(no, image(&pages, &snapshot, &stored, no)?));
@@ -146,7 +150,7 @@ async fn stored(
     ) else {
         return Ok(found);
     };
-    // The base may give less at once than it is asked for.
+    // The base may return fewer pages than were requested.
     loop {
         let some = pages.bases.pages(checkpoint, first..=last).await?;
         let Some((newest, _)) = some.last() else {
@@ -165,7 +169,8 @@ fn image(pages: &Pages, snapshot: &Snapshot, stored: &Images, no: PageNo) -> Res
     let is_in_base = snapshot.slot(no).is_none() && snapshot.stored_version(no).is_some();
     match stored.get(&no) {
         Some(image) if is_in_base => Ok(image.clone()),
-        // Never stored: zeros, which `page` finds without asking anybody where nothing is in the base.
+        // The page was never stored, so it is zeros. Without a checkpoint, `page` finds that without a
+        // request.
         None if is_in_base && snapshot.checkpoint.is_some() => Ok(zeros(snapshot)),
         _ => pages.page(snapshot, no),
     }

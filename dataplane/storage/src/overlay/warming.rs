@@ -1,8 +1,10 @@
-//! A database that is too large for the page cache comes to the [disk cache](super::disk_cache) in *stretches* of 8 MiB, beside the reads that miss in them.
+//! Warms the [disk cache](super::disk_cache) for a database that is too large for the page cache.
 //!
-//! A query that jumps about takes a round trip for each page, and would take hours to bring a GiB there. Nobody waits for a stretch.
+//! Random access takes one round trip per page, and would need hours to load 1 GiB. So a miss also starts a
+//! background fetch of the surrounding *stretch* of 8 MiB. No read waits for that fetch.
 //!
-//! LIMIT: [`AT_ONCE`] of them, and in an [`HOUR`] as much as the disk cache holds: databases that push each other out would else fill the link for ever. Tested by
+//! LIMIT: [`Warming`] allows [`AT_ONCE`] concurrent stretches, and per [`HOUR`] as many bytes as the disk
+//! cache holds. Otherwise databases that evict each other would saturate the link forever. Tested by
 //! `stretches_are_few_at_once_and_end_where_the_disk_cache_is_too_small`.
 
 use super::cache::Key;
@@ -17,13 +19,13 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Of a stretch, which are sent together.
+/// The requests of one stretch, which are sent concurrently.
 const REQUESTS: u32 = 8;
 
 /// They fill a link of 1 Gbit/s to a store that is 60 ms away.
 const AT_ONCE: usize = 2;
 
-/// What the disk cache must be able to take when one begins.
+/// The bytes that the disk cache must be able to accept before a stretch starts.
 const IN_FLIGHT_BYTES: u64 = AT_ONCE as u64 * (REQUESTS * REQUEST_BYTES) as u64;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -39,11 +41,11 @@ pub struct Warming(Mutex<State>);
 struct State {
     in_flight: Vec<Stretch>,
     hour_began: Option<Instant>,
-    /// Asked for since then, by what it takes of the disk cache.
+    /// The bytes requested since `hour_began`, measured as space in the disk cache.
     bytes: u64,
 }
 
-/// Under way until it is dropped.
+/// Marks a stretch as in flight until it is dropped.
 struct FetchGuard(Arc<Warming>, Stretch);
 
 impl Drop for FetchGuard {
@@ -70,7 +72,7 @@ impl Warming {
 }
 
 impl FetchGuard {
-    /// One request. Who reads such a page hears of failures.
+    /// Sends one request. Errors are ignored here, and reported to the readers of the pages.
     async fn read(
         &self,
         bases: &Bases,
@@ -93,7 +95,7 @@ impl FetchGuard {
 }
 
 impl Pages {
-    /// Reads what no cache has of the stretch of a page that was missed, where that pays.
+    /// Returns a task that fetches the uncached pages in the stretch of a missed page, if that is worthwhile.
     pub fn warming(&self, snapshot: &Snapshot, no: PageNo) -> Option<impl Future<Output = ()> + use<>> {
         let warming = self.warming.as_ref()?;
         let (disk, at) = (Arc::clone(self.cache.disk()?), **snapshot.checkpoint.as_ref()?);

@@ -1,4 +1,5 @@
-//! All chains of one object store, and the making of a database's first entries.
+//! [`Chains`] gives access to the owner and name chains of one object store, and creates a database's first
+//! entries.
 
 use super::{Claim, Error, NameClaim, Owner};
 use crate::store::Store;
@@ -8,12 +9,12 @@ use orion_api::DatabaseName;
 #[derive(Clone, Debug)]
 pub struct Chains(Store);
 
-/// What came of creating a database.
+/// The outcome of creating a database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Created {
-    /// Decides: anything but [`NameClaim::Won`] means that there is no new database.
+    /// The deciding result. Anything but [`NameClaim::Won`] means that no database was created.
     pub name: NameClaim,
-    /// The first epoch. Always won or already ours for an id that is fresh.
+    /// The claim of the first epoch. It never fails for a new id.
     pub owner: Claim,
 }
 
@@ -23,7 +24,7 @@ impl Chains {
         Chains(store)
     }
 
-    /// Claims the name and the first epoch of a new database, both at once: see the head of this module. May be
+    /// Claims the name and the first epoch of a new database concurrently; see [`crate::owner`]. It may be
     /// repeated with the same id and operation until its outcome is known.
     pub async fn create(&self, name: &DatabaseName, first: &Owner) -> Result<Created, Error> {
         let named = self.claim_name(name, first.database, first.operation);

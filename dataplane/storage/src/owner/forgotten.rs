@@ -1,11 +1,11 @@
-//! Ids that a group has used, and keeps no tombstone of.
+//! Records the database ids that a group has used and whose tombstones it no longer keeps.
 
 use super::{Chains, Error, record};
 use object_store::path::Path;
 use orion_api::{DatabaseId, DatabaseName, GroupName};
 
 impl Chains {
-    /// Says that `group` had this database. Its name is written down for people. May be repeated.
+    /// Records that `group` once had this database. The name is stored only for human readers. Idempotent.
     pub async fn note_forgotten(
         &self,
         group: &GroupName,
@@ -18,7 +18,7 @@ impl Chains {
         Ok(())
     }
 
-    /// Whether that was said. One request.
+    /// Whether [`Chains::note_forgotten`] recorded this database. One request.
     pub async fn is_forgotten(&self, group: &GroupName, database: DatabaseId) -> Result<bool, Error> {
         Ok(self.store().get(&path(group, database)).await?.is_some())
     }

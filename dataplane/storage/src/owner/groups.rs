@@ -1,19 +1,21 @@
-//! The lives of a group: `groups/<group>/{begun,taken,planned,recovered}/<incarnation>`, each written once.
+//! The history of a group's incarnations. Each object below `groups/<group>/` is written once.
 //!
-//! | object | says |
+//! | object | meaning |
 //! |---|---|
-//! | `begun/<n>` | which node is the first member of the n-th incarnation |
-//! | `taken/<n>` | the n-th incarnation is over: somebody recovers the group from what it left |
-//! | `planned/<n>` | from which checkpoints the n-th incarnation begins; every attempt at that recovery has the same |
-//! | `recovered/<n>` | the n-th incarnation can begin, with this seed |
-//! | `wished/<id>/1` | which incarnation is to be over when this wish to recover the group is carried out |
+//! | `begun/<n>` | The node that is the first member of incarnation n. |
+//! | `taken/<n>` | Incarnation n has ended, and a recovery of the group has started. |
+//! | `planned/<n>` | The checkpoints that incarnation n starts from. All attempts at that recovery use them. |
+//! | `recovered/<n>` | Incarnation n can start, from this seed. |
+//! | `wished/<id>/1` | The incarnation that the recovery request with this id ends. |
 //!
-//! INVARIANT: a group is begun once in each incarnation. A node whose log knows nothing of its group, because the disk is new,
-//! must not make an empty group of the same name over the databases of the old one.
-//! INVARIANT: of any number of recoveries at once one is what counts: the first `recovered/<n>`. All attempts after the same
-//! `taken` go on with its operation.
-//! INVARIANT: a member of an incarnation that is taken serves no more. It looks when it starts, and while it leads the seal
-//! in its archive tells it.
+//! INVARIANT: each incarnation of a group is founded once. A node with a new disk has no log of its group,
+//! and must not create an empty group of the same name over the databases of the old one.
+//!
+//! INVARIANT: of concurrent recoveries, only the first to write `recovered/<n>` counts. All attempts after
+//! the same `taken` continue with its operation id.
+//!
+//! INVARIANT: a member of a taken incarnation stops serving. It checks when it starts. While it leads, it
+//! finds out from the seal in its archive.
 
 use super::sequence::{Added, Sequence};
 use super::{Chains, Error, Incarnation};
@@ -30,7 +32,7 @@ use uuid::Uuid;
 pub struct Founding {
     /// Which group.
     pub group: GroupName,
-    /// Which life of its log.
+    /// The incarnation that begins.
     pub incarnation: Incarnation,
     /// The node that is its first member.
     pub founder: NodeId,
@@ -47,10 +49,10 @@ impl Founding {
     }
 }
 
-/// What came of wanting to begin a group.
+/// The outcome of an attempt to found a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Founded {
-    /// It is ours to begin, now or since an earlier attempt.
+    /// This node is the founder, by this attempt or an earlier one.
     Ours,
     /// Another node began it.
     By(NodeId),
@@ -68,23 +70,23 @@ pub struct Taking {
     pub operation: Uuid,
 }
 
-/// That a group is to be recovered, from somebody who may say it again at any time.
+/// A request to recover a group. The requester may repeat it at any time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RecoveryRequest {
-    /// Whose.
+    /// The id of the request.
     pub id: Uuid,
-    /// The incarnation that was lost when it was said first.
+    /// The incarnation that was lost when the request was first made.
     pub lost: Incarnation,
 }
 
-/// What a recovery begins from: all that could be different in another attempt.
+/// The starting point of a recovery: everything that could otherwise differ between attempts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
     /// The recovery.
     pub operation: Uuid,
-    /// The log index behind the last entry that it holds; None: an earlier release made the plan, and did not say.
+    /// The log index after the last recovered entry. `None` in a plan from an earlier release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
     /// The checkpoint that each database's new epoch begins from, where it has one.
@@ -110,10 +112,10 @@ pub struct Recovered {
     pub index: u64,
 }
 
-/// Which life of a group is the newest.
+/// The state of a group's newest incarnation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupHistory {
-    /// The first: nobody ever recovered the group.
+    /// The group was never recovered.
     First,
     /// It was recovered.
     Again(Recovered),
@@ -122,7 +124,7 @@ pub enum GroupHistory {
 }
 
 impl GroupHistory {
-    /// Its number.
+    /// The number of the newest incarnation.
     pub fn incarnation(&self) -> Incarnation {
         match self {
             GroupHistory::First => Incarnation(1),
@@ -133,10 +135,10 @@ impl GroupHistory {
 }
 
 impl Chains {
-    /// Claims the beginning of an incarnation. May be repeated.
+    /// Claims the founding of an incarnation. Idempotent.
     ///
-    /// INVARIANT: nothing is begun, and no founder is replaced, on a store that overwrites where it must refuse: every claim would win there.
-    /// Tested by `no_group_begins_on_a_store_without_conditions`.
+    /// INVARIANT: no group is founded, and no founder replaced, on a store that ignores put-if-absent. Every
+    /// claim would win there. Tested by `no_group_begins_on_a_store_without_conditions`.
     pub async fn found(&self, founding: &Founding) -> Result<Founded, Error> {
         let (begun, number) = (
             self.group::<Founding>(&founding.group, "begun"),
@@ -152,7 +154,7 @@ impl Chains {
         self.try_conditions(&first).await.map(|()| Founded::Ours)
     }
 
-    /// Writes a beginning that is there once more, which the store must refuse.
+    /// Tests put-if-absent by writing an existing founding again, which the store must refuse.
     pub async fn try_conditions(&self, there: &Founding) -> Result<(), Error> {
         let begun = self.group(&there.group, "begun");
         match begun.add(there.incarnation.0, there).await? {
@@ -161,12 +163,14 @@ impl Chains {
         }
     }
 
-    /// Claims the beginning of a group that nobody ever began. May be repeated.
+    /// Claims the founding of a new group. Idempotent.
     ///
-    /// INVARIANT: a chain of the archive is of one group. A member that was cut off may have written into it after the end of a group of
-    /// this name (`node/group_deletion.rs`), and whoever begins would go on behind that. Tested by
-    /// `a_group_ends_without_databases_and_gets_none_after_that`.
-    /// INVARIANT: nor before the end of a recovered one is over: while its own beginning is there it deletes all under its name. Tested by
+    /// INVARIANT: an archive chain belongs to one group. A partitioned member may have written to it after an
+    /// earlier group of this name was deleted (`node/group_deletion.rs` in `orion-engine`). A new group would
+    /// continue after those entries. Tested by `a_group_ends_without_databases_and_gets_none_after_that`.
+    ///
+    /// INVARIANT: no group is founded until the deletion of a recovered group of this name is complete. While
+    /// that group's founding exists, the deletion removes everything under the name. Tested by
     /// `no_group_begins_before_the_end_of_a_recovered_one_is_over`.
     pub async fn begin(&self, first: &Founding) -> Result<Founded, Error> {
         let is_begun =
@@ -187,18 +191,18 @@ impl Chains {
         self.found(first).await
     }
 
-    /// Of the object that says who began an incarnation.
+    /// The path of the object that names an incarnation's founder.
     pub fn founding_path(&self, group: &GroupName, of: Incarnation) -> Path {
         self.group::<Founding>(group, "begun").entry(of.0)
     }
 
-    /// Who began an incarnation, if anybody did. One request.
+    /// The node that founded an incarnation, if any. One request.
     pub async fn founder(&self, group: &GroupName, of: Incarnation) -> Result<Option<NodeId>, Error> {
         let begun: Sequence<'_, Founding> = self.group(group, "begun");
         Ok(begun.get(of.0).await?.map(|founding| founding.founder))
     }
 
-    /// The newest life of a group: a list, and two reads where it was ever recovered.
+    /// Reads the group's newest incarnation. This takes one list, and two reads if it was ever recovered.
     pub async fn life(&self, group: &GroupName) -> Result<GroupHistory, Error> {
         let taken: Sequence<'_, Taking> = self.group(group, "taken");
         let Some((number, taking)) = taken.highest().await? else {
@@ -208,12 +212,12 @@ impl Chains {
         Ok(recovered.map_or(GroupHistory::BeingRecovered(taking), GroupHistory::Again))
     }
 
-    /// Who ended an incarnation, if anybody did. One request.
+    /// The recovery that ended an incarnation, if any. One request.
     pub async fn taken(&self, group: &GroupName, of: Incarnation) -> Result<Option<Taking>, Error> {
         self.group(group, "taken").get(of.0).await
     }
 
-    /// Writes a wish down; answers what it was when it was said first.
+    /// Records a recovery request. Returns the request that was first recorded under its id.
     pub async fn record_request(
         &self,
         group: &GroupName,
@@ -223,13 +227,13 @@ impl Chains {
         Ok(first(wished.add(1, &request).await?, &request))
     }
 
-    /// Ends an incarnation; answers the recovery that ended it, which may be an earlier one.
+    /// Ends an incarnation. Returns the recovery that ended it, which may be an earlier one.
     pub async fn take(&self, taking: &Taking) -> Result<Taking, Error> {
         let taken = self.group(&taking.group, "taken");
         Ok(first(taken.add(taking.incarnation.0, taking).await?, taking))
     }
 
-    /// Writes down what `incarnation` begins from; answers what counts, which an earlier attempt may have written.
+    /// Records the plan of `incarnation`. Returns the stored plan, which an earlier attempt may have written.
     pub async fn plan(
         &self,
         group: &GroupName,
@@ -245,7 +249,8 @@ impl Chains {
         self.group(group, "planned").get(of.0).await
     }
 
-    /// Says that an incarnation can begin; answers what counts, which an earlier attempt may have written.
+    /// Records that an incarnation can start. Returns the stored record, which an earlier attempt may have
+    /// written.
     pub async fn recover(&self, recovered: &Recovered) -> Result<Recovered, Error> {
         let done = self.group(&recovered.group, "recovered");
         Ok(first(
@@ -264,7 +269,7 @@ impl Chains {
     }
 }
 
-/// What counts after an attempt to write `ours`.
+/// The value that is stored after an attempt to write `ours`.
 fn first<T: Clone>(added: Added<T>, ours: &T) -> T {
     match added {
         Added::Now | Added::Before => ours.clone(),

@@ -1,29 +1,31 @@
-//! Who owns a database, and which database a name means: chains of objects that are written once.
+//! Records which group owns a database and which database a name refers to, in chains of write-once objects.
 //!
 //! ```text
 //! db/<database id>/owner/<epoch>    the owner since that epoch; the highest is the owner
-//! db/<database id>/moves/…          what the two groups of a move tell each other; see `moves`
-//! names/<name>/<n>                  the database that the name means, or nobody; the highest counts
-//! groups/<group>/begun/<n>          the node that began the n-th incarnation of a group; see [`Founding`] for the others there
+//! db/<database id>/moves/…          messages between the two groups of a move; see `moves`
+//! names/<name>/<n>                  the database that the name refers to, or none; the highest counts
+//! groups/<group>/begun/<n>          the founder of a group's n-th incarnation; see `groups`
 //! groups/<group>/forgotten/<id>     a database that the group had, and whose tombstone has left its catalog
 //! ```
-//! Numbers have 20 digits, so that lists are in order, begin with 1 and have no gaps. Nothing is ever changed; only the
-//! purge of a dropped database removes its owner chain as a whole.
+//! Numbers start at 1 and have no gaps. They have 20 digits, so that listings are sorted. Objects are never
+//! modified. Only the purge of a dropped database removes its owner chain, as a whole.
 //!
-//! INVARIANT: an epoch is born only here. Each object is written by put-if-absent, so of any number of
-//! claimants of one epoch exactly one wins, on every object store and whatever replies get lost, and all learn the same winner.
+//! INVARIANT: epochs are created only here. Each object is written by put-if-absent, so exactly one claimant
+//! of an epoch wins and all claimants learn the same winner. This holds on every object store, even if
+//! replies are lost.
 //!
-//! What it is not: it does not know whether a claimant ought to claim. That is decided before (fence, barrier, lease),
-//! and the log entries that follow carry the epoch that was read here.
+//! This module does not decide whether a group should claim an epoch. The caller decides that first (fence,
+//! barrier, lease), and the log entries that follow carry the epoch that was read here.
 //!
-//! Format: JSON, because these few objects are what a person looks at when ownership is in doubt, and they are written
-//! once per move: `{"format":1,"content":{…},"checksum":"…"}`. The checksum is the XXH3-64 of path and content's text.
+//! The format is JSON, `{"format":1,"content":{…},"checksum":"…"}`, because operators read these objects when
+//! ownership is in doubt, and they are written only once per move. The checksum is the XXH3-64 of the path
+//! and the content's text.
 //!
 //! ## Creating a database
-//! Its name and its first epoch are two objects, and both are put at once ([`Chains::create`]). The name decides. If it is
-//! taken, the epoch of the fresh id is an orphan: no name and no log leads to it, and a create without a key purges
-//! it. If only the name arrived (a crash), resolving it finds no owner: the same create, retried, completes it, and
-//! releasing the name undoes it.
+//! [`Chains::create`] writes two objects concurrently: the name and the first epoch. The name decides. If it
+//! is taken, the epoch of the new id is an orphan that no name or log refers to, and a create without an
+//! idempotency key purges it. If a crash left only the name, resolving it finds no owner. Retrying the same
+//! create then completes it, and releasing the name undoes it.
 
 mod chains;
 mod deprecated;
@@ -77,12 +79,12 @@ pub enum Error {
     /// An epoch was claimed whose predecessor does not exist.
     #[error("epoch {epoch} of {database} cannot be claimed: there is no epoch before it")]
     Gap {
-        /// Whose chain.
+        /// The database.
         database: DatabaseId,
         /// The epoch that was to be claimed.
         epoch: Epoch,
     },
-    /// Something of an earlier group of the same name is left: whoever begins would take it for its own.
+    /// Objects of an earlier group with the same name remain. A new group would mistake them for its own.
     #[error(
         "{path} in the object store is of an earlier group of this name: delete it, or choose another name"
     )]
@@ -90,12 +92,12 @@ pub enum Error {
         /// One of its objects.
         path: Path,
     },
-    /// The store has no put-if-absent, and does not say so.
+    /// The store silently ignores put-if-absent.
     #[error(
         "the object store overwrites objects where it is told not to (`If-None-Match: *`); use one that has conditional writes"
     )]
     Unconditional,
-    /// Others kept extending the chain of a name while we tried to.
+    /// Other writers kept extending the chain of a name first.
     #[error("the chain {path} changes too fast")]
     Contended {
         /// The chain.

@@ -1,7 +1,7 @@
-//! Rivals for the epochs of one database, whose requests and replies get lost, in every order. Steps the functions that
-//! say whether an epoch may follow and what an attempt means.
+//! A model of rivals that claim the epochs of one database, with lost requests and replies, in every order.
+//! It calls the production functions [`follows`] and [`outcome`].
 //!
-//! The store is modelled as it promises: put-if-absent of one object is atomic, and tells who put it.
+//! The store is modelled by its contract: put-if-absent of one object is atomic, and reveals the winner.
 
 use super::owners::{follows, outcome};
 use super::sequence::Added;
@@ -33,7 +33,7 @@ const OURS: Rules = Rules {
 enum Step {
     /// Wants the epoch.
     Wants(u64),
-    /// Looked at the one before.
+    /// Has read the preceding epoch.
     Looked(u64),
     Owns(u64),
     Lost(u64),
@@ -41,7 +41,7 @@ enum Step {
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq)]
 struct State {
-    /// Who put each epoch, from the first.
+    /// The rival that wrote each epoch, starting with the first.
     chain: [Option<usize>; EPOCHS as usize],
     rivals: [Step; RIVALS],
     /// Replies that may still get lost.

@@ -56,6 +56,7 @@ impl Mailbox {
         self.put("answer", answer).await.map(drop)
     }
 
+    /// Reads the target's answer, if it has written one.
     pub async fn answer(&self) -> Result<Option<Answer>, Error> {
         self.get("answer").await
     }
@@ -68,6 +69,7 @@ impl Mailbox {
         }
     }
 
+    /// Reads the source's offer, if it has written one.
     pub async fn offer<M: prost::Message + Default>(&self) -> Result<Option<M>, Error> {
         let text: Option<String> = self.get("offer").await?;
         text.map(|text| self.decode_offer(&text)).transpose()

@@ -1,4 +1,4 @@
-//! The chain of a name: which database it means, over time.
+//! The chain of a name records which database the name refers to over time.
 
 use super::sequence::{Added, Sequence};
 use super::{Chains, Error};
@@ -8,10 +8,10 @@ use orion_api::{DatabaseId, DatabaseName};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// How often others may be faster at extending a chain before we give up.
+/// How often a claim or release may lose the race for the next entry before it fails.
 const ATTEMPTS: usize = 16;
 
-/// Entries that are read at a time: a name that each test run takes has thousands.
+/// Entries that are read concurrently. A name that every test run reuses has thousands.
 const READS: usize = 32;
 
 /// Entries that are read in about a second.
@@ -25,12 +25,12 @@ struct Entry {
     /// `None`: released.
     database: Option<DatabaseId>,
     operation: Uuid,
-    /// In a release: the operation of the claim that it ends. A late repetition of that claim must not take the name
-    /// again.
+    /// In a release, the operation of the claim that it ends. A late retry of that claim must not take the
+    /// name again.
     ends: Option<Uuid>,
 }
 
-/// What came of claiming a name.
+/// The outcome of claiming a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameClaim {
     /// The name means the database now, by this claim or an earlier one.
@@ -41,7 +41,7 @@ pub enum NameClaim {
     Over,
 }
 
-/// What came of releasing a name.
+/// The outcome of releasing a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameRelease {
     /// The name is free, by this release or an earlier one.
@@ -92,12 +92,12 @@ impl Chains {
         Ok(highest.and_then(|(_, entry)| entry.database))
     }
 
-    /// Whether `name` has meant `database`, and does no more. A request for each entry since.
+    /// Whether `name` once referred to `database` and no longer does. Takes one request per later entry.
     pub async fn was_released(&self, name: &DatabaseName, database: DatabaseId) -> Result<bool, Error> {
         self.is_released_among(usize::MAX, name, database).await
     }
 
-    /// The same, of the last 256 databases of that name.
+    /// Like [`Chains::was_released`], but checks only the last 256 databases of that name.
     pub async fn was_released_lately(
         &self,
         name: &DatabaseName,

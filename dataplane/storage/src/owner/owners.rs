@@ -1,4 +1,4 @@
-//! The owner chain of a database.
+//! The owner chain of a database has one [`Owner`] entry per epoch. The highest entry is the current owner.
 
 use super::sequence::{Added, Sequence};
 use super::{Chains, Error};
@@ -36,13 +36,13 @@ pub enum Cause {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Owner {
-    /// Whose chain.
+    /// The database.
     pub database: DatabaseId,
-    /// Which place in it.
+    /// The position in the chain.
     pub epoch: Epoch,
-    /// Who owns the database in this epoch.
+    /// The group that owns the database in this epoch.
     pub group: GroupName,
-    /// Which life of that group's log.
+    /// The incarnation of that group.
     pub incarnation: Incarnation,
     /// The version with which the epoch begins: of earlier epochs' versions only those up to it count.
     pub start_version: Version,
@@ -57,12 +57,13 @@ pub struct Owner {
     pub operation: Uuid,
 }
 
-/// What came of a claim.
+/// The outcome of a claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Claim {
     /// The epoch is ours.
     Won,
-    /// The same operation had won it before, perhaps with other details: these. Later epochs may exist.
+    /// The same operation won earlier and stored this entry, whose details may differ. Later epochs may
+    /// exist.
     AlreadyOurs(Owner),
     /// Someone else owns it, or the database is dropped (the tombstone).
     Lost(Owner),
@@ -76,10 +77,10 @@ impl Owner {
 }
 
 impl Chains {
-    /// Claims `next.epoch` of `next.database`. The first epoch costs one request, a later one reads its predecessor
-    /// too: an epoch follows without a gap, and none follows a tombstone.
+    /// Claims `next.epoch` of `next.database`. The first epoch costs one request. A later one also reads its
+    /// predecessor, because epochs have no gaps and none follows a tombstone.
     ///
-    /// After an error the outcome is unknown; the same claim may be repeated until it is known.
+    /// After an error the outcome is unknown. The same claim may be repeated until it is known.
     pub async fn claim(&self, next: &Owner) -> Result<Claim, Error> {
         let chain = self.owners(next.database);
         if let Some(last) = self.predecessor(&chain, next).await? {
@@ -88,7 +89,7 @@ impl Chains {
         Ok(outcome(next, chain.add(next.epoch.0, next).await?))
     }
 
-    /// Claims a tombstone. A chain that somebody deleted needs none.
+    /// Claims a tombstone. This succeeds without a write if the chain was already deleted.
     pub async fn bury(&self, tombstone: &Owner) -> Result<Claim, Error> {
         match self.claim(tombstone).await {
             Err(Error::Gap { .. }) if self.current(tombstone.database).await?.is_none() => Ok(Claim::Won),
@@ -126,7 +127,8 @@ impl Chains {
     }
 }
 
-/// Whether an epoch may follow its predecessor: the tombstone that forbids it, or an error if there is none before it.
+/// Checks whether `next` may follow `last`. Returns the tombstone that forbids it, or an error if the
+/// predecessor is missing.
 pub fn follows(next: &Owner, last: Option<Owner>) -> Result<Option<Owner>, Error> {
     match (next.epoch.0, last) {
         (1, _) => Ok(None),
@@ -138,7 +140,7 @@ pub fn follows(next: &Owner, last: Option<Owner>) -> Result<Option<Owner>, Error
     }
 }
 
-/// What it means for a claim how its object was put.
+/// Maps the result of writing an entry to the outcome of the claim.
 pub fn outcome(next: &Owner, added: Added<Owner>) -> Claim {
     match added {
         Added::Now => Claim::Won,

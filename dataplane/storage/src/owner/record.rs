@@ -1,4 +1,4 @@
-//! The envelope of an entry: format, content, checksum.
+//! The JSON envelope of a chain entry, which holds a format version, the content and a checksum.
 
 use super::Error;
 use bytes::Bytes;
@@ -17,7 +17,7 @@ struct Envelope {
     checksum: String,
 }
 
-/// What is read first, of any format.
+/// The field that every format has. It is read first.
 #[derive(Deserialize)]
 struct Mark {
     format: u32,

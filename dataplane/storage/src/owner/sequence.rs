@@ -1,4 +1,4 @@
-//! Numbered objects below one path, each written once: what both kinds of chain are made of.
+//! A [`Sequence`] is a series of numbered, write-once objects below one path. All chains are built on it.
 
 use super::{Error, record};
 use crate::store::{PutOutcome, Store};
@@ -70,10 +70,10 @@ impl<'a, T: Serialize + DeserializeOwned> Sequence<'a, T> {
         Ok(self.get(number).await?.map(|entry| (number, entry)))
     }
 
-    /// The last number, by exponential search from one that is there: numbers have no gaps.
+    /// Finds the last number by exponential search from an existing one. Numbers have no gaps.
     ///
-    /// INVARIANT: a long chain is not listed. A name that tests use once a minute has a million entries in a year. Tested by
-    /// `a_name_that_was_used_thousands_of_times_costs_few_requests`.
+    /// INVARIANT: a long chain is not listed in full. A name that tests reuse once a minute has a million
+    /// entries after a year. Tested by `a_name_that_was_used_thousands_of_times_costs_few_requests`.
     async fn last_from(&self, mut there: u64) -> Result<u64, Error> {
         let mut missing = None;
         while missing != Some(there + 1) {
@@ -86,7 +86,7 @@ impl<'a, T: Serialize + DeserializeOwned> Sequence<'a, T> {
         Ok(there)
     }
 
-    /// The highest entry above `number`, if there is one: one request if there is none, which is the usual answer.
+    /// Returns the highest entry above `number`. Usually there is none, which takes one request.
     pub(super) async fn above(&self, number: u64) -> Result<Option<T>, Error> {
         let mut found = None;
         let mut next = number + 1;

@@ -1,4 +1,4 @@
-//! Laws of the chains.
+//! Tests of the guarantees of the owner, name and group chains.
 
 use super::*;
 use crate::store::Store;
@@ -182,7 +182,8 @@ async fn any_flipped_bit_in_an_entry_is_found() {
     for bit in 0..text.len() * 8 {
         let mut damaged = text.to_vec();
         damaged[bit / 8] ^= 1 << (bit % 8);
-        // A bit may turn a digit of the checksum into upper or a space: what then passes must be what was written.
+        // A flip may only change the case of a letter or add a space. An entry that still decodes must be
+        // unchanged.
         if let Ok(found) = record::decode::<Owner>(&path, &damaged) {
             assert_eq!(found, first, "bit {bit}");
         }

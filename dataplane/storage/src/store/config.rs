@@ -1,12 +1,12 @@
-//! What is needed to open an object store, and the opening of each kind by its URL.
+//! The [`Config`] of an object store, and the code that opens a store by its URL.
 //!
 //! | URL | store |
 //! |---|---|
-//! | `file:///path` | a local directory, made when absent; every write is fsynced, with its directory |
+//! | `file:///path` | a local directory, created if absent; every write is fsynced, with its directory |
 //! | `memory://` | in memory |
-//! | `s3://bucket/prefix` | S3 and what speaks its protocol (endpoint, region, path style) |
+//! | `s3://bucket/prefix` | S3 and compatible servers (endpoint, region, path style) |
 //! | `gs://bucket/prefix` | Google Cloud Storage |
-//! | `az://container/prefix` | Azure Blob Storage (`az://account@container/prefix` is not read: the account is a credential) |
+//! | `az://container/prefix` | Azure Blob Storage; the account is a credential, and is not read from the URL |
 
 use super::credentials::{self, CredentialsError};
 use super::directory::Directory;
@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use url::Url;
 
-/// Where the objects are and how to get at them. Fields that a kind of store does not know are ignored by it.
+/// The location of an object store and how to access it. A store ignores fields that do not apply to it.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Kind, place and prefix; see the head of this file.
@@ -31,19 +31,19 @@ pub struct Config {
     pub endpoint: Option<String>,
     /// S3's region. Without it `AWS_REGION` counts, and then `us-east-1`, which other S3 servers accept.
     pub region: Option<String>,
-    /// S3: the bucket in the path and not in the host name, as most other servers want it.
+    /// S3: put the bucket in the path instead of the host name, as most compatible servers require.
     pub path_style: bool,
-    /// Speak without TLS if the endpoint says `http://`.
+    /// Allow an endpoint with `http://`, without TLS.
     pub allow_http: bool,
     /// More certificates to trust: a PEM bundle, read once.
     pub ca_bundle: Option<PathBuf>,
-    /// Who we are.
+    /// The source of the credentials.
     pub credentials: Credentials,
     /// How often and how long to try.
     pub retry: Retry,
 }
 
-/// Who we are to the object store.
+/// The source of an object store's credentials.
 #[derive(Clone, Debug)]
 pub enum Credentials {
     /// What the provider's environment offers: variables, workload identity, the instance's metadata service.
@@ -72,8 +72,8 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// Limits on trying. The defaults ride out a short hiccup and then say that the store is unavailable: the
-/// overlay can hold writes for minutes, but must know.
+/// Retry limits. The defaults ride out a short outage and then report the store as unavailable. The overlay
+/// can hold writes for minutes, but the node needs to know about the outage.
 #[derive(Clone, Debug)]
 pub struct Retry {
     /// Attempts after the first.
@@ -98,7 +98,8 @@ impl Default for Retry {
 }
 
 impl Retry {
-    /// For who would else have to begin long work again: it rides out some seconds of throttling, and not half a second.
+    /// For callers that would otherwise have to restart long work. These limits ride out several seconds of
+    /// throttling.
     pub fn with_long_retries(self) -> Retry {
         Retry {
             attempts: self.attempts.max(8),
@@ -171,7 +172,7 @@ impl Config {
         !matches!(self.url.scheme(), "file" | "memory")
     }
 
-    /// Of a `file://` store.
+    /// The directory of a `file://` store.
     pub fn folder(&self) -> Option<PathBuf> {
         self.url
             .to_file_path()
@@ -190,8 +191,8 @@ impl Config {
         }
     }
 
-    /// They take the place of all that a builder has from the environment: what is to stay of that is `given`. It does not count
-    /// for a server that is configured.
+    /// Builds the client options. They replace all options that a builder took from the environment, so
+    /// `given` supplies those to keep. It is ignored if an endpoint is configured.
     fn client(
         &self,
         given: impl Fn(ClientConfigKey) -> Option<String>,
@@ -201,7 +202,8 @@ impl Config {
             .with_timeout(self.retry.attempt)
             .with_connect_timeout(self.retry.attempt.min(Duration::from_secs(5)));
         if self.endpoint.is_none() {
-            // With a proxy of its own the client would forget these, and ask it for the machine's credentials too.
+            // With an explicit proxy the client ignores these variables, and would also request the machine's
+            // credentials through the proxy.
             if let Ok(spared) = std::env::var("NO_PROXY").or_else(|_| std::env::var("no_proxy")) {
                 options = options.with_proxy_excludes(spared);
             }
@@ -300,7 +302,7 @@ pub(super) fn region_beside(
     )?)
 }
 
-/// `config` counts for more than what is `given` by the environment.
+/// Opens S3. `config` takes precedence over the settings that the environment has `given`.
 pub(super) fn open_s3_over(
     given: AmazonS3Builder,
     config: &Config,
@@ -357,10 +359,11 @@ pub(super) fn open_s3_over(
     Ok(Arc::new(builder.with_http_connector(Checking).build()?))
 }
 
-/// The server's URL with the bucket in its host's name; None where it has an address and no name.
+/// Returns the server's URL with the bucket in the host name, or `None` if the host is an IP address.
 ///
-/// INVARIANT: every request names the bucket. `object_store` takes an endpoint as having it already, and the server would then take the first
-/// part of the prefix for it. Tested by `the_bucket_is_named_in_the_host_or_in_the_path`.
+/// INVARIANT: every request names the bucket. `object_store` assumes that an endpoint already includes it,
+/// and the server would then treat the first part of the prefix as the bucket. Tested by
+/// `the_bucket_is_named_in_the_host_or_in_the_path`.
 pub(super) fn virtual_host(server: &str, bucket: &str) -> Option<String> {
     let mut url = Url::parse(server).ok()?;
     let host = format!("{bucket}.{}", url.domain()?);

@@ -1,7 +1,7 @@
-//! Credentials from files that are read again when they change, so that rotating a Secret needs no restart.
+//! Credentials from files that are reloaded when they change, so that rotating a Secret needs no restart.
 //!
-//! A file counts as changed when its modification time or length does. That costs one `stat` a file and
-//! request, next to a request over the network.
+//! A file counts as changed when its modification time or length changes. This costs one `stat` per file and
+//! request, which is small compared with a network request.
 
 use async_trait::async_trait;
 use object_store::CredentialProvider;
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// Credentials that cannot be had.
+/// Credentials could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
     /// A file is missing or cannot be read.
@@ -27,7 +27,7 @@ pub enum CredentialsError {
         #[source]
         source: io::Error,
     },
-    /// A file, or a variable of the environment, of this name.
+    /// The file or environment variable of this name is empty or has several lines.
     #[error("{0} must be one line, and not an empty one")]
     NoLine(&'static str),
     /// Neither variables nor the machine's identity gave any.
@@ -64,7 +64,8 @@ pub(super) fn s3(directory: &Path) -> Result<AwsCredentialProvider, CredentialsE
     })?))
 }
 
-/// INVARIANT: the client gets nothing that is no header's value, at which it panics. Tested by `what_is_no_credential_changes_nothing`.
+/// INVARIANT: the client never gets an invalid header value, which would make it panic. Tested by
+/// `what_is_no_credential_changes_nothing`.
 pub(super) fn one_line(name: &'static str, text: String) -> Result<String, CredentialsError> {
     match text.is_empty() || text.contains(char::is_control) {
         true => Err(CredentialsError::NoLine(name)),
@@ -149,7 +150,7 @@ impl<T: fmt::Debug + Send + Sync> CredentialProvider for Reloading<T> {
     }
 }
 
-/// Google's credentials are tokens that the key buys; the key's own provider keeps and renews them.
+/// Google exchanges the key for tokens. The key's own provider caches and renews them.
 #[derive(Debug)]
 struct GoogleTokens(Reloading<GcpCredentialProvider>);
 
@@ -162,7 +163,8 @@ impl CredentialProvider for GoogleTokens {
     }
 }
 
-/// What the environment offers. Where that is nothing, its clients say only that a metadata service does not answer.
+/// Wraps the environment's provider to improve its error. Without credentials, the provider only reports that
+/// a metadata service does not respond.
 #[derive(Debug)]
 struct OfEnvironment<T> {
     provider: Arc<dyn CredentialProvider<Credential = T>>,

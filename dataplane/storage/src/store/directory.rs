@@ -1,12 +1,15 @@
-//! A local directory with the one thing that it lacks beside other stores: replacing an object under a condition.
+//! [`Directory`] is a store in a local directory. It adds conditional replacement (put-if-match), which
+//! `LocalFileSystem` lacks.
 //!
-//! SlateDB's garbage collection moves a boundary with it, below which manifests were deleted. Without the boundary a
-//! writer that has not looked for a while writes its next manifest under a number that was used and deleted since, takes
-//! that for success, and what others wrote meanwhile (checkpoints given to the log!) is lost.
+//! SlateDB's garbage collection uses put-if-match to advance a boundary, below which manifests were deleted.
+//! Without the boundary, a writer with a stale view could write its next manifest under a number that was
+//! used and deleted since. That write would succeed, and lose what others wrote meanwhile, including
+//! checkpoints that the log refers to.
 //!
-//! Put-if-match here: an exclusive `flock` on the directory, compare the tag, replace, unlock. The lock holds
-//! between processes too, and ends with the process. All other requests go without the lock, fsynced:
-//! an object that is replaced under a condition is never replaced otherwise. Large objects are written in [`pieces`].
+//! Put-if-match takes an exclusive `flock` on the directory, compares the tag, replaces the object and
+//! unlocks. The lock works between processes, and is released when a process ends. Other requests need no
+//! lock, because an object that is replaced conditionally is never replaced in another way. All writes are
+//! fsynced. Large objects are written in [`pieces`].
 
 use super::pieces::{self, PIECE, Unnamed, Upload};
 use async_trait::async_trait;
@@ -27,14 +30,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// A folder that is there from the beginning of the first group on.
+/// A directory that exists from the founding of the first group on.
 const LASTING: &str = "groups";
 
 #[derive(Debug)]
 pub(super) struct Directory {
     inner: LocalFileSystem,
     root: PathBuf,
-    /// [`LASTING`] was there.
+    /// Whether [`LASTING`] has been seen.
     was_there: Arc<AtomicBool>,
 }
 
@@ -50,10 +53,11 @@ impl Directory {
         })
     }
 
-    /// INVARIANT: a folder that was unmounted or moved is a store that is away, not an empty one. What is written in its place would be
-    /// taken for stored, and be hidden when it is back. Tested by `a_directory_that_is_gone_is_away_and_not_empty`.
+    /// INVARIANT: a directory that was unmounted or moved counts as unavailable, not as empty. Objects
+    /// written in its place would count as stored, and be hidden when it returns. Tested by
+    /// `a_directory_that_is_gone_is_away_and_not_empty`.
     ///
-    /// LIMIT: not where it goes between this look and the beginning of the request.
+    /// LIMIT: this misses a directory that disappears between the check and the start of the request.
     fn must_be_there(&self) -> impl Future<Output = Result<()>> + use<> {
         let (lasting, was_there) = (self.root.join(LASTING), Arc::clone(&self.was_there));
         pieces::run_blocking(move || {
@@ -70,7 +74,7 @@ impl Directory {
         })
     }
 
-    /// What was read, unless it was not found because nothing is.
+    /// Returns `read`, unless the object was not found because the whole directory is missing.
     async fn unless_away<T>(&self, read: Result<T>) -> Result<T> {
         if matches!(read, Err(object_store::Error::NotFound { .. })) {
             self.must_be_there().await?;
@@ -150,7 +154,8 @@ impl Directory {
     }
 }
 
-/// On a thread of its own, which ends by itself: nobody waits until all folders of a large store were looked through.
+/// Deletes abandoned uploads on a detached thread, so that opening does not wait for the scan of a large
+/// store.
 fn tidy(root: PathBuf) {
     let tidying = std::thread::Builder::new().name("orion-tidy".into());
     let tidied = tidying.spawn(|| match pieces::delete_abandoned(root) {

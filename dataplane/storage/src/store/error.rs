@@ -1,4 +1,4 @@
-//! What can go wrong with an object, as a kind that says what the caller may do.
+//! The errors of an object store. The [`Kind`] of an [`Error`] tells the caller what to do.
 
 use object_store::path::Path;
 use orion_core::error_chain;
@@ -13,9 +13,9 @@ pub enum Kind {
     NotFound,
     /// The object exists already, or is not the one that the condition named.
     Conflict,
-    /// The store does not answer, throttles, or failed on its side. Asking again may help.
+    /// The store timed out, throttled the request or failed internally. A retry may help.
     Unavailable,
-    /// The credentials are missing, wrong, or do not suffice. A person must look.
+    /// The credentials are missing, wrong or insufficient. An operator must fix that.
     Denied,
     /// The object is there and its content is not what was written.
     Corrupt,
@@ -34,8 +34,8 @@ pub struct Error {
     source: Option<Arc<object_store::Error>>,
 }
 
-/// Content that is not what was written. Travels as the source of other errors, so that whoever gets one can
-/// find it by type through any number of layers.
+/// An object's content differs from what was written. This is passed as the source of other errors, so that
+/// callers can find it by type through any number of layers.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("object {path} is damaged: {what}")]
 pub struct Corruption {
@@ -46,6 +46,7 @@ pub struct Corruption {
 }
 
 impl Error {
+    /// Wraps a failed request for `path`, and classifies `source`.
     pub fn new(path: &Path, source: object_store::Error) -> Error {
         Error {
             path: path.clone(),
@@ -54,6 +55,7 @@ impl Error {
         }
     }
 
+    /// The error for a request that exceeded its timeout. Its kind is [`Kind::Unavailable`].
     pub fn timed_out(path: &Path, after: Duration) -> Error {
         tracing::debug!(%path, ?after, "object store request timed out");
         Error {
@@ -81,7 +83,8 @@ impl Error {
         self.kind
     }
 
-    /// A text of `error` that stays the same while its trouble lasts: without the causes of a request to the store, which say how long it took.
+    /// Returns a text for `error` that stays the same while the problem lasts. It omits the causes of a
+    /// failed store request, which include its duration.
     pub fn lasting_text(error: &(dyn StdError + 'static)) -> String {
         match error_chain::of(error)
             .skip(1)
@@ -94,7 +97,7 @@ impl Error {
 }
 
 impl Kind {
-    /// For people.
+    /// A description for error messages.
     pub fn describe(self) -> &'static str {
         match self {
             Kind::NotFound => "not found",
@@ -122,8 +125,8 @@ impl Kind {
         }
     }
 
-    /// Where only a generic error came, the operating system's error kind tells more (a local directory without
-    /// permission). Throttling (503, 429) and failures of the server come here too and are unavailable.
+    /// Classifies a generic error by its I/O error kind, which reveals a local directory without permission.
+    /// Throttling (503, 429) and server errors also arrive here, and count as unavailable.
     fn of_source(error: &object_store::Error) -> Kind {
         let io = error_chain::of(error).find_map(|error| error.downcast_ref::<std::io::Error>());
         match io.map(std::io::Error::kind) {
@@ -141,8 +144,7 @@ impl Corruption {
         error_chain::of(error).find_map(|error| error.downcast_ref::<Corruption>())
     }
 
-    /// As an error of the `object_store` crate, for layers that must speak its language: one that nobody takes for a
-    /// passing failure and tries again for ever.
+    /// Converts this to an `object_store` error that no layer treats as transient and retries forever.
     pub(crate) fn into_object_store(self) -> object_store::Error {
         object_store::Error::NotSupported {
             source: Box::new(self),

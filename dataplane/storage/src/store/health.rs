@@ -1,43 +1,48 @@
-//! Whether the object store answers, from the requests that are made anyway, and from probes where there are none.
+//! [`Health`] tracks whether the object store responds. It observes normal requests, and asks for a [`Probe`]
+//! when there are none.
 //!
-//! The newest answer counts, but a put that failed until another one works: a node that can only read must not be asked to lead.
-//! A request that waits while nothing else is answered counts after a while too: one to an address that swallows everything
-//! ends by a time-out of half a minute only.
+//! The newest response decides, with two exceptions. A failed put counts until another put succeeds, because
+//! a node that can only read must not be asked to lead. Requests that get no response for [`SILENCE`] also
+//! count as a failure, because a request to an address that drops all packets takes half a minute to time
+//! out.
 
 use super::{Kind, Operation};
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
-/// Requests that wait for so long, with no answer to any of them, are not answered.
+/// The store counts as unavailable when requests have waited this long and none got a response.
 pub const SILENCE: Duration = Duration::from_secs(5);
 
-/// So long after the last answer a probe is worth its request.
+/// A probe is due this long after the last response.
 const STALE: Duration = Duration::from_secs(1);
 
-/// The same after a failure. Longer than anybody pauses between two tries, whose answers are news enough.
+/// A probe is due this long after a failure. This exceeds every caller's retry pause, so retries replace
+/// probes.
 const STALE_FAILURE: Duration = Duration::from_secs(8);
 
-/// The request that would bring news.
+/// The kind of request that would refresh the store's health.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Probe {
+    /// Any read shows whether the store responds.
     Read,
+    /// The last put failed, so only a write can show that the store has recovered.
     Write,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// Of the newest answer or probe.
+    /// The time of the newest response or probe.
     news_at: Option<Instant>,
-    /// What the newest answer was a failure of.
+    /// The failure of the newest response, if it failed.
     failure: Option<Kind>,
-    /// The same of the newest put, with the time of that or of a probe since.
+    /// The failure of the newest put, with the time of that put or of a later probe.
     failed_put: Option<(Kind, Instant)>,
     waiting: usize,
     /// Since when requests wait and none was answered.
     silent_since: Option<Instant>,
 }
 
-/// Of one object store.
+/// The health of one object store.
 #[derive(Debug, Default)]
 pub(super) struct Health {
     state: Mutex<State>,
@@ -94,7 +99,7 @@ impl Health {
     }
 }
 
-/// Held while a request waits; who asked may give it up.
+/// Counts a request as waiting until it is dropped, which also covers cancellation.
 pub(super) struct Waiting<'a> {
     health: &'a Health,
 }

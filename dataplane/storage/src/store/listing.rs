@@ -1,7 +1,8 @@
-//! A list of objects, page by page.
+//! A [`Listing`] reads a list of objects page by page.
 //!
-//! INVARIANT: the store's time-out is each page's. A busy week of the archive is a hundred thousand objects, and what cannot be listed can be
-//! neither recovered from nor deleted. Tested by `a_long_list_takes_its_time`.
+//! INVARIANT: the store's timeout applies to each page, not to the whole list. A busy week of the archive has
+//! 100,000 objects, and objects that cannot be listed can be neither recovered nor deleted. Tested by
+//! `a_long_list_takes_its_time`.
 
 use super::{Error, Kind, Store};
 use futures::stream::BoxStream;
@@ -10,10 +11,10 @@ use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStoreExt};
 use std::time::Duration;
 
-/// Objects that S3 answers at a time.
+/// The number of objects in one S3 response.
 const PAGE: usize = 1000;
 
-/// LIMIT: of one list, which a broken store might never end.
+/// LIMIT: the pages of one list, which a broken store might never end.
 const PAGES_MAX: usize = 2000;
 
 /// How long the object store has to say why a list failed.
@@ -57,8 +58,8 @@ impl<'a> Listing<'a> {
             Ok(page) => page,
             Err(failure) => return Err(explained(self.store, self.prefix, failure).await),
         };
-        // INVARIANT: a list with an object from elsewhere is none: it may lack others, and that one must not be deleted. Tested by
-        // `a_list_with_an_object_from_elsewhere_is_not_believed`.
+        // INVARIANT: a list with an object outside its prefix is rejected. It may be incomplete, and that
+        // object must not be deleted. Tested by `a_list_with_an_object_from_elsewhere_is_not_believed`.
         if let Some(other) = page
             .iter()
             .find(|meta| !meta.location.prefix_matches(self.prefix))
@@ -80,8 +81,8 @@ impl<'a> Listing<'a> {
     }
 }
 
-/// Clients do not say of a list that it was refused, only that it failed; a read is refused by type. So after a list that failed one
-/// object is asked for, which need not be there.
+/// The clients report a denied list as a generic failure, but a denied read by type. So after a failed list,
+/// this reads one object, which need not exist, to detect denied access.
 async fn explained(store: &Store, prefix: &Path, failure: Error) -> Error {
     if failure.kind() != Kind::Unavailable {
         return failure;

@@ -1,4 +1,6 @@
-//! An object store that counts what is asked of another one, from when it is its turn (`uploads`). Changes nothing on the way.
+//! [`Metered`] wraps an object store and records metrics and health for each request. An upload first waits
+//! for its permit (`uploads.rs`), and is measured from then on. Requests and responses pass through
+//! unchanged.
 
 use super::Kind;
 use super::metrics::{Area, Metrics, Operation};
@@ -44,7 +46,7 @@ impl Metered {
         count(&self.metrics, operation, Area::of(path), request).await
     }
 
-    /// A list counts as one request, which its first page answers.
+    /// A list counts as one request, which ends with its first page.
     fn count_list(&self, prefix: Option<&Path>, mut list: Listing) -> Listing {
         let (metrics, area) = (Arc::clone(&self.metrics), prefix_area(prefix));
         let counted = async move {
@@ -73,7 +75,7 @@ async fn count<T>(
     if failure.is_some() {
         metrics.failed(operation, area);
     }
-    // Clients do not say of a list that it was refused, only that it failed.
+    // The clients report a denied list as a generic failure, so keep the kind that is already known.
     let known = failure
         .filter(|_| operation == Operation::List)
         .and_then(|_| metrics.problem());
@@ -82,7 +84,8 @@ async fn count<T>(
     outcome
 }
 
-/// An object that is not there or exists already is an answer. So is a put that a store cannot do: SlateDB tries each with attributes first.
+/// "Not found" and "already exists" are not failures of the store. Neither is an unsupported put: SlateDB
+/// first tries each put with attributes.
 fn failure(operation: Operation, error: &object_store::Error) -> Option<Kind> {
     match (operation, Kind::of(error)) {
         (_, Kind::NotFound | Kind::Conflict) | (Operation::Put, Kind::Unsupported) => None,

@@ -1,4 +1,4 @@
-//! Counts of what was asked of an object store, as plain atomics that a collector reads when it likes.
+//! Request [`Metrics`] of an object store, kept in plain atomics that a collector can read at any time.
 
 use super::Kind;
 use super::health::{Health, Probe};
@@ -6,7 +6,7 @@ use object_store::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// What was asked.
+/// The type of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Operation {
     /// A write of a whole object, or of a part of a large one.
@@ -78,8 +78,8 @@ impl Area {
         Area::Other,
     ];
 
-    /// The area of an object. Looks at whole path segments from the root, and for `db/<id>/…` at the third and
-    /// fourth, so that a database's name can never be taken for an area.
+    /// The area of an object. Only whole path segments at fixed positions count, so a database's name cannot
+    /// be mistaken for an area.
     pub fn of(path: &Path) -> Area {
         let mut parts = path.as_ref().split('/');
         match parts.next() {
@@ -173,12 +173,12 @@ impl Metrics {
         std::array::from_fn(|bucket| cell.latencies[bucket].load(Relaxed))
     }
 
-    /// What is wrong with the store, as far as its answers show it.
+    /// The store's current problem, as far as its responses show.
     pub fn problem(&self) -> Option<Kind> {
         self.health.problem(Instant::now())
     }
 
-    /// For one caller when [`Metrics::problem`] is stale: that one is to make the request.
+    /// Returns a probe to one caller when [`Metrics::problem`] is stale. That caller must send the request.
     pub fn take_probe(&self) -> Option<Probe> {
         self.health.take_probe(Instant::now())
     }

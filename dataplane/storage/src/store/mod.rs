@@ -1,11 +1,12 @@
-//! Object stores: opened by URL, counted, with errors as kinds and a put-if-absent that survives lost replies.
+//! A [`Store`] wraps an object store that is opened by URL. It adds metrics, classified errors, and a
+//! put-if-absent that survives lost replies.
 //!
-//! What it is not: it knows no layout of objects beyond the names of areas, which metrics need. `base` keeps
-//! pages in it, `owner` keeps the chains in it, the log archive will keep entries in it.
+//! This module knows nothing of the object layout except the area names for metrics and upload lanes. `base`
+//! stores pages here, `owner` stores its chains, and the log archive stores its entries.
 //!
-//! INVARIANT: no decision here or above is taken from the text of an error. What the stores report is mapped
-//! to a [`Kind`] from types and the protocols' codes alone; what no type tells apart counts as unavailable, because asking again is safe
-//! for every operation of this module and wrong data is not.
+//! INVARIANT: no decision here or in higher layers depends on the text of an error. Errors are mapped to a
+//! [`Kind`] only by their types and protocol codes. Anything else counts as unavailable, because every
+//! operation of this module is safe to retry, whereas wrong data is not safe.
 
 mod config;
 mod credentials;
@@ -50,8 +51,8 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store that `config` names. Sends no request, except that `file://` creates its directory, and has what killed
-    /// processes left in it deleted.
+    /// Opens the store that `config` names, without sending a request. For `file://`, this creates the
+    /// directory and starts to delete abandoned uploads.
     pub fn open(config: &Config) -> Result<Store, ConfigError> {
         let uploads = match config.is_remote() {
             true => Uploads::remote(),
@@ -91,7 +92,7 @@ impl Store {
         self.objects.clone()
     }
 
-    /// The same for merges, whose uploads leave most of a slow link to others.
+    /// Like [`Store::objects`], but for merges, whose uploads leave most of a slow link to other uploads.
     pub(crate) fn throttled_objects(&self) -> Arc<dyn ObjectStore> {
         self.throttled.clone()
     }
@@ -101,7 +102,7 @@ impl Store {
         self.timeout
     }
 
-    /// What was asked of this store so far.
+    /// The request metrics of this store.
     pub fn metrics(&self) -> &Arc<Metrics> {
         &self.metrics
     }
@@ -129,7 +130,8 @@ impl Store {
         Ok(paths)
     }
 
-    /// The first 1,000 of those in any order, by one request, and whether that is all.
+    /// Lists up to 1,000 objects below `prefix` in any order with one request. Also returns whether that is
+    /// all.
     pub(crate) async fn list_some(&self, prefix: &Path) -> Result<(Vec<Path>, bool), Error> {
         let mut listing = Listing::new(self, prefix, self.objects.list(Some(prefix)));
         let page = listing.next_page().await?.unwrap_or_default();
@@ -139,10 +141,11 @@ impl Store {
         ))
     }
 
-    /// What `take` makes of the paths and sizes of the objects below `prefix` that come after `after`, in any order. One
-    /// request per 1,000 objects behind `after`; a local directory is walked as a whole.
+    /// Maps the paths and sizes of the objects below `prefix` that sort after `after` with `take`, in any
+    /// order. This takes one request per 1,000 such objects. A local directory is walked as a whole.
     ///
-    /// INVARIANT: `after` is below `prefix`: to any other SeaweedFS answers with none of the prefix's objects. The S3 server of the tests refuses it.
+    /// INVARIANT: `after` is below `prefix`. Otherwise SeaweedFS returns none of the prefix's objects. The S3
+    /// server of the tests refuses such a request.
     pub async fn list_after<T>(
         &self,
         prefix: &Path,
@@ -166,7 +169,8 @@ impl Store {
         put_if_absent::put_if_absent(self, path, content).await
     }
 
-    /// Deletes these objects, those that are gone already too; S3 takes 1,000 a request, others ten at a time.
+    /// Deletes these objects, and ignores missing ones. S3 deletes 1,000 per request, other stores ten at a
+    /// time.
     pub async fn delete_all(&self, paths: Vec<Path>) -> Result<(), Error> {
         let Some(first) = paths.first().cloned() else {
             return Ok(());
@@ -182,9 +186,10 @@ impl Store {
         }
     }
 
-    /// Deletes the objects below `prefix` that are to go, and answers how many.
+    /// Deletes the objects below `prefix` for which `goes` is true, and returns their number.
     ///
-    /// INVARIANT: while it lists them, so that attempts that are cut short come to an end. Tested by `what_is_cut_short_has_deleted_what_it_listed`.
+    /// INVARIANT: it deletes while it lists, so that interrupted attempts make progress. Tested by
+    /// `what_is_cut_short_has_deleted_what_it_listed`.
     pub async fn delete_below(
         &self,
         prefix: &Path,

@@ -1,10 +1,11 @@
-//! Files of large objects, written in pieces, each of which is on the disk before the next.
+//! Writes large files in pieces, and syncs each piece before the next.
 //!
-//! A file that is written whole and synced at its end gives the disk tens of megabytes at once, and a record of the log that
-//! comes meanwhile is behind all of them. Measured beside 200 MB/s of such files: 4 KiB take 5 to 17 ms (p99), beside pieces 1 to 6 ms.
+//! A file that is synced only at its end gives the disk tens of megabytes at once, and a log write that
+//! arrives meanwhile waits for all of them. [`InPieces`] bounds that wait. [`Unnamed`] is the temporary file
+//! of an object, which gets its final name when it is complete.
 //!
-//! CRASH: a file that had no name yet stays. No list has it, so that neither garbage collection nor a purge finds it; it goes when the
-//! directory is opened a day later ([`delete_abandoned`]).
+//! CRASH: a temporary file stays behind. No listing shows it, so neither garbage collection nor a purge finds
+//! it. [`delete_abandoned`] removes it when the directory is opened at least a day later.
 
 use object_store::{Error, MultipartUpload, PutPayload, PutResult, Result, UploadPart};
 use orion_core::{background_io, durable};
@@ -19,8 +20,8 @@ use std::time::{Duration, SystemTime};
 /// Bytes between two syncs.
 pub(super) const PIECE: usize = 1 << 20;
 
-/// Nobody writes a file any more that was not written to for so long. Who was stopped all the time and goes on finds it gone, and its
-/// upload fails.
+/// A temporary file counts as abandoned after this long without a write. If its writer was only suspended,
+/// the upload fails when it resumes.
 const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
 
 /// Writes a large file in pieces. The last one is left for its owner to sync.
@@ -30,6 +31,7 @@ pub struct InPieces<'a> {
 }
 
 impl InPieces<'_> {
+    /// Starts writing at the current position of `file`.
     pub fn new(file: &File) -> InPieces<'_> {
         InPieces { file, unsynced: 0 }
     }
@@ -61,18 +63,20 @@ impl Seek for InPieces<'_> {
     }
 }
 
-/// An object's file that has no name yet; gone when it is dropped without one.
+/// The temporary file of an object. Dropping it removes the temporary name.
 pub(super) struct Unnamed {
     file: File,
     path: PathBuf,
     /// Where it belongs.
     target: PathBuf,
-    /// True once it was renamed, and `path` may be another's. Parts of an upload come at once, and who holds this writes.
+    /// True after the rename, when `path` may belong to another upload. The lock also serializes the writes
+    /// of concurrent parts.
     is_renamed: Mutex<bool>,
 }
 
 impl Unnamed {
-    /// `<target>#<number>`: names that [`object_store::local::LocalFileSystem`] keeps for its own such files, and does not list.
+    /// Creates `<target>#<number>`. [`object_store::local::LocalFileSystem`] reserves such names for its own
+    /// temporary files, and does not list them.
     pub(super) fn new(target: PathBuf) -> io::Result<Unnamed> {
         let mut options = OpenOptions::new();
         options.write(true).create_new(true);
@@ -104,7 +108,7 @@ impl Unnamed {
         payload.iter().try_for_each(|bytes| out.write_all(bytes))
     }
 
-    /// Gives the file its name, in place of what has it.
+    /// Renames the file to its target, and replaces any existing object.
     pub(super) fn replace(&self) -> io::Result<()> {
         let mut is_renamed = self.is_renamed.lock();
         self.file.sync_all()?;
@@ -129,22 +133,22 @@ impl Drop for Unnamed {
     }
 }
 
-/// Deletes what killed processes left below `root`, and the empty folders of deleted objects; answers how many files. What cannot be
-/// read or deleted stays until the next time.
+/// Deletes abandoned temporary files below `root`, and the empty directories of deleted objects. Returns the
+/// number of deleted files. Anything that cannot be read or deleted stays until the next call.
 pub(super) fn delete_abandoned(root: PathBuf) -> usize {
     let (mut folders, mut old, mut deleted) = (vec![root.clone()], Vec::new(), 0);
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(&folder).into_iter().flatten().flatten() {
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 folders.push(entry.path());
-                // By one of the uppermost the store is known to be there.
+                // Keep the top-level directories: one of them shows that the store is mounted.
                 old.extend((folder != root && is_abandoned(&entry)).then(|| entry.path()));
             } else if is_unnamed(&entry.file_name()) && is_abandoned(&entry) {
                 deleted += usize::from(std::fs::remove_file(entry.path()).is_ok());
             }
         }
     }
-    // Those within others first. One that is not empty stays.
+    // Remove nested directories first. A directory that is not empty stays.
     for folder in old.iter().rev() {
         let _ = std::fs::remove_dir(folder);
     }
@@ -207,7 +211,7 @@ impl MultipartUpload for Upload {
             .take()
             .ok_or_else(|| failed(ErrorKind::NotFound.into()))?;
         run_blocking(move || file.replace()).await?;
-        // Nobody compares tags of what was uploaded in parts.
+        // No caller compares the tags of multipart uploads.
         Ok(PutResult {
             e_tag: None,
             version: None,
@@ -221,7 +225,7 @@ impl MultipartUpload for Upload {
     }
 }
 
-/// Runs what waits for the disk where it may.
+/// Runs disk I/O on the blocking pool.
 pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T> {

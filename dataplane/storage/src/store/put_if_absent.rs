@@ -1,17 +1,18 @@
-//! Put-if-absent: the one primitive on which ownership rests.
+//! Put-if-absent, the one primitive that ownership depends on.
 //!
-//! Works on every store (a hard link on a local directory, `If-None-Match: *` on S3 and Azure, a generation
-//! condition on Google). What makes it usable is the handling of replies that got lost:
+//! It works on every store: a hard link in a local directory, `If-None-Match: *` on S3 and Azure, and a
+//! generation condition on Google. This module adds the handling of lost replies:
 //!
-//! 1. put under the condition that nothing is there → created.
-//! 2. "exists already" → read it. Equal content is ours: an earlier attempt of ours had arrived, a moment ago
-//!    (a retry inside the client) or long ago (a repeated operation). Other content → someone else was first.
-//! 3. any other failure → the outcome is unknown: read. Something there decides as in 2. Nothing there: the
-//!    put may still be on its way, so put again; the condition keeps that safe.
+//! 1. Put on the condition that the object does not exist. Success means [`PutOutcome::Created`].
+//! 2. If it already exists, read it. Equal content means that an earlier attempt of this operation succeeded,
+//!    either a retry inside the client or an earlier call. Other content means that another writer was first.
+//! 3. After any other failure the outcome is unknown, so read the object. If it exists, decide as in step 2.
+//!    Otherwise the put may still be in transit, so put again. The condition makes that safe.
 //!
-//! INVARIANT: for one path, all callers for ever see the same content win.
-//! Content must name its operation (an id of its own), else two callers with equal content both believe to
-//! have won. Repeating the call with the same content is always safe, in another process too.
+//! INVARIANT: for one path, all callers always see the same content win.
+//!
+//! The content must include a unique operation id. Otherwise two callers with equal content would both think
+//! that they won. Repeating the call with the same content is always safe, even from another process.
 
 use super::{Error, Kind, Store};
 use bytes::Bytes;
@@ -45,7 +46,8 @@ pub(super) async fn put_if_absent(store: &Store, path: &Path, content: Bytes) ->
         match store.get(path).await {
             Ok(Some(found)) if found == content => return Ok(PutOutcome::Ours),
             Ok(Some(found)) => return Ok(PutOutcome::Exists(found)),
-            // A store may answer 409 while a conflicting request is still undecided: "exists", and nothing to read.
+            // A store may return 409 while a conflicting request is undecided, so there is nothing to read
+            // yet.
             Ok(None) if attempt < ATTEMPTS => attempt += 1,
             Ok(None) if failure.kind() == Kind::Conflict => return Err(failure.into_unavailable()),
             Ok(None) => return Err(failure),

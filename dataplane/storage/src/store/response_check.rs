@@ -1,12 +1,16 @@
-//! Which HTTP answers of a remote store are believed. `object_store` goes by the status: it takes any 404 for an object that is not there, and any
-//! 200 for a list, which is empty if it is none.
+//! Checks that HTTP responses really come from the object store. The `object_store` crate relies on the
+//! status alone. It treats any 404 as a missing object, and any 200 as a list, which is empty if the body is
+//! not a list. [`Checking`] creates HTTP clients that turn such responses into errors ([`Doubt`]).
 //!
-//! INVARIANT: only the store itself says that an object is missing, or what a prefix has. A bucket that is gone for a moment, and a proxy's own page, are an
-//! outage: believed, they ended nodes, left holes in the archive, and cut recoveries short. Tested by `only_the_store_says_what_is_not_there` and
+//! INVARIANT: only the store itself can report that an object is missing, or what a prefix contains. A
+//! briefly missing bucket or a proxy's own page counts as an outage. Trusting them could stop nodes, leave
+//! holes in the archive and truncate recoveries. Tested by `only_the_store_says_what_is_not_there` and
 //! `a_troubled_object_store_stops_only_writes_and_only_at_the_limit`.
-//! LIMIT: S3 and Google give no reason with the 404 to a HEAD.
 //!
-//! Codes: <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>, which Google's XML API shares, and
+//! LIMIT: S3 and Google give no error code in the 404 response to a HEAD request.
+//!
+//! The error codes of S3, which Google's XML API shares, and of Azure:
+//! <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>,
 //! <https://learn.microsoft.com/rest/api/storageservices/blob-service-error-codes>.
 
 use async_trait::async_trait;
@@ -18,14 +22,14 @@ use object_store::client::{
     ReqwestConnector,
 };
 
-/// Why an answer is not passed on.
+/// Why a response is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 enum Doubt {
     #[error("the bucket does not exist; make it, or correct object_store.url")]
     NoBucket,
     #[error("what answered is no object store; check object_store.endpoint, and the proxies on the way")]
     Foreign,
-    /// SlateDB would take it for an object that is there, find none, and try again without a pause.
+    /// SlateDB would assume that the object exists, not find it, and retry without a pause.
     #[error("another write of the object is under way")]
     Undecided,
     /// MinIO answers so when a completion is repeated after its reply was lost, and any store does after a
@@ -47,7 +51,7 @@ impl From<Doubt> for HttpError {
     }
 }
 
-/// Makes clients that check their answers. Not for requests of credentials, whose servers are no stores.
+/// Creates clients that check their responses. Not for credential requests, which go to other servers.
 #[derive(Debug)]
 pub(super) struct Checking;
 
@@ -103,7 +107,7 @@ impl Asked {
             // Stores that are like S3 have several names for the root.
             Method::GET if has(&["list-type=2"]) => Asked::Document(&["<ListBucket", "<IsTruncated"]),
             Method::GET if has(&["comp=list"]) => Asked::Document(&["<EnumerationResults"]),
-            // `object_store` knows an error in this one, and sends it again.
+            // `object_store` recognizes an error in this response, and retries.
             Method::POST if has(&["delete", "delete="]) => Asked::Document(&["<Delete", "<Error"]),
             Method::GET => Asked::Content,
             Method::HEAD => Asked::Head,
@@ -132,7 +136,7 @@ impl Asked {
             (_, Asked::Document(marks)) if !marks.iter().any(|mark| body.contains(mark)) => {
                 Err(Doubt::Foreign)
             }
-            // Google calls its own answers to changes pages: empty ones, and those with XML.
+            // Google labels its own responses to writes as `text/html`, both empty ones and those with XML.
             (_, Asked::Change) if body.is_empty() || body.contains("Result") => Ok(()),
             (_, Asked::Content | Asked::Head | Asked::Change) if is_page() => Err(Doubt::Foreign),
             _ => Ok(()),
@@ -140,7 +144,7 @@ impl Asked {
     }
 }
 
-/// Of an error.
+/// Extracts the error code of a response.
 fn code<'a>(headers: &'a HeaderMap, body: &'a str) -> Option<&'a str> {
     match headers.get("x-ms-error-code") {
         Some(code) => code.to_str().ok(),

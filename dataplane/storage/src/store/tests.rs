@@ -1,4 +1,4 @@
-//! Laws of the store.
+//! Tests of the guarantees of [`Store`], and of its configuration.
 
 use super::*;
 use object_store::{PutMode, UpdateVersion};
@@ -360,7 +360,7 @@ async fn a_directory_that_is_gone_is_away_and_not_empty() {
     store.put_if_absent(&begun, "x".into()).await.expect("put");
     assert_eq!(store.get(&next).await.expect("it answers"), None);
     std::fs::rename(root, aside.path()).expect("moved");
-    // As a mount point stays.
+    // An unmounted file system leaves its empty mount point.
     for has_root in [false, true] {
         let errors = [
             store.put_if_absent(&next, "x".into()).await.err(),

@@ -1,25 +1,28 @@
-//! Large uploads to a remote store take turns.
+//! Limits the concurrent uploads to a remote store.
 //!
-//! An attempt has its time for all of its bytes. Uploads that share a slow link would all run out of it, and all begin again: at 5 MB/s one
-//! burst of writes left a database unwritable for good.
+//! The timeout of an attempt covers all of its bytes. Uploads that share a slow link would all time out and
+//! all restart, so one burst of writes could leave a database permanently unwritable. [`Uploads`] therefore
+//! has a byte semaphore for each [`Lane`], and an upload waits for its permit.
 //!
-//! INVARIANT: an attempt's time begins with its turn, and no [`Lane`] waits for another. Tested by `large_uploads_take_turns`.
-//! LIMIT: tables whose uploads hang hold up those of other databases until they fail.
+//! INVARIANT: the timeout of an attempt starts when it gets its permit, and no lane waits for another. Tested
+//! by `large_uploads_take_turns`.
+//!
+//! LIMIT: table uploads that hang delay those of other databases until they fail.
 
 use super::Area;
 use object_store::path::Path;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Manifests, links of chains, and what the archive has of an ordinary second.
+/// Large enough for manifests, chain entries, and a typical second of archived log.
 const SMALL_BYTES: u64 = 1 << 20;
 
-/// Whom an upload takes turns with.
+/// A class of uploads that share one limit.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Lane {
-    /// The archive's newest entries: what is late here widens the window of a loss.
+    /// The archive's newest entries. A delay here widens the window of possible data loss.
     Log,
-    /// Its snapshots and bundles. After a gap it goes on only behind a snapshot.
+    /// The archive's snapshots and bundles. After a gap, archiving continues only once a snapshot is stored.
     Snapshots,
     Tables,
     /// Dozens of databases are stored at once.
@@ -29,7 +32,7 @@ pub(super) enum Lane {
 impl Lane {
     const ALL: [Lane; 4] = [Lane::Log, Lane::Snapshots, Lane::Tables, Lane::SmallTables];
 
-    /// None for what waits for nobody.
+    /// Returns `None` for an upload that needs no permit.
     pub(super) fn of(path: &Path, bytes: u64) -> Option<Lane> {
         // Entries are archived as `archive/<group>/<incarnation>/<first index>`.
         let is_index = |part: &str| part.parse::<u64>().is_ok();
@@ -47,10 +50,10 @@ impl Lane {
         Arc::new(Semaphore::new(self.bytes() as usize))
     }
 
-    /// What is under way at a time.
+    /// The bytes that may be in flight in this lane.
     fn bytes(self) -> u32 {
         match self {
-            // One object, where it is busy; one part.
+            // One object of a busy archive, or one part.
             Lane::Log | Lane::Snapshots => 8 << 20,
             // Two parts.
             Lane::Tables => 20 << 20,
@@ -63,12 +66,12 @@ impl Lane {
 #[derive(Clone, Debug)]
 pub(super) struct Uploads {
     lanes: Option<[Arc<Semaphore>; Lane::ALL.len()]>,
-    /// Before [`Lane::Tables`], for those that give way.
+    /// An extra semaphore that throttled uploads pass before [`Lane::Tables`].
     gate: Option<Arc<Semaphore>>,
 }
 
 impl Uploads {
-    /// Of a store on this machine: all at once.
+    /// For a local store, which has no limit.
     pub(super) fn local() -> Uploads {
         Uploads {
             lanes: None,
@@ -76,7 +79,7 @@ impl Uploads {
         }
     }
 
-    /// Of one behind a network.
+    /// For a remote store.
     pub(super) fn remote() -> Uploads {
         Uploads {
             lanes: Some(Lane::ALL.map(Lane::semaphore)),
@@ -84,9 +87,10 @@ impl Uploads {
         }
     }
 
-    /// The same lanes, in whose line of tables these stand with no more than can be under way.
+    /// Returns a handle to the same lanes that queues at most one lane's worth of bytes in [`Lane::Tables`].
     ///
-    /// INVARIANT: merges, which have dozens of parts at a time, keep no materialization waiting for minutes. Tested by `merges_give_way`.
+    /// INVARIANT: merges, which upload dozens of parts at a time, do not delay a materialization for minutes.
+    /// Tested by `merges_give_way`.
     pub(super) fn throttled(&self) -> Uploads {
         Uploads {
             lanes: self.lanes.clone(),
@@ -94,11 +98,11 @@ impl Uploads {
         }
     }
 
-    /// Waits until so many bytes may be sent; to be kept until they are.
+    /// Waits for a permit to send `bytes`. The caller keeps it until the upload ends.
     pub(super) async fn acquire(self, lane: Option<Lane>, bytes: u64) -> Option<impl Sized> {
         let (lanes, lane) = self.lanes.zip(lane)?;
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(lane.bytes());
-        // None is ever closed.
+        // The semaphores are never closed.
         let passed = match (self.gate, lane) {
             (Some(gate), Lane::Tables) => gate.acquire_many_owned(bytes).await.ok(),
             _ => None,

@@ -1,4 +1,4 @@
-//! Checkpoints stay exact, writers fence each other, and what is given up goes.
+//! Tests that checkpoints are immutable, that writers fence each other, and that garbage is collected.
 
 use super::*;
 use crate::base::writer::TABLES_HIGH;
@@ -280,7 +280,7 @@ async fn many_tables_are_merged_a_few_at_a_time() {
         let written = || store.metrics().count(Operation::Put, Area::Compacted).requests;
         let before = written();
         bases.merge(database, EPOCH, tables).await.expect("merged");
-        // Of eight, eight and six; and of these three runs.
+        // Three merges of eight, eight and six tables. `Tables::All` also merges the three runs.
         assert_eq!(written() - before, 3 + u64::from(tables == Tables::All));
         let at = materialize(&mut writer, 23, 24..=24).await;
         assert_page(&bases, &at, 1, 22).await;

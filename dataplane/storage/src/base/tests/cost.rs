@@ -1,4 +1,4 @@
-//! What a base costs in requests: the figures on which the laziness of materialization rests.
+//! Tests how many requests a base costs. Lazy materialization depends on these figures.
 
 use super::*;
 use crate::store::{Area, Metrics, Operation};
@@ -6,7 +6,7 @@ use object_store::memory::InMemory;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use std::sync::Arc;
 
-/// Requests by operation since `before`, and that sum.
+/// Returns the number of requests since `before`, in total and by operation and area.
 fn spent(metrics: &Metrics, before: &mut Vec<u64>) -> (u64, Vec<(&'static str, &'static str, u64)>) {
     let pairs = Operation::ALL
         .into_iter()
@@ -100,7 +100,8 @@ async fn an_idle_base_costs_nothing_and_a_cold_read_few_requests() {
     assert_page(&bases, &at, 7, 1).await;
     let (cold, all) = spent(store.metrics(), &mut before);
     println!("first read of a cold checkpoint: {all:?}");
-    // A list, the newest manifest, the boundary of garbage collection, the checkpoint's manifest; a table's filter, index and block.
+    // A list, the newest manifest, the garbage boundary and the checkpoint's manifest. Then a table's filter,
+    // index and block.
     assert!(cold <= 7, "{all:?}");
     assert_page(&bases, &at, 90, 1).await;
     let (warm, all) = spent(store.metrics(), &mut before);
@@ -114,7 +115,7 @@ async fn an_idle_base_costs_nothing_and_a_cold_read_few_requests() {
     assert_eq!(spent(store.metrics(), &mut before).0, 0);
 }
 
-/// Bases that wake up to 1 MiB each, and cache no block: what is not held costs a request.
+/// Bases that prefetch up to 1 MiB each and cache no block, so any other read costs a request.
 fn prefetcher(store: &Store) -> Bases {
     let options = Options {
         waking_bytes: 2 << 20,
@@ -138,7 +139,7 @@ async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
         assert_page(&bases, at, no, version).await;
         store.metrics().requests() - before
     };
-    // The clock is paused, and goes on when the tables are here.
+    // The clock is paused, and advances once the tables have arrived.
     let awake = async |at: &Checkpoint, no: u32, version: u64| {
         let mut wakes = std::pin::pin!(bases.wake(at));
         let _ = tokio::time::timeout(Duration::from_secs(1), &mut wakes).await;

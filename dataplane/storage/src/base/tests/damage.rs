@@ -1,4 +1,4 @@
-//! Damaged objects: a typed error or the right page, never a wrong one.
+//! Tests that a damaged object yields a typed error or the right page, never a wrong page.
 
 use super::*;
 use crate::base::Kind;
@@ -19,7 +19,7 @@ fn files(directory: &std::path::Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// What each page is at the checkpoint, or that it is an error.
+/// Asserts that each page is either correct or an error. Returns the number of errors.
 async fn assert_right_or_refused(store: &Store, at: &Checkpoint, pages: u32, what: &str) -> u32 {
     let bases = Bases::new(store.clone(), options());
     let mut refused = 0;
@@ -91,7 +91,8 @@ async fn a_missing_table_is_damage_and_not_an_empty_page() {
     assert_eq!(error.kind(), Kind::Corrupt, "{error:?}");
 }
 
-/// An emptied bucket, a file system that was mounted over it: what the writer has in memory is not all of the base.
+/// This happens when a bucket is emptied or a file system is mounted over the store. The writer's memory does
+/// not hold the whole base.
 #[tokio::test]
 async fn a_base_that_is_wiped_under_its_writer_is_not_built_upon() {
     for area in ["", "/manifest"] {

@@ -1,4 +1,4 @@
-//! Scenarios over a whole base.
+//! Tests of a whole base, and their helpers.
 
 mod checkpoints;
 mod cost;
