@@ -6,7 +6,7 @@ use orion_engine::database::Access;
 use std::collections::HashMap;
 
 /// The error for a database that the token does not cover. It is the same whether or not the database exists.
-const NOT_THIS_ONE: AuthError = AuthError::Forbidden("anything on this database");
+const NOT_THIS_ONE: AuthError = AuthError::Forbidden("access to this database");
 
 /// The permissions of a verified token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -98,9 +98,11 @@ impl Grant {
     pub fn admin(&self, wanted: Access) -> Result<(), AuthError> {
         match self.admin {
             Some(held) if held >= wanted => Ok(()),
-            Some(_) => Err(AuthError::Forbidden("changes by the admin API: it only reads")),
+            Some(_) => Err(AuthError::Forbidden(
+                "changes through the admin API: it is read-only",
+            )),
             None => Err(AuthError::Forbidden(
-                "the admin API; one of `orion token create --admin` does",
+                "the admin API; create an admin token with `orion token create --admin`",
             )),
         }
     }

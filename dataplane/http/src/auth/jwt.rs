@@ -175,13 +175,13 @@ pub(super) fn verify<S>(
     let (message, signature) = parts.ok_or(MALFORMED)?;
     let header = jsonwebtoken::decode_header(token).map_err(|_| MALFORMED)?;
     if header.alg != Algorithm::EdDSA || header.crit.is_some() {
-        return Err(AuthError::Invalid("only JWTs with alg EdDSA are taken"));
+        return Err(AuthError::Invalid("only JWTs with alg EdDSA are supported"));
     }
-    let signer = signer(message, signature).ok_or(AuthError::Stranger("no known key has signed it"))?;
-    let claims = unverified(token).ok_or(AuthError::Invalid("its claims are not understood"))?;
+    let signer = signer(message, signature).ok_or(AuthError::Stranger("it is not signed by a known key"))?;
+    let claims = unverified(token).ok_or(AuthError::Invalid("its claims are malformed"))?;
     if claims.perm.is_some() {
         return Err(AuthError::Invalid(
-            "it has rights by table (perm), and here a token is for all of a database",
+            "per-table permissions (perm) are not supported; a token covers a whole database",
         ));
     }
     let is_for_here = |aud: &Audience| aud.names().iter().any(|name| audience.contains(name));
@@ -195,7 +195,7 @@ pub(super) fn verify<S>(
         return Err(AuthError::Invalid("it has expired"));
     }
     if claims.nbf.is_some_and(|nbf| now + LEEWAY_SECONDS < nbf) {
-        return Err(AuthError::Invalid("it is not good yet"));
+        return Err(AuthError::Invalid("it is not valid yet"));
     }
     Ok((claims, signer))
 }

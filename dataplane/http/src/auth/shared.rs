@@ -11,7 +11,7 @@ pub struct SharedAuth(Arc<ArcSwap<Auth>>);
 
 /// Authentication cannot be enabled or disabled while the server runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("whether tokens are needed changes only by a restart")]
+#[error("enabling or disabling authentication requires a restart")]
 pub struct NeedsRestart;
 
 impl SharedAuth {

@@ -67,7 +67,7 @@ impl Signer {
         match self {
             Signer::Group => Ok(grant),
             Signer::GroupBefore => grant.without_names().ok_or(AuthError::Stranger(
-                "another key signs this database's tokens now",
+                "this database's tokens are now signed with a different key",
             )),
             Signer::Database => Ok(grant.without_admin()),
         }

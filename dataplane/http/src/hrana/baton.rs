@@ -36,7 +36,7 @@ pub struct Baton {
 
 /// The text is not a baton that a node of the group issued for this database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the baton was not given by this node for this database")]
+#[error("the baton was not issued by this node for this database")]
 pub struct Forged;
 
 impl Baton {

@@ -83,7 +83,7 @@ impl Dump {
             )),
             Some(DumpError::Sql(error)) if error.code() == sql::Code::ResponseTooLarge => Err((
                 Code::ResponseTooLarge,
-                "a row is larger than the database's limit of results: raise that, or use `orion db export`"
+                "a row exceeds the database's result size limit; raise the limit, or use `orion db export`"
                     .to_owned(),
             )),
             Some(DumpError::Sql(error)) => {

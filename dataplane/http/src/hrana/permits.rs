@@ -26,10 +26,10 @@ pub struct ConnectionPermit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Full {
     /// The database's limit.
-    #[error("the database has {0} open streams, as many as it may: close some")]
+    #[error("the database has reached its limit of {0} open streams; close some")]
     Database(usize),
     /// The node's limit.
-    #[error("the node has {0} open streams, as many as it may")]
+    #[error("the node has reached its limit of {0} open streams")]
     Node(usize),
 }
 

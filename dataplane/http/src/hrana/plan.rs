@@ -205,7 +205,7 @@ fn steps(batch: Batch, texts: &Texts) -> Result<Vec<BatchStep>, Error> {
 fn check(condition: &Condition, index: usize) -> Result<(), Error> {
     match condition {
         Condition::Ok(step) | Condition::Error(step) if *step as usize >= index => Err(fault(format!(
-            "the condition of step {index} asks about step {step}, which is not before it"
+            "the condition of step {index} refers to step {step}, which is not an earlier step"
         ))),
         Condition::Ok(_) | Condition::Error(_) | Condition::IsAutocommit => Ok(()),
         Condition::Not(condition) => check(condition, index),

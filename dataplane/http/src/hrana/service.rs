@@ -180,7 +180,7 @@ impl<T: Target> Service<T> {
             if let Some(lease) = lease {
                 lease.evict();
             }
-            let message = "a stream that keeps texts is the leader's; nothing was done";
+            let message = "a stream with stored SQL texts must run on the leader; nothing was done";
             return Err(Error {
                 elsewhere: Some(leader),
                 ..Error::new(Code::NotLeader, message)
@@ -279,7 +279,7 @@ impl<T: Target> Service<T> {
         options: &RequestOptions,
     ) -> Result<Answer, Error> {
         if options.access == Access::Read && stream.holds_turn() {
-            let message = "this token may only read, and the stream of this baton writes; its transaction was rolled back";
+            let message = "the token is read-only, but the baton's stream is in a write transaction; the transaction was rolled back";
             return Err(Error::new(Code::AuthForbidden, message));
         }
         if options.idempotency.is_some() {
@@ -461,7 +461,7 @@ fn fresh_enough<'o>(
 fn reply_was_not_kept(requests: usize) -> Vec<Outcome> {
     let error = hrana::Error::new(
         Code::ResponseTooLarge,
-        "this request was committed before, under the same key; its reply was too large to be kept",
+        "this request was already committed with the same idempotency key; its reply was too large to store",
     );
     vec![Outcome::Error(error); requests]
 }
@@ -471,7 +471,7 @@ pub fn idempotency_key(key: String, request: &PipelineRequest) -> Result<Idempot
     if request.baton.as_deref().is_some_and(|baton| !baton.is_empty()) {
         return Err(Error::new(
             Code::InvalidRequest,
-            "an idempotency key is for a pipeline without baton: a stream cannot be run again",
+            "an idempotency key cannot be used with a baton, because a stream cannot be replayed",
         ));
     }
     Ok(IdempotencyKey {
@@ -482,7 +482,7 @@ pub fn idempotency_key(key: String, request: &PipelineRequest) -> Result<Idempot
 
 /// Replaces the usual overload error, which would wrongly say that nothing was done.
 fn was_done_before() -> Error {
-    let message = "this was done before under its idempotency key, and the node has no room for its reply now (limits.reply_bytes_total); send it again later, with the same key";
+    let message = "this request was already committed with this idempotency key, but the node has no memory for its reply now (limits.reply_bytes_total); retry later with the same key";
     Error::new(Code::Overloaded, message)
 }
 

@@ -98,13 +98,13 @@ impl StreamLimits {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StreamError {
     /// Not a baton of this node and database.
-    #[error("the baton was not given by this node for this database")]
+    #[error("the baton was not issued by this node for this database")]
     Forged,
     /// The stream is on another node.
-    #[error("the stream of the baton is on node {0}, which cannot be reached now")]
+    #[error("the baton's stream is on node {0}, which cannot be reached now")]
     OnOtherNode(NodeId),
     /// The baton was already used.
-    #[error("the baton was used before: each reply gives a new one")]
+    #[error("the baton was used before; use the baton from the latest reply")]
     Replayed,
     /// Closed, or idle for too long.
     #[error("the stream has expired: begin again without a baton")]

@@ -26,7 +26,7 @@ impl Stored {
         let tally = &mut *self.0.lock();
         if tally.all() + bytes > NODE_BYTES_MAX || tally.of(database) + bytes > DATABASE_BYTES_MAX {
             let message = format!(
-                "the text was not stored: those of open streams fill the {NODE_BYTES_MAX} bytes that this node has for them, or this database's half; send sql in place of sql_id, and close streams and texts that are not used"
+                "the SQL text was not stored: open streams have used up this node's {NODE_BYTES_MAX} bytes for stored texts or this database's half of them; send sql instead of sql_id, and close unused streams and texts"
             );
             return Err(Error::new(Code::Overloaded, message));
         }

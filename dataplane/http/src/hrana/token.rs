@@ -22,16 +22,16 @@ const DOMAIN: &[u8] = b"orion session";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// Not base64, or not as long as a token.
-    #[error("the session token is not in the form of one")]
+    #[error("the session token is malformed")]
     Malformed,
     /// The token has an unknown format version, probably from a later release.
-    #[error("the session token has version {0}, which is not known here")]
+    #[error("the session token has the unsupported version {0}")]
     Version(u8),
     /// Signed with another key, or changed.
     #[error("the session token's signature does not match")]
     Forged,
     /// The token belongs to a different database.
-    #[error("the session token is of another database")]
+    #[error("the session token belongs to another database")]
     OtherDatabase,
 }
 

@@ -245,7 +245,7 @@ impl Unit {
         }
         let most = connection.options().limits.result_bytes;
         let message = format!(
-            "the results would be larger than {most} bytes, the most that those of one request may have: ask for less at a time"
+            "the results would be larger than {most} bytes, the limit for one request; fetch less data at a time"
         );
         Err(database::Error::new(Code::ResponseTooLarge, message))
     }
@@ -409,7 +409,7 @@ impl Work for Unit {
 /// The error message for an exhausted memory pool for replies.
 pub(super) fn pool_exhausted(pool: &MemoryPool) -> String {
     format!(
-        "this was not done: replies that clients have not read yet fill the {} bytes that this node has for them (limits.reply_bytes_total), or this database's half; ask for fewer rows at a time, or again later",
+        "this was not done: unread replies have used up this node's {} bytes (limits.reply_bytes_total) or this database's half of them; fetch fewer rows at a time, or retry later",
         pool.limit()
     )
 }
@@ -422,7 +422,7 @@ fn told(error: database::Error) -> Error {
 fn read_only() -> Error {
     Error::new(
         Code::AuthForbidden,
-        "the token allows reading only, and this statement writes",
+        "the token is read-only, but this statement writes",
     )
 }
 

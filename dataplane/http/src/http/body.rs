@@ -194,16 +194,13 @@ impl Reading<'_> {
     }
 
     fn too_large(&self) -> HttpError {
-        let message = format!(
-            "the body is larger than {} bytes, the most that is taken",
-            self.bytes_max
-        );
+        let message = format!("the body is larger than the limit of {} bytes", self.bytes_max);
         HttpError::new(Code::RequestTooLarge, message)
     }
 
     fn pool_exhausted(&self) -> HttpError {
         let message = format!(
-            "nothing was done: the bodies that arrive at this node fill the {} bytes that it has for them (limits.body_bytes_total), or this database's half; send it again later, or in smaller parts",
+            "nothing was done: request bodies have used up this node's {} bytes (limits.body_bytes_total) or this database's half of them; retry later, or send smaller requests",
             self.pool.limit()
         );
         HttpError::new(Code::Overloaded, message)
@@ -286,7 +283,7 @@ impl Arriving<'_> {
         self.waited += began.elapsed();
         frame.map_err(|_| {
             let message = format!(
-                "the body did not arrive: it must come without a pause of {} s, and at {} bytes a second",
+                "the body did not arrive in time: it must not stall for {} s, and must average at least {} bytes a second",
                 pace.stall.as_secs_f64(),
                 pace.bytes_per_second
             );

@@ -57,7 +57,7 @@ pub(super) fn check(headers: &HeaderMap, public_host: Option<&str>) -> Result<()
     }
     let page = page.unwrap_or("an unknown host");
     let message = format!(
-        "a web page of {page} asked, and no token is needed here, so that any page which somebody opens could read and write: configure `auth` (`orion token keys` makes keys), or `public_url` if the page is served there"
+        "requests from a web page of {page} are refused because authentication is disabled, so any page could read and write; configure `auth` (`orion token keys` creates keys), or set `public_url` if the page is served there"
     );
     Err(HttpError::new(Code::AuthForbidden, message))
 }

@@ -283,7 +283,7 @@ async fn find(
             let Some(passed) = passed else {
                 return too_many_unauthenticated();
             };
-            match passed.inspect_err(|error| tracing::debug!(%error, "a request was not passed on")) {
+            match passed.inspect_err(|error| tracing::debug!(%error, "failed to forward a request")) {
                 Ok(reply) if reply.status() == StatusCode::BAD_REQUEST && replay.is_forgotten() => {
                     return pool_exhausted();
                 }
@@ -388,24 +388,23 @@ fn may_be_repeated(parts: &Parts) -> bool {
 }
 
 fn unknown() -> Response {
-    let message = "the node that leads did not answer; the request may or may not have been done";
+    let message = "the leader did not respond; the request may or may not have been applied";
     HttpError::new(Code::CommitUnknown, message).into_response()
 }
 
 /// The error for a request whose body could not be kept in memory for forwarding.
 pub(super) fn pool_exhausted() -> Response {
-    let message =
-        "this node has no room to keep the request until the node that leads takes it; nothing was done";
+    let message = "this node has no memory left to buffer the request for forwarding; nothing was done";
     HttpError::new(Code::Overloaded, message).into_response()
 }
 
 fn too_many_unauthenticated() -> Response {
-    let message = "this node knows no such key or database, and too many others wait for it to ask the node that leads; nothing was done";
+    let message = "this node does not know the signing key or the database, and too many such requests are waiting to be forwarded to the leader; nothing was done";
     HttpError::new(Code::Overloaded, message).into_response()
 }
 
 fn stream_lost() -> Response {
-    let message = "the connection to the node that has the stream broke: this request changed nothing, and its transaction may still be open; roll it back, or begin again without a baton";
+    let message = "lost the connection to the node that holds the stream; this request changed nothing, but its transaction may still be open; roll it back, or begin again without a baton";
     HttpError::new(Code::StreamExpired, message).into_response()
 }
 

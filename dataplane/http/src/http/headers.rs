@@ -36,7 +36,7 @@ impl Asked {
     pub(super) fn refuse_key(&self) -> Result<(), HttpError> {
         match self.idempotency_key {
             None => Ok(()),
-            Some(_) => Err(invalid(&IDEMPOTENCY_KEY, "is for pipelines only")),
+            Some(_) => Err(invalid(&IDEMPOTENCY_KEY, "is supported only for pipelines")),
         }
     }
 }
@@ -130,7 +130,7 @@ fn named_policy(headers: &HeaderMap) -> Result<Option<ReadPolicy>, HttpError> {
     let parse = |name: &str| {
         let known = "strong, revocation_safe, session, bounded_staleness, local";
         name.parse()
-            .map_err(|()| invalid(&READ_POLICY, format!("{name:?} is none of {known}")))
+            .map_err(|()| invalid(&READ_POLICY, format!("{name:?} is not one of {known}")))
     };
     text(headers, &READ_POLICY)?.map(parse).transpose()
 }
@@ -140,11 +140,11 @@ fn named_policy(headers: &HeaderMap) -> Result<Option<ReadPolicy>, HttpError> {
 fn check(policy: Option<ReadPolicy>, has_session: bool, has_bound: bool) -> Result<(), HttpError> {
     match policy {
         Some(ReadPolicy::Session) if !has_session => {
-            Err(invalid(&SESSION_TOKEN, "is needed under the policy session"))
+            Err(invalid(&SESSION_TOKEN, "is required by the read policy session"))
         }
         Some(ReadPolicy::BoundedStaleness) if !has_bound => Err(invalid(
             &MAX_STALENESS,
-            "is needed under the policy bounded_staleness",
+            "is required by the read policy bounded_staleness",
         )),
         _ => Ok(()),
     }

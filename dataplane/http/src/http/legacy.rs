@@ -141,7 +141,7 @@ fn read(text: &str) -> Result<(Vec<Statement>, usize), HttpError> {
     };
     if values > REQUESTS_MAX {
         let message = format!(
-            "the body is not {BODY}: it has more than {REQUESTS_MAX} statements and parameters, the most that one may have: send them in several"
+            "the body is not {BODY}: it has more than {REQUESTS_MAX} statements and parameters; split it into several requests"
         );
         return Err(HttpError::new(Code::HranaProtoError, message));
     }
@@ -267,7 +267,7 @@ fn replies(mut batch: BatchResult, count: usize) -> Vec<LegacyReply> {
                 message: error.message,
             },
             (None, None) => LegacyReply::Error {
-                message: "not run: a statement before it failed, or ended the transaction".to_owned(),
+                message: "not run: an earlier statement failed or ended the transaction".to_owned(),
             },
         })
         .collect()
@@ -279,7 +279,7 @@ fn replies(mut batch: BatchResult, count: usize) -> Vec<LegacyReply> {
 fn failed(error: &hrana::Error, count: usize) -> Vec<LegacyReply> {
     let others = match reply_bytes(&error.message) <= ERROR_TEXT_BYTES {
         true => &error.message,
-        false => "not done: the first statement's error says why",
+        false => "not applied: see the error of the first statement",
     };
     let messages = once(error.message.as_str()).chain(repeat(others));
     let reply = |message: &str| LegacyReply::Error {

@@ -107,7 +107,7 @@ pub fn router<D: Databases>(http: Arc<Http<D>>, others: Router) -> Router {
         .merge(others)
         .fallback(no_such_path)
         .method_not_allowed_fallback(async || {
-            HttpError::new(Code::MethodNotAllowed, "this path does not take this method")
+            HttpError::new(Code::MethodNotAllowed, "this method is not allowed on this path")
         })
 }
 

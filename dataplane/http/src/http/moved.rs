@@ -209,7 +209,7 @@ impl Follower<'_> {
 
 fn lost(redirect: &Redirect) -> Response {
     let message = format!(
-        "the database has moved to group \"{}\", which did not answer; the request may or may not have been done",
+        "the database has moved to group \"{}\", which did not respond; the request may or may not have been applied",
         redirect.group
     );
     HttpError::new(Code::CommitUnknown, message).into_response()

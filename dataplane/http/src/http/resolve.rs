@@ -69,10 +69,12 @@ pub fn meant(headers: &HeaderMap, uri: &Uri, path: Option<&str>) -> Result<Meant
         let name = name.and_then(|name| String::from_utf8(name).ok());
         return name
             .map(Meant::Named)
-            .ok_or_else(|| invalid("x-namespace-bin is not the base64 of a name"));
+            .ok_or_else(|| invalid("x-namespace-bin is not a base64-encoded database name"));
     }
     if let Some(value) = headers.get(NAMESPACE) {
-        let name = value.to_str().map_err(|_| invalid("x-namespace is not a name"))?;
+        let name = value
+            .to_str()
+            .map_err(|_| invalid("x-namespace is not a valid database name"))?;
         return Ok(Meant::Named(name.trim().to_owned()));
     }
     if let Some(name) = path {

@@ -250,7 +250,7 @@ impl<D: Databases> Http<D> {
             }
             Err(_) => Err(HttpError::new(
                 Code::Overloaded,
-                "the database has as many requests under way as it may; nothing was done, send fewer at once",
+                "the database has too many requests in progress; nothing was done; send fewer at once",
             )),
         }
     }

@@ -47,7 +47,7 @@ pub(super) fn routes() -> Router<Arc<dyn Admin>> {
 fn imports(admin: &dyn Admin) -> Result<&dyn ImportAdmin, Error> {
     admin
         .imports()
-        .ok_or_else(|| Error::new(Code::NotFound, "this server takes no imports"))
+        .ok_or_else(|| Error::new(Code::NotFound, "this server does not support imports"))
 }
 
 fn ids(NamePair(group, id): NamePair) -> Result<(GroupName, DatabaseId), Error> {
@@ -58,7 +58,7 @@ fn ids(NamePair(group, id): NamePair) -> Result<(GroupName, DatabaseId), Error> 
 #[utoipa::path(post, path = "/_orion/v1/imports", tag = "databases", request_body = StartImport, responses(
     (status = 201, body = Import, description = "the import, which waits for its parts"),
     (status = 409, body = ErrorBody, description = "the name is taken, or the group's format level is too old"),
-    (status = 413, body = ErrorBody, description = "the leader's disk has no room for the file"),
+    (status = 413, body = ErrorBody, description = "the leader does not have enough disk space for the file"),
     (status = 429, body = ErrorBody, description = "the file exceeds the database's size limit")
 ))]
 async fn start_import(

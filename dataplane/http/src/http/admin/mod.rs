@@ -159,8 +159,8 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
 
 /// List databases, ordered by name and paginated.
 #[utoipa::path(get, path = "/_orion/v1/databases", tag = "databases", params(ListDatabases), responses(
-    (status = 200, body = DatabaseList, description = "a page of them"),
-    (status = 400, body = ErrorBody, description = "a parameter is wrong")
+    (status = 200, body = DatabaseList, description = "one page of databases"),
+    (status = 400, body = ErrorBody, description = "a parameter is invalid")
 ))]
 async fn list_databases(State(admin): Server, uri: Uri) -> Result<Json<DatabaseList>, Error> {
     Ok(Json(admin.list_databases(query(&uri)?).await?))
@@ -168,11 +168,11 @@ async fn list_databases(State(admin): Server, uri: Uri) -> Result<Json<DatabaseL
 
 /// Create a database. Repeating the same request returns the existing database.
 #[utoipa::path(post, path = "/_orion/v1/databases", tag = "databases", request_body = CreateDatabase, responses(
-    (status = 201, body = Database, description = "created"),
-    (status = 200, body = Database, description = "was there, with the same wishes or made with the same key"),
-    (status = 400, body = ErrorBody, description = "the wish is wrong"),
-    (status = 404, body = ErrorBody, description = "no such group here, or the database of this key was dropped"),
-    (status = 409, body = ErrorBody, description = "a database of this name exists with other wishes, or was made with another key"),
+    (status = 201, body = Database, description = "the database was created"),
+    (status = 200, body = Database, description = "the database already exists with the same settings or the same idempotency key"),
+    (status = 400, body = ErrorBody, description = "the request is invalid"),
+    (status = 404, body = ErrorBody, description = "no such group on this node, or the database created with this idempotency key was dropped"),
+    (status = 409, body = ErrorBody, description = "the database already exists with different settings or a different idempotency key"),
     (status = 429, body = ErrorBody, description = "a limit of the node or group is reached")
 ))]
 async fn create_database(
@@ -204,7 +204,7 @@ async fn get_database(State(admin): Server, NamePath(name): NamePath) -> Result<
 
 /// Compute a checksum of this node's copy of a database, to compare members. This reads every page.
 #[utoipa::path(get, path = "/_orion/v1/databases/{name}/checksum", tag = "databases", params(("name" = String, Path)), responses(
-    (status = 200, body = DatabaseChecksum, description = "the checksum, and of which version it is"),
+    (status = 200, body = DatabaseChecksum, description = "the checksum and the version that it covers"),
     (status = 404, body = ErrorBody, description = "no such database"),
     (status = 500, body = ErrorBody, description = "a page is damaged, or cannot be read")
 ))]
@@ -235,10 +235,10 @@ async fn copy_database(State(admin): Server, NamePath(name): NamePath) -> Result
 /// Change a database's limits, or the keys that sign its tokens. Only the limits in the request change, and
 /// `null` resets a limit to the node's default.
 #[utoipa::path(patch, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path), Precondition), request_body = ChangeDatabase, responses(
-    (status = 200, body = Database, description = "the database as it is now"),
-    (status = 400, body = ErrorBody, description = "the change is wrong"),
+    (status = 200, body = Database, description = "the updated database"),
+    (status = 400, body = ErrorBody, description = "the change is invalid"),
     (status = 404, body = ErrorBody, description = "no such database"),
-    (status = 409, body = ErrorBody, description = "the group still writes a format without keys of databases")
+    (status = 409, body = ErrorBody, description = "the group's format level does not support per-database keys")
 ))]
 async fn change_database(
     State(admin): Server,
@@ -254,7 +254,7 @@ async fn change_database(
 
 /// Drop a database. Its name can be reused at once. Its data is kept until the retention period ends.
 #[utoipa::path(delete, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path), Precondition), responses(
-    (status = 200, body = Database, description = "the tombstone, also if it was dropped before"),
+    (status = 200, body = Database, description = "the tombstone, even if the database was already dropped"),
     (status = 404, body = ErrorBody, description = "no such database")
 ))]
 async fn drop_database(
@@ -287,7 +287,7 @@ async fn list_groups(State(admin): Server) -> Result<Json<GroupList>, Error> {
 /// Show a group.
 #[utoipa::path(get, path = "/_orion/v1/groups/{name}", tag = "groups", params(("name" = String, Path)), responses(
     (status = 200, body = Group, description = "the group"),
-    (status = 404, body = ErrorBody, description = "no such group here")
+    (status = 404, body = ErrorBody, description = "no such group on this node")
 ))]
 async fn get_group(State(admin): Server, NamePath(name): NamePath) -> Result<Json<Group>, Error> {
     let name: GroupName = name.parse().map_err(invalid)?;
@@ -297,9 +297,9 @@ async fn get_group(State(admin): Server, NamePath(name): NamePath) -> Result<Jso
 /// Change which members of a group are voters and which are learners. All changes apply at once. A new voter
 /// must have caught up.
 #[utoipa::path(put, path = "/_orion/v1/groups/{name}/members", tag = "groups", params(("name" = String, Path)), request_body = ChangeMembers, responses(
-    (status = 200, body = Group, description = "the group as it is now"),
-    (status = 404, body = ErrorBody, description = "no such group here"),
-    (status = 409, body = ErrorBody, description = "not possible now, with the reason")
+    (status = 200, body = Group, description = "the updated group"),
+    (status = 404, body = ErrorBody, description = "no such group on this node"),
+    (status = 409, body = ErrorBody, description = "the change is not possible now; the error gives the reason")
 ))]
 async fn change_members(
     State(admin): Server,
@@ -316,8 +316,8 @@ async fn change_members(
 /// The group accepts no new databases. Repeat the request until the response says `ended`.
 #[utoipa::path(delete, path = "/_orion/v1/groups/{name}", tag = "groups", params(("name" = String, Path)), responses(
     (status = 200, body = Group, description = "the group; `ended` once nothing of it is left in the object store"),
-    (status = 404, body = ErrorBody, description = "no such group here"),
-    (status = 409, body = ErrorBody, description = "it holds databases")
+    (status = 404, body = ErrorBody, description = "no such group on this node"),
+    (status = 409, body = ErrorBody, description = "the group still holds databases")
 ))]
 async fn end_group(State(admin): Server, NamePath(name): NamePath) -> Result<Json<Group>, Error> {
     let name: GroupName = name.parse().map_err(invalid)?;
@@ -326,9 +326,9 @@ async fn end_group(State(admin): Server, NamePath(name): NamePath) -> Result<Jso
 
 /// Remove a member from a group permanently. Its node id cannot join again.
 #[utoipa::path(delete, path = "/_orion/v1/groups/{name}/members/{node}", tag = "groups", params(("name" = String, Path), ("node" = String, Path)), responses(
-    (status = 200, body = Group, description = "the group without it, also if it was not in it"),
-    (status = 404, body = ErrorBody, description = "no such group here"),
-    (status = 409, body = ErrorBody, description = "nobody would be left who votes")
+    (status = 200, body = Group, description = "the updated group, even if the node was not a member"),
+    (status = 404, body = ErrorBody, description = "no such group on this node"),
+    (status = 409, body = ErrorBody, description = "the group would have no voter left")
 ))]
 async fn remove_member(State(admin): Server, NamePair(name, node): NamePair) -> Result<Json<Group>, Error> {
     let name: GroupName = name.parse().map_err(invalid)?;
@@ -338,10 +338,10 @@ async fn remove_member(State(admin): Server, NamePair(name, node): NamePair) -> 
 
 /// Transfer the leadership of a group to another member.
 #[utoipa::path(put, path = "/_orion/v1/groups/{name}/leader", tag = "groups", params(("name" = String, Path)), request_body = ChangeLeader, responses(
-    (status = 200, body = Group, description = "the group, with that leader"),
-    (status = 404, body = ErrorBody, description = "no such group here"),
-    (status = 409, body = ErrorBody, description = "it does not vote"),
-    (status = 503, body = ErrorBody, description = "it did not take over")
+    (status = 200, body = Group, description = "the group with its new leader"),
+    (status = 404, body = ErrorBody, description = "no such group on this node"),
+    (status = 409, body = ErrorBody, description = "the member is not a voter"),
+    (status = 503, body = ErrorBody, description = "the member did not become the leader")
 ))]
 async fn change_leader(
     State(admin): Server,
@@ -357,8 +357,8 @@ async fn change_leader(
 /// Raise the format level of a group. Releases that cannot read the new formats can no longer run in it.
 #[utoipa::path(put, path = "/_orion/v1/groups/{name}/format-level", tag = "groups", params(("name" = String, Path)), request_body = ChangeFormatLevel, responses(
     (status = 200, body = Group, description = "the group, at that level or a newer one"),
-    (status = 404, body = ErrorBody, description = "no such group here"),
-    (status = 409, body = ErrorBody, description = "a member does not read that level")
+    (status = 404, body = ErrorBody, description = "no such group on this node"),
+    (status = 409, body = ErrorBody, description = "a member cannot read that format level")
 ))]
 async fn change_format_level(
     State(admin): Server,
@@ -391,10 +391,10 @@ async fn get_object(State(admin): Server, NamePair(kind, name): NamePair) -> Res
 
 /// Create or update an object from a manifest. Omitted fields get their defaults.
 #[utoipa::path(put, path = "/_orion/v1/objects/{kind}/{name}", tag = "objects", params(("kind" = String, Path), ("name" = String, Path)), request_body = Object, responses(
-    (status = 201, body = AppliedObject, description = "there was none"),
-    (status = 200, body = AppliedObject, description = "there was one"),
-    (status = 400, body = ErrorBody, description = "it is not as its schema says, with what to write instead"),
-    (status = 409, body = ErrorBody, description = "it is being deleted, or was changed by somebody else meanwhile")
+    (status = 201, body = AppliedObject, description = "the object was created"),
+    (status = 200, body = AppliedObject, description = "the object was updated, or is unchanged"),
+    (status = 400, body = ErrorBody, description = "the manifest does not match the schema; the error says how to correct it"),
+    (status = 409, body = ErrorBody, description = "the object is being deleted, or was modified concurrently")
 ))]
 async fn apply_object(
     State(admin): Server,
@@ -414,9 +414,9 @@ async fn apply_object(
 
 /// Delete an object. The data of a Database is kept unless its deletionPolicy is Delete.
 #[utoipa::path(delete, path = "/_orion/v1/objects/{kind}/{name}", tag = "objects", params(("kind" = String, Path), ("name" = String, Path)), responses(
-    (status = 200, body = Object, description = "as it was, or as it is until its end is carried out"),
+    (status = 200, body = Object, description = "the deleted object, or its current state while the deletion is in progress"),
     (status = 404, body = ErrorBody, description = "no such kind or object"),
-    (status = 409, body = ErrorBody, description = "others refer to it")
+    (status = 409, body = ErrorBody, description = "other objects refer to this object")
 ))]
 async fn delete_object(State(admin): Server, NamePair(kind, name): NamePair) -> Result<Json<Value>, Error> {
     Ok(Json(admin.delete_object(&kind, &name).await?))
@@ -432,7 +432,7 @@ async fn list_nodes(State(admin): Server) -> Result<Json<NodeList>, Error> {
 
 /// Show this node's metrics.
 #[utoipa::path(get, path = "/_orion/v1/metrics", tag = "nodes", responses(
-    (status = 200, body = Metrics, description = "the numbers")
+    (status = 200, body = Metrics, description = "the metrics")
 ))]
 async fn metrics(State(admin): Server) -> Result<Json<Metrics>, Error> {
     Ok(Json(admin.metrics().await?))

@@ -7,7 +7,7 @@ use utoipa::{Modify, OpenApi};
 #[openapi(
     info(
         title = "Orion admin API",
-        description = "Databases, groups and nodes of Orion's data plane. Errors are `{\"error\", \"message\", \"code\"}`. Beside those that it lists, each operation answers 400 to a path or body of the wrong form, and where tokens are needed 401 or 403 to any but an admin's.",
+        description = "Manages the databases, groups and nodes of Orion's data plane. Errors have the form `{\"error\", \"message\", \"code\"}`. In addition to the listed responses, every operation returns 400 for a malformed path or body. If authentication is enabled, it returns 401 or 403 unless the request has an admin token.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
         contact()
     ),
@@ -52,10 +52,10 @@ use utoipa::{Modify, OpenApi};
         super::placement::change_placement
     ),
     tags(
-        (name = "databases", description = "One SQLite database each"),
-        (name = "groups", description = "Nodes that agree by Raft"),
+        (name = "databases", description = "SQLite databases"),
+        (name = "groups", description = "Raft groups: sets of nodes that replicate databases"),
         (name = "placement", description = "Moves of databases between groups"),
-        (name = "objects", description = "What manifests say, and what became of it"),
+        (name = "objects", description = "Resources created from manifests, and their status"),
         (name = "nodes", description = "Server processes")
     )
 )]

@@ -118,9 +118,9 @@ async fn plan_move(
 /// announce the move through its `arrivals` route first.
 #[utoipa::path(put, path = "/_orion/v1/databases/{name}/operations/{operation}", tag = "placement",
     params(("name" = String, Path), ("operation" = String, Path)), request_body = StartMove, responses(
-    (status = 200, body = Operation, description = "the move, also if it was started before"),
+    (status = 200, body = Operation, description = "the move, even if it was already started"),
     (status = 404, body = ErrorBody, description = "no such database"),
-    (status = 409, body = ErrorBody, description = "the move cannot work, with the reason")
+    (status = 409, body = ErrorBody, description = "the move is not possible; the error gives the reason")
 ))]
 async fn start_move(
     State(admin): Server,
@@ -161,9 +161,9 @@ async fn get_operation(State(admin): Server, NamePair(name, id): NamePair) -> Re
 /// Cancel a move. In the phase `switching` it may still complete.
 #[utoipa::path(post, path = "/_orion/v1/databases/{name}/operations/{operation}/cancel", tag = "placement",
     params(("name" = String, Path), ("operation" = String, Path)), request_body = CancelOperation, responses(
-    (status = 200, body = Operation, description = "the move as it is now"),
+    (status = 200, body = Operation, description = "the current state of the move"),
     (status = 404, body = ErrorBody, description = "no such move"),
-    (status = 409, body = ErrorBody, description = "it is too late to cancel it")
+    (status = 409, body = ErrorBody, description = "it is too late to cancel the move")
 ))]
 async fn cancel_operation(
     State(admin): Server,
@@ -180,9 +180,9 @@ async fn cancel_operation(
 /// Resume a move at once from its recorded state.
 #[utoipa::path(post, path = "/_orion/v1/databases/{name}/operations/{operation}/repair", tag = "placement",
     params(("name" = String, Path), ("operation" = String, Path)), request_body = RepairOperation, responses(
-    (status = 200, body = Operation, description = "the move as it is now"),
+    (status = 200, body = Operation, description = "the current state of the move"),
     (status = 404, body = ErrorBody, description = "no such move"),
-    (status = 409, body = ErrorBody, description = "it is in another phase than the request says")
+    (status = 409, body = ErrorBody, description = "the move is not in the phase that the request specifies")
 ))]
 async fn repair_operation(
     State(admin): Server,
@@ -224,8 +224,8 @@ async fn check_arrival(
 #[utoipa::path(put, path = "/_orion/v1/groups/{name}/arrivals/{operation}", tag = "placement",
     params(("name" = String, Path), ("operation" = String, Path)), request_body = Arrival, responses(
     (status = 200, body = Operation, description = "the target's record of the move"),
-    (status = 404, body = ErrorBody, description = "no such group here"),
-    (status = 409, body = ErrorBody, description = "the group cannot take the database, with the reason")
+    (status = 404, body = ErrorBody, description = "no such group on this node"),
+    (status = 409, body = ErrorBody, description = "the group cannot accept the database; the error gives the reason")
 ))]
 async fn expect_arrival(
     State(admin): Server,
@@ -240,8 +240,8 @@ async fn expect_arrival(
 
 /// Create a group on the nodes of the home group.
 #[utoipa::path(post, path = "/_orion/v1/groups", tag = "groups", request_body = CreateGroup, responses(
-    (status = 200, body = Group, description = "the group, also if it existed with the same settings"),
-    (status = 409, body = ErrorBody, description = "it cannot be created, with the reason")
+    (status = 200, body = Group, description = "the group, even if it already existed with the same settings"),
+    (status = 409, body = ErrorBody, description = "the group cannot be created; the error gives the reason")
 ))]
 async fn create_group(State(admin): Server, headers: HeaderMap, sent: Body) -> Result<Json<Group>, Error> {
     let request = body(&headers, sent).await?;
@@ -251,9 +251,9 @@ async fn create_group(State(admin): Server, headers: HeaderMap, sent: Body) -> R
 /// Set the role and the leader priority of a node in a group.
 #[utoipa::path(put, path = "/_orion/v1/groups/{name}/members/{node}", tag = "groups",
     params(("name" = String, Path), ("node" = String, Path)), request_body = MemberSettings, responses(
-    (status = 200, body = Group, description = "the group as it is now"),
-    (status = 404, body = ErrorBody, description = "no such group here"),
-    (status = 409, body = ErrorBody, description = "not possible now, with the reason")
+    (status = 200, body = Group, description = "the updated group"),
+    (status = 404, body = ErrorBody, description = "no such group on this node"),
+    (status = 409, body = ErrorBody, description = "the change is not possible now; the error gives the reason")
 ))]
 async fn set_member(
     State(admin): Server,
@@ -269,9 +269,9 @@ async fn set_member(
 /// Change the placement settings of a group. This also starts or stops its drain.
 #[utoipa::path(patch, path = "/_orion/v1/groups/{name}/placement", tag = "placement",
     params(("name" = String, Path)), request_body = ChangePlacement, responses(
-    (status = 200, body = Group, description = "the group as it is now"),
-    (status = 404, body = ErrorBody, description = "no such group here"),
-    (status = 409, body = ErrorBody, description = "the group still writes a format without moves")
+    (status = 200, body = Group, description = "the updated group"),
+    (status = 404, body = ErrorBody, description = "no such group on this node"),
+    (status = 409, body = ErrorBody, description = "the group's format level does not support moves")
 ))]
 async fn change_placement(
     State(admin): Server,

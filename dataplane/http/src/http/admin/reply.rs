@@ -25,9 +25,11 @@ impl<T: Serialize> IntoResponse for Json<T> {
     fn into_response(self) -> Response {
         match serde_json::to_vec(&self.0) {
             Ok(bytes) => ([(header::CONTENT_TYPE, "application/json")], bytes).into_response(),
-            Err(error) => {
-                HttpError::new(Code::Internal, format!("the answer is no JSON: {error}")).into_response()
-            }
+            Err(error) => HttpError::new(
+                Code::Internal,
+                format!("cannot serialize the response as JSON: {error}"),
+            )
+            .into_response(),
         }
     }
 }
@@ -35,7 +37,7 @@ impl<T: Serialize> IntoResponse for Json<T> {
 /// Parses the body as JSON regardless of its content type, which curl users often do not set.
 pub(super) async fn body<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, HttpError> {
     let bytes = bytes(headers, body, BODY_BYTES_MAX).await?;
-    serde_json::from_slice(&bytes).map_err(|error| invalid(format!("the body is not as it must be: {error}")))
+    serde_json::from_slice(&bytes).map_err(|error| invalid(format!("invalid request body: {error}")))
 }
 
 /// Reads the whole body, up to `bytes_max`.
@@ -61,7 +63,7 @@ pub(super) fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, HttpError> {
 
 pub(super) async fn no_such_path(uri: Uri) -> HttpError {
     let message = format!(
-        "the admin API has no {:?}; see {}/openapi.json",
+        "the admin API has no route {:?}; see {}/openapi.json",
         uri.path(),
         orion_api::admin::ROOT
     );
@@ -71,6 +73,6 @@ pub(super) async fn no_such_path(uri: Uri) -> HttpError {
 pub(super) async fn no_such_method(method: Method, uri: Uri) -> HttpError {
     HttpError::new(
         Code::MethodNotAllowed,
-        format!("{method} is not possible on {:?}", uri.path()),
+        format!("method {method} is not allowed on {:?}", uri.path()),
     )
 }

@@ -43,7 +43,7 @@ impl Accept for TcpListener {
         let (stream, _) = TcpListener::accept(self).await?;
         // Small replies must not wait for more to send.
         if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%error, "TCP_NODELAY");
+            tracing::debug!(%error, "cannot set TCP_NODELAY");
         }
         stream.into_std()
     }
@@ -132,7 +132,7 @@ impl<R: Routes> Acceptor<R> {
         count(failed);
         // Log the first failure, and then once a minute while the failures continue.
         if failed.load(std::sync::atomic::Ordering::Relaxed) % 600 == 1 {
-            tracing::error!(%error, "no connection can be accepted; idle ones are closed to make room");
+            tracing::error!(%error, "cannot accept connections; closing idle ones to free resources");
         }
         self.connections.evict_idle(Instant::now());
     }

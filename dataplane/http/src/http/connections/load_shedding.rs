@@ -78,7 +78,7 @@ where
 
 fn refusal(most: usize) -> Response {
     let message = format!(
-        "this node has {most} connections, and all are busy: try again later, use fewer, or raise limits.connections_max"
+        "all {most} connections of this node are busy; retry later, use fewer connections, or raise limits.connections_max"
     );
     HttpError::new(Code::Overloaded, message).into_response()
 }

@@ -114,7 +114,7 @@ async fn a_reply_that_is_replayed_waits_for_no_room() {
         (refused.status, refused.code().as_str()),
         (503, "ORION_OVERLOADED")
     );
-    assert!(refused.body.contains("was done before"), "{}", refused.body);
+    assert!(refused.body.contains("was already committed"), "{}", refused.body);
     assert_eq!(replies.counts().0, 0, "nobody has waited");
     drop(others);
     assert_eq!(send().await.status, 200);
