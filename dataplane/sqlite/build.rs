@@ -1,9 +1,9 @@
 //! Gives SQLite the compile options that the server needs, however cargo was started.
 //!
 //! `libsqlite3-sys` takes extra options only from the environment. `.cargo/config.toml` sets them there, but
-//! cargo ignores that file for `cargo install --git` and for a crate that depends on this one. In those builds
-//! this script compiles the same source file again. The result is linked as a whole archive, so the linker
-//! never takes a symbol from the other copy.
+//! cargo ignores that file for `cargo install --git` and for a crate that depends on this one. In those
+//! builds this script compiles the same source file again. The result is linked as a whole archive, so the
+//! linker never takes a symbol from the other copy.
 
 #![allow(
     clippy::print_stdout,

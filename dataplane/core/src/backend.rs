@@ -1,4 +1,6 @@
-//! What a connection of the VFS reads from and commits to: the seam between SQLite and the page store.
+//! The interface between SQLite and the page store.
+//!
+//! Each connection reads pages from a [`View`] and commits a [`Batch`] through its [`Backend`].
 
 use crate::page::{Extent, Image, PageNo, PageSize};
 use std::sync::Arc;
@@ -8,8 +10,8 @@ pub trait View: Send + Sync {
     /// Page count and page size at this version.
     fn extent(&self) -> Extent;
 
-    /// The image of a page with `no` ≤ `extent().page_count`. May wait for the object store, unless the view was made not to
-    /// ([`ReadError::WouldWait`]).
+    /// Returns the image of page `no`, which must not exceed `extent().page_count`. The call may block on the
+    /// object store. A non-blocking view returns [`ReadError::WouldWait`] instead.
     fn page(&self, no: PageNo) -> Result<Image, ReadError>;
 }
 
@@ -21,19 +23,21 @@ pub trait Backend: Send + Sync {
     /// SQLite wants to write on top of `view` (RESERVED lock).
     fn reserve(&self, view: &Arc<dyn View>) -> Result<(), Refusal>;
 
-    /// True if a write that began now would certainly be refused with [`Refusal::NoTurn`].
+    /// Whether a write that began now would certainly be refused for lack of the write lock
+    /// ([`Refusal::NoTurn`]).
     fn lacks_turn(&self) -> bool {
         false
     }
 
-    /// Takes what the transaction changed and answers with the version that it made. Called between
-    /// `reserve` and `release`, at most once.
+    /// Commits the transaction's changed pages and returns the new version. It is called at most once between
+    /// `reserve` and `release`.
     fn commit(&self, batch: Batch) -> Result<Arc<dyn View>, Refusal>;
 
     /// The RESERVED lock is given back, committed or not.
     fn release(&self);
 
-    /// Statements go on: called now and then within and between them, on their thread and outside of the other calls.
+    /// Reports that statements are still running, so that the backend can throttle them. It is called
+    /// periodically within and between statements, on their thread, and never during another backend call.
     fn goes_on(&self) {}
 }
 
@@ -48,14 +52,14 @@ pub struct Batch {
     pub pages: Vec<(PageNo, Image)>,
 }
 
-/// Why a write may not go on. Only codes after which SQLite rolls back cleanly: an IOERR would make it
-/// write past the batch, a plain BUSY would leave an explicit COMMIT open.
+/// Why a write is refused. Each variant maps to a code after which SQLite rolls back cleanly. An IOERR would
+/// make SQLite write outside the batch, and a plain BUSY would leave the transaction open after a COMMIT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// The view is not the newest version any more: `SQLITE_BUSY_SNAPSHOT`.
     Stale,
-    /// This connection does not hold the writer's turn: `SQLITE_BUSY_SNAPSHOT` for SQLite, and the
-    /// connection notes it (`Connection::needs_write_lock`), because the caller can get the turn and run again.
+    /// This connection does not hold the write lock: `SQLITE_BUSY_SNAPSHOT`. The connection records the
+    /// reason (`Connection::take_needs_write_lock`), so that the caller can acquire the lock and retry.
     NoTurn,
     /// The database may not grow further: `SQLITE_FULL`.
     Full,
@@ -63,11 +67,11 @@ pub enum Refusal {
     ReadOnly,
     /// The transaction is too large: `SQLITE_FULL`, noted as too large.
     TooLarge,
-    /// It is too large beside those of other databases that are on their way: the same.
+    /// The transaction does not fit in memory beside other databases' in-flight commits: `SQLITE_FULL`.
     Crowded,
 }
 
-/// Why a page could not be had.
+/// Why a page could not be read.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
     /// Its checksum does not match.
@@ -78,7 +82,7 @@ pub enum ReadError {
         /// Where it was read from.
         detail: String,
     },
-    /// The object store did not answer in time or refused.
+    /// The object store timed out or refused the request.
     #[error("page {page} cannot be read now: {detail}")]
     Unavailable {
         /// The page.
@@ -86,13 +90,13 @@ pub enum ReadError {
         /// What the store said.
         detail: String,
     },
-    /// It is not in memory, and the view was asked not to wait for the object store.
+    /// The page is not in memory, and the view is non-blocking.
     #[error("page {page} is not in memory")]
     WouldWait {
         /// The page.
         page: PageNo,
     },
-    /// No transaction may begin: this copy is not known to be as new as its request demands.
+    /// No transaction may begin, because this replica is not known to be as fresh as the request demands.
     #[error("{0}; run the statement again on a new stream")]
     Unconfirmed(String),
     /// The database was dropped.

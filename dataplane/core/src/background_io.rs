@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 /// The bucket holds this much of the rate.
 const BURST: Duration = Duration::from_millis(100);
 
-/// LIMIT: of one wait, so that a writer soon notices an [`Urgent`].
+/// LIMIT: one wait lasts at most this long, so that a writer soon notices an [`Urgent`].
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The disks belong to the process, not to one node or store, so the limit is global.
@@ -72,6 +72,7 @@ pub fn waited_micros() -> u64 {
 pub struct Urgent(());
 
 impl Urgent {
+    /// Lifts the limit until the returned guard is dropped.
     pub fn new() -> Urgent {
         LIMIT.urgent.fetch_add(1, Relaxed);
         Urgent(())

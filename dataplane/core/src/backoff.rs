@@ -1,15 +1,16 @@
-//! What keeps failing is tried ever more rarely: exponential back-off, counted in chances and not in time.
+//! Exponential backoff for an operation that keeps failing. [`Backoff`] counts skipped attempts, not time.
 
-/// After a failure one chance passes without a try; after each further one in a row `FACTOR` times as many, up to `MOST`.
+/// Skips one attempt after a failure. Each further consecutive failure multiplies the number of skipped
+/// attempts by `FACTOR`, up to `MOST`.
 #[derive(Debug, Default)]
 pub struct Backoff<const FACTOR: u32, const MOST: u32> {
     pause: u32,
-    /// What is left of it.
+    /// Attempts that remain to be skipped.
     left: u32,
 }
 
 impl<const FACTOR: u32, const MOST: u32> Backoff<FACTOR, MOST> {
-    /// What came of a try.
+    /// Records the outcome of an attempt.
     pub fn tried(&mut self, has_failed: bool) {
         self.pause = match has_failed {
             true => (self.pause * FACTOR).clamp(1, MOST),
@@ -18,7 +19,7 @@ impl<const FACTOR: u32, const MOST: u32> Backoff<FACTOR, MOST> {
         self.left = self.pause;
     }
 
-    /// One more chance: whether it may be taken.
+    /// Whether the caller may make an attempt now. Otherwise the attempt counts as skipped.
     pub fn allows(&mut self) -> bool {
         let is_over = self.left == 0;
         self.left = self.left.saturating_sub(1);

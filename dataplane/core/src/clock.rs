@@ -1,18 +1,18 @@
-//! The clocks that decide something beyond one process, and those of CPU time.
+//! The wall clock, the clock for leases, and CPU time.
 //!
-//! The wall clock is for people and for expiry times that travel, never for an order of events. [`Boottime`] is for promises
-//! between nodes: a lease, the age of a copy. What only bounds how long something may take counts by `Instant`, which
-//! stands still while the machine sleeps.
+//! The wall clock is used for display and for expiry times that are sent to other nodes, never to order
+//! events. [`Boottime`] measures guarantees between nodes, such as a lease or the staleness of a replica.
+//! Plain timeouts use `Instant`, which stops while the machine is suspended.
 //!
-//! In builds with the feature `failpoints` a test sets both (`failpoints::clocks`). A simulation of several nodes in one
-//! process gives each its own [`Clock`].
+//! With the feature `testing`, a test can shift the wall clock and `Boottime` (`failpoints::clocks`). A
+//! simulation of several nodes in one process gives each node its own [`Clock`].
 
 use rustix::time::{ClockId, clock_gettime};
 use std::cell::Cell;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 thread_local! {
-    /// When [`thread_time_about`] last looked, and what it saw.
+    /// When [`thread_time_about`] last read the CPU clock, and the value that it read.
     static LOOKED: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
 }
 
@@ -26,17 +26,18 @@ pub fn now_ms() -> u64 {
     now
 }
 
-/// Whole seconds of a monotonic clock. Far cheaper than `Instant`: it is the system's last tick.
+/// Whole seconds of the kernel's coarse monotonic clock, which is much cheaper to read than `Instant`.
 pub fn coarse_seconds() -> i64 {
     clock_gettime(ClockId::MonotonicCoarse).tv_sec
 }
 
-/// What this thread has had of the cores, so far.
+/// The CPU time that this thread has used.
 pub fn thread_time() -> Duration {
     cpu_time(ClockId::ThreadCPUTime)
 }
 
-/// The same at `now`, or up to `error` more. A look is a system call of a microsecond: for so long after one the thread is taken to have worked.
+/// Estimates [`thread_time`] at `now`, too high by at most `error`. Reading the clock is a system call, so
+/// the thread is assumed to have been busy for up to `error` after the last reading.
 pub fn thread_time_about(now: Instant, error: Duration) -> Duration {
     let recent = LOOKED.get().filter(|(at, _)| now < *at + error);
     let (at, used) = recent.unwrap_or_else(|| (now, thread_time()));
@@ -44,7 +45,7 @@ pub fn thread_time_about(now: Instant, error: Duration) -> Duration {
     used + (now - at)
 }
 
-/// Keeps this thread busy until it has had so much more of the cores.
+/// Spins until this thread has used `time` more CPU time.
 #[cfg(any(test, feature = "testing"))]
 pub fn work_for(time: Duration) {
     let until = thread_time() + time;
@@ -55,7 +56,7 @@ fn cpu_time(clock: ClockId) -> Duration {
     Duration::try_from(clock_gettime(clock)).unwrap_or_default()
 }
 
-/// Nanoseconds of a clock that no one sets and that goes on while the machine sleeps.
+/// Nanoseconds of a clock that cannot be set and that keeps running while the machine is suspended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Boottime(pub u64);
 
@@ -70,7 +71,7 @@ impl Boottime {
     }
 }
 
-/// What a node looks at for promises between nodes: this machine's [`Boottime`], unless a simulation keeps another one.
+/// A node's clock for leases and staleness: this machine's [`Boottime`], or a simulated clock.
 #[derive(Clone, Debug, Default)]
 pub struct Clock {
     #[cfg(any(test, feature = "testing"))]
@@ -80,12 +81,12 @@ pub struct Clock {
 /// A clock of a simulated node.
 #[cfg(any(test, feature = "testing"))]
 pub trait Simulated: std::fmt::Debug + Send + Sync {
-    /// What it shows.
+    /// The current time.
     fn now(&self) -> Boottime;
 }
 
 impl Clock {
-    /// What it shows now.
+    /// The current time.
     pub fn now(&self) -> Boottime {
         #[cfg(any(test, feature = "testing"))]
         if let Some(simulated) = &self.simulated {
@@ -94,11 +95,12 @@ impl Clock {
         Boottime::now()
     }
 
-    /// How long ago it showed `at`.
+    /// The time that has passed since `at`.
     pub fn since(&self, at: Boottime) -> Duration {
         Duration::from_nanos(self.now().0.saturating_sub(at.0))
     }
 
+    /// A clock that reads its time from a simulation.
     #[cfg(any(test, feature = "testing"))]
     pub fn simulated(clock: std::sync::Arc<dyn Simulated>) -> Clock {
         Clock {

@@ -1,7 +1,9 @@
-//! Who else waits for the thread that something runs on.
+//! Decides whether work may block the current thread.
 //!
-//! Who serves a connection knows whether anybody else asks anything; who could wait for a disk on the request's own thread, because that
-//! is the shortest way, asks here ([`is_uncontended`]). What takes long lets the others go on elsewhere ([`block_in_place_if`]).
+//! Waiting for the disk on a request's own thread is fastest, but it delays other requests on that thread.
+//! The code that serves a connection knows whether there are any, and records that with [`scope`]. Code that
+//! could block checks [`is_uncontended`]. Long work first hands the thread's other tasks to another thread
+//! ([`block_in_place_if`]).
 
 use std::cell::Cell;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -10,25 +12,25 @@ thread_local! {
     static UNCONTENDED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Does `work`, for a request that is alone or not.
+/// Runs `work` with the given value of [`is_uncontended()`].
 pub fn scope<T>(is_uncontended: bool, work: impl FnOnce() -> T) -> T {
     let _before = Restore(UNCONTENDED.replace(is_uncontended));
     work()
 }
 
-/// True if nobody waits for this thread but the one whose request it runs.
+/// Whether the current request is the only one that needs this thread.
 pub fn is_uncontended() -> bool {
     UNCONTENDED.get()
 }
 
-/// Does `work`, and if it is large, lets everything else that is to run on this thread go on without it.
+/// Runs `work`. If it is large, the runtime first moves this thread's other tasks to another thread.
 pub fn block_in_place_if<T>(is_large: bool, work: impl FnOnce() -> T) -> T {
     if !is_large {
         return work();
     }
     match Handle::try_current().map(|handle| handle.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
-        // Threads without a runtime, and tests with one thread, have nobody who waits.
+        // Without a multi-threaded runtime there is no other thread to move tasks to.
         _ => work(),
     }
 }

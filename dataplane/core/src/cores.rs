@@ -3,7 +3,8 @@
 use std::sync::LazyLock;
 use tokio::runtime::Builder;
 
-/// The cores that this process may use, including a container's CPU limit. It is 1 if the system does not tell.
+/// The cores that this process may use, including a container's CPU limit. It is 1 if the system does not
+/// tell.
 pub fn count() -> usize {
     static COUNT: LazyLock<usize> =
         LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));

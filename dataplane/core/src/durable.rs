@@ -1,4 +1,4 @@
-//! Small files that are there whole after a crash, or as they were before.
+//! Crash-safe updates of small files: after a crash, a file has either its old or its complete new content.
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Result, Write};
@@ -8,8 +8,8 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::spawn_blocking;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Runs what waits for the disk where nobody else waits for it: on a thread of its own, unless there is only one, as in most
-/// tests; a simulation's clock would run on while another thread works.
+/// Runs disk I/O on the blocking pool. On a single-threaded runtime, which most tests use, it runs inline: a
+/// simulated clock would advance while another thread works.
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::CurrentThread => Ok(work()),
@@ -17,7 +17,7 @@ pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + '
     }
 }
 
-/// Renames what was written and synced to where it belongs, and makes the name durable.
+/// Renames a written and synced file to `path`, and syncs the directory.
 pub fn install(written: &Path, path: &Path) -> Result<()> {
     std::fs::rename(written, path)?;
     sync_name(path)
@@ -28,10 +28,12 @@ pub fn sync_name(path: &Path) -> Result<()> {
     File::open(folder_of(path))?.sync_all()
 }
 
-/// Takes what is synced of a large file out of the system's page cache, as far as that follows advice; without a `len` to its end.
+/// Advises the kernel to drop a synced range of a file from its page cache. Without `len`, the range extends
+/// to the end of the file.
 ///
-/// What is read again has a cache of ours. Left there, each byte written is a fresh page of memory, which counts against a
-/// container's limit and which a virtual machine has to get from its host: an eighth of a bulk load's CPU.
+/// Orion has its own caches for data that it reads again. In the kernel's cache, every written byte takes
+/// fresh memory. That memory counts against a container's limit, and costs a virtual machine CPU time to
+/// obtain from its host.
 pub fn uncache(file: &File, from: u64, len: Option<NonZeroU64>) {
     let _ = rustix::fs::fadvise(file, from, len, rustix::fs::Advice::DontNeed);
 }
@@ -42,7 +44,7 @@ pub fn folder_of(path: &Path) -> &Path {
     named.unwrap_or(Path::new("."))
 }
 
-/// Makes a folder and those that it lies in, durably.
+/// Creates a directory and its parents durably.
 pub fn make_folder(path: &Path) -> Result<()> {
     if path.is_dir() {
         return Ok(());
@@ -51,7 +53,7 @@ pub fn make_folder(path: &Path) -> Result<()> {
         make_folder(folder_of(path))?;
         std::fs::create_dir(path)
     };
-    // Once more where somebody who tidies up took the empty folder away in between.
+    // Retry once, because a cleanup task may have removed the empty parent in between.
     let made = make().or_else(|error| match error.kind() {
         ErrorKind::NotFound => make(),
         _ => Err(error),
@@ -62,9 +64,10 @@ pub fn make_folder(path: &Path) -> Result<()> {
     }
 }
 
-/// A file of one line that holds a number: `<format> <number> <XXH3-64 of the number's digits>`, both as 16 hexadecimal digits.
+/// A one-line file that holds a number: `<format> <number> <XXH3-64 of the number's digits>`. The number and
+/// the checksum have 16 hexadecimal digits each.
 ///
-/// Without the sum a flipped bit would make another number of it.
+/// Without the checksum, a flipped bit would silently change the number.
 pub struct NumberFile<'a> {
     /// First word of the line.
     pub format: &'static str,

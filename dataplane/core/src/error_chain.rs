@@ -1,8 +1,9 @@
-//! An error with its causes: as text, and one by one. Below all modules.
+//! Formats an error with its causes ([`text`]), or iterates over them ([`of`]).
 
 use std::error::Error;
 
-/// For the one line that logs it: what each says, outermost first. Some libraries end what they say with their cause: that is said once.
+/// Joins an error and its causes into one line, outermost first. Some libraries end a message with its cause,
+/// which is then not repeated.
 pub fn text(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
@@ -20,7 +21,8 @@ pub fn text(error: &dyn Error) -> String {
     text
 }
 
-/// The error and its causes, outermost first. `io::Error` hides what it wraps from `source()`: looked into.
+/// The error and its causes, outermost first. This includes the error inside an `io::Error`, which `source()`
+/// skips.
 pub fn of<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
     std::iter::successors(Some(error), |&error| {
         match error.downcast_ref::<std::io::Error>() {

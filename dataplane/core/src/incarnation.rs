@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Which life of a group's log: recovery of a group begins a new one.
+/// Identifies one history of a group's log. Each recovery of the group starts a new incarnation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Incarnation(pub u64);

@@ -1,13 +1,13 @@
-//! Rules that the simulation of a group (`node/simulation`) breaks on purpose, to show that it would find out.
+//! Bugs that the group simulation (`node/simulation`) injects, to show that its checkers detect them.
 //!
-//! In everything but this crate's own tests each question here is the constant `false`.
+//! Outside tests and the feature `testing`, [`is_active`] is the constant `false`.
 
-/// A rule that is not kept.
+/// A deliberate violation of a protocol rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InjectedBug {
-    /// A leader counts its lease from the answer of a follower and not from the question.
+    /// A leader starts its lease when a follower's response arrives, instead of when it sent the request.
     LeaseFromTheAnswer,
-    /// A change of members that an earlier leader began stays as it is.
+    /// A new leader does not finish a membership change that an earlier leader began.
     ChangeIsLeftHalfWay,
 }
 
@@ -29,11 +29,12 @@ mod simulated {
         static ACTIVE: Cell<Option<InjectedBug>> = const { Cell::new(None) };
     }
 
+    /// Whether a simulation on this thread has injected `bug`.
     pub fn is_active(bug: InjectedBug) -> bool {
         ACTIVE.get() == Some(bug)
     }
 
-    /// On this thread from now on, or no more.
+    /// Activates `bug` on this thread. `None` deactivates it.
     pub fn inject(bug: Option<InjectedBug>) {
         ACTIVE.set(bug);
     }

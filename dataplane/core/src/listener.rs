@@ -1,13 +1,13 @@
-//! What the ports of clients and of peers do when a connection cannot be accepted.
+//! Handling of `accept` errors, shared by the client and peer listeners.
 
 use std::io;
 use std::time::Duration;
 
-/// Pause after the system had no descriptor or memory for a connection: some may be free by then, and the
-/// connections that wait are kept in the listener's queue.
+/// How long to wait after the system ran out of descriptors or memory. New connections stay in the listen
+/// queue meanwhile.
 pub const PAUSE: Duration = Duration::from_millis(100);
 
-/// The client left before it was let in.
+/// Whether the error affects only one connection, for example because its client has disconnected.
 pub fn is_of_the_connection(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted, TimedOut};
     matches!(

@@ -1,18 +1,18 @@
-//! Where the servers of tests and benches listen.
+//! Chooses free ports for the servers of tests and benchmarks.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Below those that Linux gives to who asks for any (`ip_local_port_range`), and below those of Kubernetes' Services.
+/// Below Linux's ephemeral ports (`ip_local_port_range`) and the node ports of Kubernetes.
 const PORTS: Range<u16> = 10_000..30_000;
 
-/// One that stays free until its server binds it, seconds later or after a restart: the system gives it to nobody, and this process
-/// not again until all others were given.
+/// Returns a port that stays free until its server binds it, even after a restart. The kernel does not assign
+/// these ports, and this process reuses one only after all the others.
 pub fn free_port(ip: IpAddr) -> u16 {
     static GIVEN: AtomicU32 = AtomicU32::new(0);
     let count = PORTS.len() as u32;
-    // Another process at the same time begins elsewhere.
+    // Concurrent processes start at different ports.
     let first = std::process::id().wrapping_mul(997) % count;
     (0..count)
         .map(|_| PORTS.start + ((first + GIVEN.fetch_add(1, Ordering::Relaxed)) % count) as u16)

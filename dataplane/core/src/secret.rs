@@ -1,4 +1,5 @@
-//! The group's secret, which makes batons and session tokens unforgeable, and good on all of its nodes.
+//! The group's secret, which signs batons and session tokens. Clients cannot forge them, and every node of
+//! the group can verify them.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
@@ -15,12 +16,13 @@ struct Known {
 }
 
 impl Secret {
-    /// One that is not known yet. Until it is, nothing that is signed is good, and nothing verifies.
+    /// A secret that is not known yet. Until it is set, its signatures are invalid and all verification
+    /// fails.
     pub fn pending() -> Secret {
         Secret::default()
     }
 
-    /// Now it is known. Only the first call counts: a group's secret never changes. False if it was known.
+    /// Sets the secret. A group's secret never changes, so later calls do nothing and return false.
     pub fn set(&self, bytes: [u8; 32]) -> bool {
         let mac = Hmac::new_from_slice(&bytes).expect("HMAC takes keys of any length");
         self.0.set(Known { bytes, mac }).is_ok()
@@ -36,21 +38,20 @@ impl Secret {
         self.0.get().is_some()
     }
 
-    /// A new random one: what it signs is worth nothing to any other process, nor to this one after a
-    /// restart.
+    /// A random secret. Its signatures are valid only in this process, until it restarts.
     pub fn random() -> Secret {
         Secret::from_bytes(rand::random())
     }
 
-    /// One that was kept, so that what it signed stays good over a restart, or that nodes share.
+    /// A secret that was stored or that nodes share, so that its signatures survive a restart.
     pub fn from_bytes(bytes: [u8; 32]) -> Secret {
         let secret = Secret::pending();
         secret.set(bytes);
         secret
     }
 
-    /// The MAC over the parts one after the other. Callers begin with a word of their own, and no two uses
-    /// share one, so that a MAC made for one purpose is none for another.
+    /// The MAC of the concatenated parts. Each use starts with a unique label, so that a MAC made for one
+    /// purpose is invalid for any other.
     pub fn mac(&self, parts: &[&[u8]]) -> [u8; 32] {
         self.feed(parts).finalize().into_bytes().into()
     }

@@ -1,10 +1,10 @@
-//! Ctrl-C and SIGTERM, for what has something to do before it ends.
+//! Catches SIGINT and SIGTERM, for commands that must clean up before they exit.
 
 use futures::future::OptionFuture;
 use std::io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Once they are caught they end the process no more.
+/// Signal handlers. Once they are installed, the signals no longer terminate the process.
 pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
@@ -12,6 +12,7 @@ pub struct Signals {
 }
 
 impl Signals {
+    /// Installs handlers for SIGINT and SIGTERM.
     pub fn catch() -> io::Result<Signals> {
         Ok(Signals {
             interrupt: signal(SignalKind::interrupt())?,
@@ -20,7 +21,7 @@ impl Signals {
         })
     }
 
-    /// The end of the terminal too, unless the program was told to outlast it (`nohup`).
+    /// Also catches SIGHUP, unless the process ignores it (`nohup`).
     pub fn catch_with_hangup() -> io::Result<Signals> {
         let hangup = SignalKind::hangup();
         Ok(Signals {
@@ -29,7 +30,7 @@ impl Signals {
         })
     }
 
-    /// The name of the first that comes, or has come since they are caught.
+    /// Waits for a signal and returns its name. A signal that arrived before the call counts too.
     pub async fn first(&mut self) -> &'static str {
         let hangup = OptionFuture::from(self.hangup.as_mut().map(Signal::recv));
         tokio::select! {
@@ -45,7 +46,7 @@ impl Signals {
         self.interrupt.recv().await;
     }
 
-    /// Fails if one comes before the work is done.
+    /// Runs `work`, and fails if a signal arrives first.
     pub async fn unless<T>(&mut self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
         tokio::select! {
             done = work => done,
@@ -54,7 +55,7 @@ impl Signals {
     }
 }
 
-/// False if it is ignored, and where the system does not say (`SigIgn` in proc_pid_status(5)).
+/// False if the signal is ignored, or if that is unknown (`SigIgn` in proc_pid_status(5)).
 fn has_effect(kind: SignalKind) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

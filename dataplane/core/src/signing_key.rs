@@ -1,4 +1,4 @@
-//! Ed25519 keys that sign, in the forms in which people keep them, and what public ones check.
+//! Ed25519 signing keys: generation, PEM encoding, and verification of signatures.
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey};
@@ -7,7 +7,7 @@ use std::fmt;
 
 const PRIVATE_LABEL: &str = "PRIVATE KEY";
 
-/// Why there is no key.
+/// Why a key could not be parsed or generated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// Not a private key in PKCS #8 PEM.
@@ -31,7 +31,8 @@ pub struct SigningKey {
 }
 
 impl SigningKey {
-    /// A new key, in version 1 of PKCS #8 (RFC 5208): OpenSSL, and so most libraries for JWTs, reads no other.
+    /// Generates a key in PKCS #8 version 1 (RFC 5208), the only version that OpenSSL and most JWT libraries
+    /// read.
     pub fn generate() -> Result<SigningKey, KeyError> {
         let random = aws_lc_rs::rand::SystemRandom::new();
         let document = Ed25519KeyPair::generate_pkcs8v1(&random).map_err(|_| KeyError::Generate)?;

@@ -1,7 +1,7 @@
 //! A lock-free token bucket, implemented as the generic cell rate algorithm (ITU-T I.371).
 //!
-//! The bucket stores only the time at which it will be full again. Callers express a cost as the time that the
-//! bucket needs to refill it, so one type serves any unit and any rate.
+//! The bucket stores only the time at which it will be full again. Callers express a cost as the time that
+//! the bucket needs to refill it, so one type serves any unit and any rate.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -27,7 +27,8 @@ impl TokenBucket {
         }
     }
 
-    /// Takes tokens that need `refill` to come back. Returns the debt, which is how long the caller should wait.
+    /// Takes tokens that need `refill` to come back. Returns the debt, which is how long the caller should
+    /// wait.
     pub fn take(&self, refill: Duration, now: Instant) -> Duration {
         let elapsed = now.saturating_duration_since(self.origin);
         let latest = elapsed + self.capacity + self.debt_max;

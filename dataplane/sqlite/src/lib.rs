@@ -1,7 +1,8 @@
 //! SQLite on top of a page store.
 //!
-//! `vfs` gives SQLite the pages of one version and collects the pages that a transaction changes. It holds all
-//! unsafe code of the product. `sql` runs statements on such a connection, within limits and under the authorizer.
+//! `vfs` gives SQLite the pages of one version and collects the pages that a transaction changes. It holds
+//! all unsafe code of the product. `sql` runs statements on such a connection, within limits and under the
+//! authorizer.
 
 pub mod sql;
 pub mod vfs;

@@ -1,4 +1,6 @@
-//! Certificates and keys as PEM files, which are read again while the process runs: certificates end.
+//! Reads certificates and keys from PEM files.
+//!
+//! Certificates expire, so [`follow`] reloads the files while the process runs.
 
 mod validity;
 
@@ -15,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 /// How soon a change of the files is seen.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Why a file does not serve.
+/// Why a certificate or key file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     /// It cannot be read.
@@ -27,20 +29,22 @@ pub enum FileError {
         #[source]
         source: std::io::Error,
     },
-    /// It is not what it should be. Without the parser's reason, which quotes a line: that may be the whole key.
+    /// The file is not valid PEM. The parser's error is omitted: it quotes a line, which may be the whole
+    /// key.
     #[error("{0} is not the PEM that it should be")]
     Pem(PathBuf),
     /// It holds no certificate.
     #[error("{0} holds no certificate")]
     Empty(PathBuf),
-    /// Its time is past.
+    /// The certificate has expired.
     #[error("the certificate in {0} is over, and nobody accepts it: renew it")]
     Over(PathBuf),
-    /// Its time has not come.
+    /// The certificate is not valid yet.
     #[error("the certificate in {0} is not good yet, by this machine's clock")]
     Early(PathBuf),
 }
 
+/// The cryptography provider for TLS.
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
@@ -50,6 +54,7 @@ pub fn read_pem(path: &Path) -> std::io::Result<Vec<u8>> {
     Ok(orion_api::text::transcode(&std::fs::read(path)?)?)
 }
 
+/// Like [`read_pem`], with the path in the error.
 pub fn read(path: &Path) -> Result<Vec<u8>, FileError> {
     read_pem(path).map_err(|source| FileError::Read {
         path: path.to_owned(),
@@ -67,13 +72,13 @@ pub fn chain(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Fi
     }
 }
 
-/// How long the first one of a chain is still good, if it says so: zero when it is over.
+/// The time until the first certificate of a chain expires, or zero if it has. `None` if that is unknown.
 pub fn ends_in(chain: &[CertificateDer<'_>]) -> Option<Duration> {
     let end = validity::not_after(chain.first()?)?;
     Some(Duration::from_secs(end.saturating_sub(UnixTime::now().as_secs())))
 }
 
-/// Refuses a file whose first certificate is not good now.
+/// Fails if the file's first certificate has expired or is not valid yet.
 pub fn check_time(path: &Path, pem: &[u8]) -> Result<(), FileError> {
     let (own, now) = (&chain(path, pem)?[0], UnixTime::now().as_secs());
     match (validity::not_before(own), validity::not_after(own)) {
@@ -93,8 +98,8 @@ fn of(path: &Path) -> impl FnOnce(pem::Error) -> FileError {
     move |_| FileError::Pem(path)
 }
 
-/// Looks at files again and again, until `stop`. `look` takes what they say, and answers whether that is something else than before. Why they
-/// do not serve is said once, as long as it stays the same.
+/// Calls `reload` periodically until `stop` is cancelled. `reload` reads the files and returns whether they
+/// changed. An error that repeats is logged only once.
 pub async fn follow<E: Error + Send + 'static>(
     whose: &'static str,
     reload: impl Fn() -> Result<bool, E> + Clone + Send + 'static,
@@ -103,7 +108,7 @@ pub async fn follow<E: Error + Send + 'static>(
     let mut said = String::new();
     let mut checks = tokio::time::interval(POLL_INTERVAL);
     while stop.run_until_cancelled(checks.tick()).await.is_some() {
-        // Who stops waits for no file system that hangs.
+        // A hanging file system must not delay shutdown.
         let looking = tokio::task::spawn_blocking(reload.clone());
         let Some(looked) = stop.run_until_cancelled(looking).await else {
             return;
@@ -116,7 +121,7 @@ pub async fn follow<E: Error + Send + 'static>(
                 String::new()
             }
             Ok(Err(error)) => error_chain::text(&error),
-            // The runtime ends.
+            // The runtime is shutting down.
             Err(_) => return,
         };
         if trouble != said && !trouble.is_empty() {

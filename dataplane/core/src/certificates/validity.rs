@@ -1,7 +1,13 @@
-//! When this node's own certificate begins and ends. Whether another one's is good rustls decides.
+//! Reads the validity period of this node's own certificate. rustls validates the certificates of others.
 //!
-//! Source: RFC 5280, 4.1: `Certificate { TBSCertificate { [0] version?, serialNumber, signature, issuer, validity { notBefore,
-//! notAfter }, … } … }`, in DER (X.690): tag, length, content.
+//! The format is DER (X.690), in which each element is a tag, a length and content. RFC 5280, section 4.1,
+//! defines the structure:
+//!
+//! ```text
+//! Certificate { TBSCertificate {
+//! [0] version?, serialNumber, signature, issuer, validity { notBefore, notAfter }, …
+//! } … }
+//! ```
 
 /// Tags.
 const SEQUENCE: u8 = 0x30;
@@ -9,13 +15,13 @@ const VERSION: u8 = 0xa0;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 
-/// The first second in which it is good, since 1970; none where it does not say so as it should.
+/// The start of the validity period in seconds since 1970, or `None` if the certificate is malformed.
 pub(super) fn not_before(certificate: &[u8]) -> Option<u64> {
     let (tag, beginning, _) = element(validity(certificate)?)?;
     seconds(tag, beginning)
 }
 
-/// The same of the last one.
+/// The end of the validity period in seconds since 1970, or `None` if the certificate is malformed.
 pub(super) fn not_after(certificate: &[u8]) -> Option<u64> {
     let (_, _, rest) = element(validity(certificate)?)?;
     let (tag, end, _) = element(rest)?;

@@ -1,4 +1,4 @@
-//! The kinds of commands, except the commit, which has a file of its own.
+//! The log's commands, except [`Commit`], which has its own file.
 
 use super::{Commit, Limits, Move, PageChange, Policy, TokenKeys};
 use bytes::Bytes;
@@ -20,7 +20,7 @@ pub enum Kind {
     /// Pages and records of one or several transactions of a database.
     #[prost(message, tag = "1")]
     Commit(Commit),
-    /// A part of a transaction that is too large for one entry.
+    /// One chunk of a transaction that is too large for one entry.
     #[prost(message, tag = "2")]
     Pages(Pages),
     /// A new database.
@@ -50,16 +50,16 @@ pub enum Kind {
     /// A part of the log is archived.
     #[prost(message, tag = "11")]
     Archived(Archived),
-    /// An object of somebody's manifest is this from now on, or goes.
+    /// Stores or deletes a manifest object.
     #[prost(message, tag = "12")]
     SetObject(SetObject),
-    /// Others sign a database's tokens. Since level 2.
+    /// Changes the keys that verify a database's tokens. Since level 2.
     #[prost(message, tag = "13")]
     SetTokenKeys(SetTokenKeys),
     /// A database's policies change. Since level 3.
     #[prost(message, tag = "14")]
     SetPolicy(SetPolicy),
-    /// The group is over: it has no databases, and gets none. Since level 3.
+    /// Deletes the group, which has no databases and accepts no new ones. Since level 3.
     #[prost(message, tag = "15")]
     End(End),
     /// Tombstones leave the catalog. Since level 4.
@@ -119,7 +119,7 @@ pub struct Pages {
     pub pages: Vec<PageChange>,
 }
 
-/// A database comes into being. Its epoch was read from the owner chain, where it was born.
+/// Creates a database. Its epoch was read from the owner chain, in which the database was first registered.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Create {
     /// Database id, 16 bytes.
@@ -131,7 +131,7 @@ pub struct Create {
     /// Its first epoch in this group.
     #[prost(uint64, tag = "3")]
     pub epoch: u64,
-    /// Wall clock of the proposer, for people only.
+    /// The proposer's wall clock, for display only.
     #[prost(uint64, tag = "4")]
     pub created_at_ms: u64,
     /// Limits of this database.
@@ -142,13 +142,14 @@ pub struct Create {
     pub name_position: u64,
 }
 
-/// A database comes into being at version 1, with the pages of a checkpoint.
+/// Creates a database at version 1, with the pages of a checkpoint.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Import {
     /// Id, name and limits.
     #[prost(message, required, tag = "1")]
     pub create: Create,
-    /// The version of the import's marker. The entry is refused unless the marker is unchanged, and removes it.
+    /// The version of the import's marker. The entry is refused unless the marker is unchanged, and removes
+    /// it.
     #[prost(uint64, tag = "2")]
     pub marker: u64,
     /// Checkpoint id, 16 bytes.
@@ -184,7 +185,8 @@ pub struct Purged {
     pub purged_at_ms: u64,
 }
 
-/// Purged databases whose ids the object store remembers from now on. Others among them stay.
+/// Removes the tombstones of purged databases, whose ids the object store now records. Listed databases that
+/// are not purged stay.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Forget {
     /// Database ids, 16 bytes each.
@@ -213,12 +215,12 @@ pub struct Materialized {
     /// Pages in the database at that version.
     #[prost(uint32, tag = "5")]
     pub page_count: u32,
-    /// Records whose time was over by then are not in it: the leader's wall clock, milliseconds since 1970.
+    /// The checkpoint omits records that had expired by this time (leader's wall clock, ms since 1970).
     #[prost(uint64, tag = "6")]
     pub records_expired_ms: u64,
 }
 
-/// The leader is about to delete a checkpoint that nobody needs any more.
+/// The leader is about to delete a checkpoint that is no longer needed.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Unpin {
     /// Database id, 16 bytes.
@@ -243,7 +245,7 @@ pub struct SetLimits {
     pub limits: Option<Limits>,
 }
 
-/// Whose signature counts under a database's tokens from now on.
+/// Sets the keys that verify a database's tokens.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SetTokenKeys {
     /// Database id, 16 bytes.
@@ -254,7 +256,7 @@ pub struct SetTokenKeys {
     pub keys: Option<TokenKeys>,
 }
 
-/// Other policies of a database.
+/// Replaces a database's policies.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SetPolicy {
     /// Database id, 16 bytes.
@@ -285,8 +287,8 @@ pub struct SetSigningKey {
     pub key: Bytes,
 }
 
-/// Everything before an index is in the archive: members need not keep it in their logs for that, and whoever leads next
-/// goes on from there. Nothing else depends on it.
+/// Records that all entries below an index are archived. Members need not keep them for the archive, and the
+/// next leader resumes archiving there. Nothing else depends on this command.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct Archived {
     /// The index.
@@ -294,7 +296,7 @@ pub struct Archived {
     pub below: u64,
 }
 
-/// An object of the kinds that manifests have, as it is kept: spec and status, whole.
+/// Stores or deletes a whole manifest object, with its spec and status.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SetObject {
     /// Its kind, in the plural, such as `databases`.
@@ -303,10 +305,10 @@ pub struct SetObject {
     /// Its name.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Version of what it takes the place of; 0 where there is nothing.
+    /// The version that it replaces, or 0 if the object is new.
     #[prost(uint64, tag = "3")]
     pub before: u64,
-    /// JSON; empty where it goes.
+    /// The object as JSON. An empty value deletes it.
     #[prost(bytes = "bytes", tag = "4")]
     pub object: Bytes,
 }

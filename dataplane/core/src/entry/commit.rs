@@ -1,4 +1,4 @@
-//! The commit: pages and records that become visible together, as one version of a database.
+//! The commit entry: pages and records that become visible together, as one version of a database.
 //!
 //! ```text
 //! Commit      body, chain
@@ -6,13 +6,14 @@
 //! PageChange  number, checksum of the resulting image, image | delta
 //! ```
 //!
-//! `chain` is [`Chain::next`] of the chain before over the encoded body, so the state machine checks content
-//! and position in one hash. A delta is against the page as of `base_version`; where the page did not exist
-//! then, against zeros. A body with `parts` > 0 also holds the pages of the [`Pages`](super::Pages) entries
-//! of that transaction.
+//! `chain` is [`Chain::next`] of the previous chain and the encoded body, so one hash checks both content and
+//! position. A delta is relative to the page at `base_version`, or to zeros if the page did not exist then. A
+//! body with `parts` > 0 is a chunked commit: it also covers the pages of the transaction's
+//! [`Pages`](super::Pages) entries.
 //!
-//! INVARIANT: applied only if `epoch` is the database's epoch, `base_version` its version and `chain` the
-//! next link; otherwise refused, the same way on every member. Two writers can therefore never mix pages.
+//! INVARIANT: a commit is applied only if `epoch` is the database's epoch, `base_version` is its version, and
+//! `chain` is the next link. Otherwise every member refuses it in the same way, so the pages of two writers
+//! never mix.
 
 use crate::page::{Chain, Checksum, PageNo};
 use bytes::Bytes;
@@ -44,7 +45,7 @@ impl Commit {
         )
     }
 
-    /// The body, if it is one.
+    /// Decodes the body.
     pub fn body(&self) -> Result<CommitBody, prost::DecodeError> {
         CommitBody::decode(self.body.clone())
     }
@@ -71,7 +72,7 @@ pub struct CommitBody {
     /// Changed pages, each once.
     #[prost(message, repeated, tag = "6")]
     pub pages: Vec<PageChange>,
-    /// What must be atomic with the pages.
+    /// Records that are committed atomically with the pages.
     #[prost(message, repeated, tag = "7")]
     pub records: Vec<Record>,
     /// Number of the transaction whose parts belong to this commit.
@@ -162,7 +163,7 @@ pub struct Record {
     /// Value; empty deletes the record.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: Bytes,
-    /// Wall clock of the leader after which nobody may rely on it, milliseconds since 1970; 0 for never.
+    /// When the record expires by the leader's wall clock, in milliseconds since 1970. 0 means never.
     #[prost(uint64, tag = "3")]
     pub expires_at_ms: u64,
 }

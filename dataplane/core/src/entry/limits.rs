@@ -1,4 +1,4 @@
-//! Limits that belong to one database and travel with it.
+//! Per-database limits, which are replicated and move with the database.
 
 /// What one database may use. 0 means "the node's default".
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

@@ -1,11 +1,11 @@
-//! What a group agrees on: the commands in its log.
+//! The commands in a group's Raft log.
 //!
-//! A command is protobuf (prost, tags below are the wire format). Formats are gated by the catalog's
-//! `format_level`: a node proposes only what the level knows, and refuses by name what it does not know.
+//! A [`Command`] is encoded as protobuf, and its prost tags are the wire format. The catalog's `format_level`
+//! gates new formats. A node proposes only commands that the level allows, and refuses unknown ones by name.
 //!
-//! A [`Proposal`] is a command together with what only the proposing process has: the full images behind
-//! the differences. That part is never written, and lives until the proposal has its outcome: applying an
-//! entry on the node that proposed it need not resolve the differences again.
+//! A [`Proposal`] adds what only the proposing process has: the full page images behind the deltas. The
+//! images are never written to the log, and live until the proposal completes. They let the proposer apply
+//! the entry without resolving the deltas again.
 
 mod command;
 mod commit;
@@ -40,14 +40,15 @@ pub const FORMAT_LEVEL: u32 = orion_api::admin::MOVE_FORMAT;
 /// The level since which tombstones leave the catalog.
 pub const FORGET_FORMAT: u32 = 4;
 
-/// A command on its way through Raft.
+/// A command that is proposed to Raft or read from its log.
 #[derive(Clone)]
 pub struct Proposal {
     /// What was decided, shared by the log, replication and the state machine.
     pub command: Arc<Command>,
     /// Its encoding, made once.
     pub encoded: Bytes,
-    /// Images of the pages of a commit, while its proposer keeps them. The log does not: they are twenty times a small entry.
+    /// A commit's page images, for as long as the proposer holds them. The reference is weak because the
+    /// images are many times larger than a small entry.
     pub images: Weak<Vec<(PageNo, Image)>>,
 }
 
@@ -57,7 +58,7 @@ impl Proposal {
         Proposal::with_images(kind, Weak::new())
     }
 
-    /// A commit of this process, with the images that its differences lead to.
+    /// A commit proposed by this process, with the images that its deltas produce.
     pub fn with_images(kind: Kind, images: Weak<Vec<(PageNo, Image)>>) -> Proposal {
         let command = Command { kind: Some(kind) };
         let encoded = Bytes::from(command.encode_to_vec());

@@ -1,6 +1,6 @@
 //! The log entries of a move between groups, and the offer that hands a database over. Since level 5.
 //!
-//! `orion_orion::placement` describes the protocol, and `group/moves` applies these steps.
+//! `placement` in the `orion` crate describes the protocol. `group/moves` in `orion-group` applies the steps.
 
 use super::{Create, Policy, SetObject, TokenKeys};
 use bytes::Bytes;
@@ -28,7 +28,7 @@ pub enum MoveStep {
     /// The source records the move.
     #[prost(message, tag = "4")]
     Begin(MoveTerms),
-    /// The target records the move, which reserves room for the database.
+    /// The target records the move, which reserves capacity for the database.
     #[prost(message, tag = "5")]
     Expect(MoveTerms),
     /// The source stops committing to the database.

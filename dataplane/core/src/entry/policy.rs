@@ -1,9 +1,9 @@
-//! What holds for one database where neither a request nor the node says it, and travels with it.
+//! Per-database policies. They override the node's defaults and move with the database.
 
 use orion_api::hrana::ReadPolicy;
 use std::time::Duration;
 
-/// Read policies by the number that entries have for them: new ones come at the end.
+/// The index in this array is the policy's number in log entries, so new policies must be appended.
 const READ_POLICIES: [ReadPolicy; 5] = [
     ReadPolicy::Strong,
     ReadPolicy::RevocationSafe,
@@ -46,7 +46,7 @@ impl Policy {
         self.dropped_retention_ms.map(Duration::from_millis)
     }
 
-    /// How fresh reads are that do not say it themselves.
+    /// The read policy of requests that specify none.
     pub fn reads(&self) -> ReadPolicy {
         let known = READ_POLICIES.get(self.read_policy as usize);
         known.copied().unwrap_or_default()

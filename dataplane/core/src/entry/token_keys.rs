@@ -1,14 +1,14 @@
-//! Keys of one database's own, which travel with it.
+//! Per-database token keys, which move with the database.
 
 use bytes::Bytes;
 
-/// Whose signature counts under tokens that name a database.
+/// The keys that verify tokens for one database.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct TokenKeys {
-    /// Ed25519 public keys of its own, 32 bytes each. None: the group's keys count.
+    /// The database's own Ed25519 public keys, 32 bytes each. If there are none, the group's keys apply.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub own: Vec<Bytes>,
-    /// The group's keys count beside them.
+    /// Whether the group's keys are accepted too.
     #[prost(bool, tag = "2")]
     pub with_group: bool,
 }

@@ -1,10 +1,10 @@
-//! Clocks that a test sets while the process runs.
+//! Lets a test shift the clocks of a running process.
 //!
-//! `ORION_CLOCKS=<file>` names a file with two numbers: how many milliseconds the machine slept, by which CLOCK_BOOTTIME
-//! is ahead (it never goes back), and by how many the wall clock is ahead, or behind if it is negative. The file is
-//! looked at every few milliseconds; a test writes it anew by a rename.
+//! `ORION_CLOCKS=<file>` names a file with two numbers of milliseconds. The first simulates a suspended
+//! machine: it advances CLOCK_BOOTTIME, which never goes back. The second is the wall clock's offset, and may
+//! be negative. The process polls the file every few milliseconds, and a test replaces it by a rename.
 //!
-//! CLOCK_MONOTONIC is not touched: it stands still while a machine sleeps, and nobody can set it.
+//! CLOCK_MONOTONIC is unchanged, because it stops during a suspend and cannot be set.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -13,20 +13,20 @@ use std::time::Duration;
 static SLEPT_MS: AtomicU64 = AtomicU64::new(0);
 static WALL_MS: AtomicI64 = AtomicI64::new(0);
 
-/// How often the file is looked at.
+/// How often the file is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// What CLOCK_BOOTTIME is ahead, in nanoseconds.
+/// The offset of CLOCK_BOOTTIME, in nanoseconds.
 pub(crate) fn slept_nanos() -> u64 {
     SLEPT_MS.load(Ordering::Acquire) * 1_000_000
 }
 
-/// What the wall clock is ahead, in milliseconds.
+/// The offset of the wall clock, in milliseconds.
 pub(crate) fn wall_ms() -> i64 {
     WALL_MS.load(Ordering::Acquire)
 }
 
-/// Follows the file that the environment names, if it names one. What it says at first counts from now on.
+/// Applies the file that `ORION_CLOCKS` names, if any, and starts to poll it.
 pub(super) fn follow() -> anyhow::Result<()> {
     let Some(path) = std::env::var_os("ORION_CLOCKS").map(PathBuf::from) else {
         return Ok(());

@@ -1,11 +1,12 @@
-//! A disk that a test slows down while the process runs.
+//! Lets a test slow down the disk of a running process.
 //!
-//! `ORION_DISK=<file>` names a file with a number: each write of the log takes so many milliseconds more. It is read again during
-//! the write, so that a test can end one that hangs. Without the file the disk is as quick as it is.
+//! `ORION_DISK=<file>` names a file with a number of milliseconds, by which each log write is delayed. The
+//! file is read again during the delay, so that a test can release a hanging write. Without the file there is
+//! no delay.
 
 use std::time::{Duration, Instant};
 
-/// How often a write that waits looks at the file.
+/// How often a delayed write reads the file.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Follows the file that the environment names, if it names one.

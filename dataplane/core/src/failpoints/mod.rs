@@ -1,9 +1,11 @@
-//! Deaths and stops on order, for crash tests: only in builds with the feature `failpoints`.
+//! Fault injection for crash tests, compiled only with the feature `testing`.
 //!
-//! `ORION_DIE_AT=<failpoint>:<n>` kills the process, as kill -9 does, when it passes the point for the n-th
-//! time. `ORION_STOP_AT` stops it there, as SIGSTOP does, until somebody sends SIGCONT. Names are
-//! `module::step`; the crash tests list those on the way of data. `ORION_SLOW_AT=<failpoint>:<ms>` makes it take
-//! so much longer each time. [`clocks`] and the speed of the [`disk`] can be set, too.
+//! - `ORION_DIE_AT=<failpoint>:<n>` sends the process SIGKILL when it passes the failpoint for the n-th time.
+//! - `ORION_STOP_AT` takes the same value and sends SIGSTOP. The process continues on SIGCONT.
+//! - `ORION_SLOW_AT=<failpoint>:<ms>` adds a delay each time.
+//!
+//! Failpoints are named `module::step`, and the crash tests list those on the data path. A test can also
+//! shift the [`clocks`] and slow down the [`disk`].
 
 pub(crate) mod clocks;
 mod disk;
@@ -14,7 +16,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Arms what the environment orders.
+/// Enables the faults that the environment variables specify.
 pub fn arm() -> anyhow::Result<()> {
     *ONLY_UNDER.lock() = Some(PathBuf::new());
     clocks::follow()?;
@@ -30,7 +32,7 @@ pub fn arm() -> anyhow::Result<()> {
         let pass = move || {
             let now = passed.fetch_add(1, Ordering::Relaxed) + 1;
             for (_, signal) in signals.iter().filter(|(n, _)| *n == now) {
-                // What a failure of this call would mean, nobody is left to say.
+                // The process signals itself, and has no caller to report a failure to.
                 let _ = kill_process(getpid(), *signal);
             }
         };
@@ -42,7 +44,8 @@ pub fn arm() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// `ORION_FORMAT_LEVEL=<level>`: the newest format level that this process says it reads, as one of another release would.
+/// `ORION_FORMAT_LEVEL=<level>` overrides the newest format level that this process advertises, to simulate
+/// another release.
 pub fn format_level() -> Option<u32> {
     std::env::var("ORION_FORMAT_LEVEL").ok()?.parse().ok()
 }
@@ -62,8 +65,8 @@ fn ordered(variable: &str) -> anyhow::Result<Option<(String, u64)>> {
 /// The directory below which faults strike. [`arm`] sets the empty path, which is a prefix of every path.
 static ONLY_UNDER: Mutex<Option<PathBuf>> = Mutex::new(None);
 
-/// Whether a fault that is ordered for one directory concerns this file: tests in one process must not meet
-/// each other's faults.
+/// Whether the active fault applies to `path`. Faults are limited to one directory, so that tests in one
+/// process do not affect each other.
 pub fn strikes(path: &Path) -> bool {
     let only = ONLY_UNDER.lock();
     only.as_ref().is_some_and(|dir| path.starts_with(dir))
@@ -76,7 +79,7 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// Orders `action` (`return`, `pause`) at `point` for files under `dir`.
+    /// Injects `action` (`return`, `pause`) at `point` for files under `dir`.
     pub fn inject(point: &'static str, action: &str, dir: &Path) -> Fault {
         static EXCLUSIVE: Mutex<()> = Mutex::new(());
         let alone = EXCLUSIVE.lock();
@@ -88,7 +91,7 @@ impl Fault {
         }
     }
 
-    /// Another fault in its place, with no moment in between.
+    /// Replaces the fault with another one, without a gap between them.
     pub fn turn_into(mut self, point: &'static str, action: &str) -> Fault {
         fail::cfg(point, action).expect("a valid action");
         fail::remove(std::mem::replace(&mut self.point, point));

@@ -1,24 +1,24 @@
-//! Room: bytes of memory that many requests share. Bodies that arrive have one, replies that are not yet read
-//! another.
+//! Limits the memory that concurrent requests use. Request bodies share one pool, and unread replies another.
 //!
-//! A [`Reservation`] is what one request has of a [`MemoryPool`]. It takes bytes as they come, not the most that there could be,
-//! and gives all of them back when it is dropped, on whatever way out. The first [`GRAIN`] bytes of each are free:
-//! they are bounded by the number of requests, and a small request waits for nobody.
+//! A [`Reservation`] is one request's part of a [`MemoryPool`]. It grows as bytes arrive, and releases them
+//! all when it is dropped. The first [`GRAIN`] bytes of a reservation are not counted. The number of requests
+//! bounds them, and a small request never waits.
 //!
-//! Who finds no room waits in line, first come, first served. Many that hold a part and wait for the rest would wait
-//! for each other for ever; so a part of the room, the *reserve*, is for one share alone, the *elder*: the first in
-//! line when the common part is full. It gets all that it asks for until it is dropped; then the next in line is the
-//! elder.
+//! When the pool is full, requests wait in a FIFO queue. Requests that each hold some memory and wait for
+//! more could deadlock. A part of the pool, the *reserve*, is therefore set aside for one reservation, the
+//! *elder*: the first waiter when the rest is full. The elder gets all that it requests until it is dropped.
+//! The next waiter then becomes the elder.
 //!
-//! INVARIANT: shares that are not the elder's hold at most `limit - reserve` together, and the elder takes at most
-//! `reserve` after it became it, if no request is larger than the reserve. So the elder never waits, and as long as
-//! elders end, everybody's turn comes. Test: `halves_that_wait_for_each_other_all_get_their_turn`.
+//! INVARIANT: the other reservations together hold at most `limit - reserve`. If no request is larger than
+//! the reserve, the elder takes at most `reserve` more. So the elder never waits, and every waiter is served
+//! as long as elders finish. Tested by `halves_that_wait_for_each_other_all_get_their_turn`.
 //!
-//! INVARIANT: a database that holds half of the room gets more only as the elder, and others pass it in the line: its slow clients
-//! hold up its own requests. Test: `one_database_leaves_room_for_others`.
+//! INVARIANT: a database that holds half of the pool gets more only as the elder, and other databases
+//! overtake it in the queue. Its slow clients delay only its own requests. Tested by
+//! `one_database_leaves_room_for_others`.
 //!
-//! Bytes that are there already and must be counted ([`Reservation::cover`]) may pass the limit; then nobody gets more until
-//! they are gone.
+//! Memory that is already allocated ([`Reservation::cover`]) may exceed the limit. No request then gets more
+//! until that memory is released.
 
 mod deprecated;
 mod reservation;
@@ -39,15 +39,15 @@ pub use deprecated::{Room, Share};
 pub use reservation::Reservation;
 pub use tally::Tally;
 
-/// Bytes that each share has for nothing, and the least that is taken at a time.
+/// The uncounted bytes of each reservation, and the smallest amount by which it grows.
 pub const GRAIN: u64 = 16 << 10;
 
-/// There is no room, and none came in time.
+/// The pool stayed full until the timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no room within the time")]
 pub struct Full;
 
-/// Bytes that requests share.
+/// A memory budget that requests share.
 #[derive(Debug)]
 pub struct MemoryPool {
     limit: u64,
@@ -61,14 +61,14 @@ pub struct MemoryPool {
 #[derive(Debug, Default)]
 struct State {
     used: Tally,
-    /// What each share holds.
+    /// The bytes that each reservation holds.
     held: HashMap<Holder, u64>,
     line: VecDeque<Waiter>,
     elder: Option<Holder>,
     next: u64,
 }
 
-/// Names a share that holds more than the free bytes.
+/// Identifies a reservation that has outgrown its uncounted bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Holder {
     number: u64,
@@ -79,7 +79,7 @@ struct Holder {
 struct Waiter {
     reservation: Holder,
     bytes: u64,
-    /// Wakes it. What it got is in `held` by then.
+    /// Wakes the waiter, after its bytes were added to `held`.
     granted: oneshot::Sender<()>,
 }
 
@@ -89,7 +89,8 @@ enum Asked {
 }
 
 impl MemoryPool {
-    /// Room for `limit` bytes, of which `reserve` are the elder's; nobody waits for longer than `wait` at a time.
+    /// A pool of `limit` bytes, of which `reserve` are set aside for the elder. Each wait times out after
+    /// `wait`.
     pub fn new(limit: u64, reserve: u64, wait: Duration) -> Arc<MemoryPool> {
         Arc::new(MemoryPool {
             limit,
@@ -101,27 +102,27 @@ impl MemoryPool {
         })
     }
 
-    /// Without a limit, for those who count nothing.
+    /// A pool without a limit.
     pub fn unlimited() -> Arc<MemoryPool> {
         MemoryPool::new(u64::MAX, 0, Duration::ZERO)
     }
 
-    /// Bytes that can be had at all.
+    /// The size of the pool in bytes.
     pub fn limit(&self) -> u64 {
         self.limit
     }
 
-    /// Bytes taken, the free ones not counted.
+    /// Reserved bytes, without the first [`GRAIN`] of each reservation.
     pub fn used(&self) -> u64 {
         self.state.lock().used.all()
     }
 
-    /// Times that somebody waited, and times that somebody got nothing.
+    /// How many requests had to wait, and how many were refused.
     pub fn counts(&self) -> (u64, u64) {
         (self.waited.load(Relaxed), self.refused.load(Relaxed))
     }
 
-    /// Requests in line.
+    /// The number of waiting requests.
     pub fn waiter_count(&self) -> usize {
         self.state.lock().line.len()
     }
@@ -163,7 +164,7 @@ impl MemoryPool {
         Asked::Waits(waits)
     }
 
-    /// Leaves the line; false if its turn had come.
+    /// Removes a waiter from the queue. Returns false if it was already served.
     fn withdraw(&self, reservation: Holder) -> bool {
         let mut state = self.state.lock();
         let before = state.line.len();
@@ -176,7 +177,7 @@ impl MemoryPool {
         was_in_line
     }
 
-    /// The share holds so much from now on, whatever the limit.
+    /// Sets the size of a reservation, even beyond the limit.
     fn set(&self, reservation: Holder, bytes: u64) {
         let mut state = self.state.lock();
         state.release(reservation);
@@ -208,7 +209,8 @@ impl State {
         is_next && !self.has_its_half(pool, reservation) && wanted <= pool.limit - pool.reserve
     }
 
-    /// Never of a database's only share: one request may be as large as the room.
+    /// Whether the reservation's database holds half of the pool. This is never true for a database's only
+    /// reservation, because one request may use the whole pool.
     fn has_its_half(&self, pool: &MemoryPool, reservation: Holder) -> bool {
         let used = reservation.database.map_or(0, |database| self.used.of(database));
         used >= pool.limit / 2 && used > self.held.get(&reservation).copied().unwrap_or(0)
@@ -224,7 +226,7 @@ impl State {
         self.used.remove(reservation.database, held);
     }
 
-    /// Gives those in line what they can have now, in their order.
+    /// Serves as many waiters as possible, in order.
     fn serve(&mut self, pool: &MemoryPool) {
         let mut place = 0;
         while let Some(next) = self.line.get(place) {
@@ -238,7 +240,7 @@ impl State {
                 place += 1;
             } else if let Some(next) = self.line.remove(place) {
                 self.grant(reservation, next.bytes);
-                // Whoever does not hear it any more gives it back when its share is dropped.
+                // A waiter that has gone releases the bytes when its reservation is dropped.
                 let _ = next.granted.send(());
             }
         }

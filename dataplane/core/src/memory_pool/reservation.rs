@@ -1,4 +1,4 @@
-//! What one request has of a room.
+//! One request's part of a [`MemoryPool`].
 
 use super::{Asked, Full, GRAIN, Holder, MemoryPool};
 use orion_api::DatabaseId;
@@ -8,21 +8,21 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct Reservation {
     pool: Arc<MemoryPool>,
-    /// Whose request it is, if that is known.
+    /// The request's database, if it is known.
     database: Option<DatabaseId>,
-    /// Its name in the room; none as long as the free bytes are enough.
+    /// Its id in the pool. `None` while the uncounted bytes are enough.
     holder: Option<Holder>,
     /// Bytes that were taken and not yet used.
     left: u64,
 }
 
 impl Reservation {
-    /// A share with the free bytes.
+    /// A new reservation, which starts with [`GRAIN`] uncounted bytes.
     pub fn of(pool: &Arc<MemoryPool>) -> Reservation {
         Reservation::for_database(pool, None)
     }
 
-    /// The same, which counts towards a database's half.
+    /// A new reservation that counts towards a database's half of the pool.
     pub fn for_database(pool: &Arc<MemoryPool>, database: Option<DatabaseId>) -> Reservation {
         Reservation {
             database,
@@ -32,22 +32,22 @@ impl Reservation {
         }
     }
 
-    /// A new one of the same room and database.
+    /// A new reservation for the same pool and database.
     pub fn another(&self) -> Reservation {
         Reservation::for_database(&self.pool, self.database)
     }
 
-    /// Whose half it counts towards.
+    /// The database that it is counted for.
     pub fn database(&self) -> Option<DatabaseId> {
         self.database
     }
 
-    /// What it is a share of.
+    /// The pool that it belongs to.
     pub fn pool(&self) -> &Arc<MemoryPool> {
         &self.pool
     }
 
-    /// Takes bytes if they are there; waits for nothing.
+    /// Takes `bytes` without waiting. Returns false if they are not available.
     pub fn try_take(&mut self, bytes: u64) -> bool {
         if let Some(left) = self.left.checked_sub(bytes) {
             self.left = left;
@@ -61,7 +61,7 @@ impl Reservation {
         granted
     }
 
-    /// Takes bytes; waits in line for them, as long as the room has it.
+    /// Takes `bytes`, and waits for them up to the pool's timeout.
     pub async fn take(&mut self, bytes: u64) -> Result<(), Full> {
         if let Some(left) = self.left.checked_sub(bytes) {
             self.left = left;
@@ -78,12 +78,12 @@ impl Reservation {
         Ok(())
     }
 
-    /// What used the bytes is gone: so many can be used anew, all that were taken.
+    /// Makes `bytes` usable again after the data that occupied them was freed. The pool is not involved.
     pub fn refill(&mut self, bytes: u64) {
         self.left = bytes;
     }
 
-    /// The bytes that are really there: counted even where there is no room.
+    /// Resizes the reservation to `bytes` that are already allocated, even if that exceeds the pool's limit.
     pub fn cover(&mut self, bytes: u64) {
         let held = bytes.saturating_sub(GRAIN);
         if held > 0 || self.holder.is_some() {
@@ -93,7 +93,7 @@ impl Reservation {
         self.left = GRAIN.saturating_sub(bytes);
     }
 
-    /// Nothing but the free bytes.
+    /// Whether it has used only its uncounted bytes.
     pub fn is_free(&self) -> bool {
         self.holder.is_none()
     }

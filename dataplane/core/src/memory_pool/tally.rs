@@ -1,4 +1,4 @@
-//! Bytes, or things, that are held, in all and by database. A database that holds none costs nothing here.
+//! Counts bytes or items, in total and per database. A database with a count of zero takes no memory.
 
 use orion_api::DatabaseId;
 use std::collections::HashMap;
@@ -11,19 +11,22 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// The total count.
     pub fn all(&self) -> u64 {
         self.all
     }
 
+    /// The count of one database.
     pub fn of(&self, database: DatabaseId) -> u64 {
         self.by_database.get(&database).copied().unwrap_or(0)
     }
 
-    /// The database that holds the most. Goes through all.
+    /// The database with the highest count. This scans all databases.
     pub fn most(&self) -> Option<DatabaseId> {
         Some(*self.by_database.iter().max_by_key(|(_, held)| **held)?.0)
     }
 
+    /// Adds to the total, and to the count of `database` if one is given.
     pub fn add(&mut self, database: Option<DatabaseId>, bytes: u64) {
         self.all += bytes;
         if let Some(database) = database.filter(|_| bytes > 0) {
@@ -31,7 +34,7 @@ impl Tally {
         }
     }
 
-    /// Of those that were added for the same.
+    /// Subtracts an amount that was added for the same database.
     pub fn remove(&mut self, database: Option<DatabaseId>, bytes: u64) {
         self.all -= bytes;
         let Some(database) = database else { return };

@@ -1,4 +1,4 @@
-//! Laws of the room: limits hold, everything comes back, nobody waits for ever.
+//! Tests of the memory pool: limits hold, all bytes are released, and no request waits forever.
 
 use super::*;
 use futures::future::join_all;
@@ -89,7 +89,7 @@ async fn who_waits_too_long_or_leaves_is_out_of_the_line() {
     assert_eq!(pool.counts(), (2, 1));
 }
 
-/// Bodies of 2 MiB that come in pieces, many more than there is room for, each with a half before any goes on.
+/// Far more 2 MiB bodies than fit in the pool arrive in interleaved pieces.
 #[tokio::test]
 async fn halves_that_wait_for_each_other_all_get_their_turn() {
     let pool = MemoryPool::new(8 * MIB, 2 * MIB, LONG);

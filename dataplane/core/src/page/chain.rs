@@ -1,7 +1,7 @@
-//! The chain hash that ties each version of a database to all versions before it.
+//! The hash chain that links each version of a database to all earlier versions.
 //!
-//! Two copies of a database with equal version and equal chain have equal histories. Where the chains
-//! differ, the histories forked; that is found by comparing 16 bytes and never guessed.
+//! Two replicas with the same version and the same [`Chain`] have the same history. Comparing 16 bytes
+//! therefore detects a fork.
 
 use std::fmt;
 

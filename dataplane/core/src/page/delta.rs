@@ -1,10 +1,10 @@
-//! The difference between two images of one page, as absolute byte ranges.
+//! Encodes the difference between two images of a page as a [`Delta`] of byte ranges.
 //!
-//! Format: a sequence of ranges, each `skip` (varint, bytes equal since the end of the range before),
-//! `length` (varint, at least 1) and `length` bytes of the new image. Varints are LEB128. Everything that no
-//! range covers is as it was. The result has the length of the base.
+//! A delta is a sequence of ranges. Each has `skip` (the number of unchanged bytes since the previous range),
+//! `length` (at least 1), and `length` bytes of the new image. Both numbers are LEB128 varints. Bytes outside
+//! the ranges are unchanged, and the result is as long as the base.
 //!
-//! LIMIT: two ranges closer than [`GAP_MIN`] are merged, because a range costs two bytes or more.
+//! LIMIT: ranges closer than [`GAP_MIN`] are merged, because each range costs at least two bytes.
 
 /// Equal bytes between two differences below which one longer range is the shorter encoding.
 const GAP_MIN: usize = 4;
@@ -76,7 +76,7 @@ fn next_difference(base: &[u8], target: &[u8], from: usize) -> Option<usize> {
     rest.position(|(a, b)| a != b).map(|equal| at + equal)
 }
 
-/// Bytes of the pieces of `N` that are equal, from the beginning.
+/// The length of the common prefix, rounded down to a multiple of `N`.
 fn equal_pieces<const N: usize>(base: &[u8], target: &[u8]) -> usize {
     let pieces = base.as_chunks::<N>().0.iter().zip(target.as_chunks::<N>().0);
     N * pieces.take_while(|(a, b)| a == b).count()

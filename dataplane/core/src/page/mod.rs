@@ -1,7 +1,7 @@
-//! Pages: the unit in which SQLite changes a database and in which everything below it stores,
-//! ships and checks it.
+//! Pages are the unit in which SQLite changes a database, and in which Orion stores, replicates and checks
+//! it.
 //!
-//! Pure: no I/O, no clock. Every other module may use it; it uses none of them.
+//! This module does no I/O, reads no clock, and depends on no other module of the crate.
 
 mod chain;
 mod checksum;

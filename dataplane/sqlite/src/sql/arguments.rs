@@ -1,4 +1,4 @@
-//! Arguments of a statement, and how they meet its parameters.
+//! Binds a statement's arguments to its parameters.
 
 use super::{Code, Error, Kind, Value};
 use rusqlite::Statement;
@@ -30,14 +30,14 @@ impl Args {
     }
 }
 
-/// Binds every parameter, or says which argument is missing or too many. `failed` makes an error of SQLite's.
+/// Binds every parameter, or reports a missing or surplus argument. `failed` converts SQLite's errors.
 pub(super) fn bind(
     statement: &mut Statement<'_>,
     args: &Args,
     failed: impl Fn(rusqlite::Error) -> Error,
 ) -> Result<(), Error> {
     let count = statement.parameter_count();
-    // A plan does not depend on them, and shells ask without.
+    // Shells send EXPLAIN without arguments, and the plan does not need them.
     let is_explained = statement.is_explain() != 0;
     match (args.positional.is_empty(), args.named.is_empty()) {
         (false, false) => Err(Error::new(
@@ -67,7 +67,7 @@ fn bind_named(
     count: usize,
     failed: impl Fn(rusqlite::Error) -> Error,
 ) -> Result<(), Error> {
-    // Both can be thousands: each is looked at once.
+    // There can be thousands of parameters and arguments, so avoid a quadratic search.
     let values: HashMap<&str, &Value> = named.iter().map(|(name, value)| (name.as_str(), value)).collect();
     let mut used = 0;
     for index in 1..=count {

@@ -1,7 +1,8 @@
-//! Time and result bytes that the statements of one request share.
+//! The time and the result bytes that the statements of one request share.
 //!
-//! The bytes have two limits: the request's own, and the room that the node has for replies, taken as rows come.
-//! Nothing waits here: a statement that waited would hold its thread and its snapshot.
+//! A [`Budget`] limits result bytes twice: by the request's own limit, and by the node's memory pool for
+//! replies, from which it reserves as rows arrive. It never waits for the pool, because a waiting statement
+//! would hold its thread and its snapshot. [`Watch`] enforces the deadline while a statement runs.
 
 use orion_core::memory_pool::Reservation;
 use parking_lot::Mutex;
@@ -9,7 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// For so long after the first statement that came too late, a request's texts are still prepared: one may be its ROLLBACK.
+/// How long a request's statements are still prepared after the first one that missed the deadline. One of
+/// them may be its ROLLBACK.
 pub(super) const GRACE: Duration = Duration::from_secs(1);
 
 /// What is left for the statements of one request.
@@ -20,7 +22,7 @@ pub struct Budget {
     result_bytes: u64,
     taken: u64,
     reservation: Option<Reservation>,
-    /// Texts count as they are in JSON.
+    /// Text values count with the size that they will have in JSON.
     is_for_reply: bool,
     pool_exhausted: bool,
 }
@@ -39,7 +41,7 @@ impl Budget {
         }
     }
 
-    /// As much again, and of the same room, for results that are not sent as they are.
+    /// A new budget with the same deadline, remaining bytes and pool, for results that are not sent directly.
     pub fn again(&self) -> Budget {
         Budget {
             reservation: self.reservation.as_ref().map(Reservation::another),
@@ -47,7 +49,7 @@ impl Budget {
         }
     }
 
-    /// The same, with its bytes taken from this share too.
+    /// Makes the budget also take its bytes from `reservation`.
     pub fn out_of(self, reservation: Reservation) -> Budget {
         Budget {
             reservation: Some(reservation),
@@ -56,12 +58,12 @@ impl Budget {
         }
     }
 
-    /// What holds the bytes of the results, to be kept as long as they are.
+    /// The reservation for the results. The caller keeps it for as long as it keeps them.
     pub fn into_reservation(self) -> Option<Reservation> {
         self.reservation
     }
 
-    /// Whether a statement ended since the last call because the node had no room for its result.
+    /// Whether a statement failed since the last call because the memory pool could not hold its result.
     pub fn take_pool_exhausted(&mut self) -> bool {
         std::mem::take(&mut self.pool_exhausted)
     }
@@ -76,13 +78,13 @@ impl Budget {
         self.deadline
     }
 
-    /// It ends so much later.
+    /// Extends the deadline by `time`.
     pub fn postpone(&mut self, time: Duration) {
         self.deadline += time;
         self.late_since.take();
     }
 
-    /// A statement comes `now`: whether the [`GRACE`] is over too.
+    /// Whether a statement that arrives at `now` is past both the deadline and the [`GRACE`] period.
     pub(super) fn is_past_grace(&self, now: Instant) -> bool {
         now >= self.deadline && now >= *self.late_since.get_or_init(|| now) + GRACE
     }
@@ -97,7 +99,8 @@ impl Budget {
         self.taken
     }
 
-    /// Counts what a text of `bytes` in SQLite has grown by, or will in a reply; false if that is too much.
+    /// Counts how much `text` exceeds the `bytes` already counted for it. Returns false if that is over
+    /// budget.
     pub(super) fn take_growth(&mut self, text: &str, bytes: u64) -> bool {
         let grown = match self.is_for_reply {
             true => reply_bytes(text),
@@ -106,7 +109,7 @@ impl Budget {
         self.take(grown.saturating_sub(bytes))
     }
 
-    /// So many `bytes` of the results are gone.
+    /// Releases `bytes` of results that were dropped.
     pub(super) fn give_back(&mut self, bytes: u64) {
         self.taken = self.taken.saturating_sub(bytes);
         if let Some(reservation) = self
@@ -118,7 +121,7 @@ impl Budget {
         }
     }
 
-    /// No more results may come, and no error that follows is for want of room.
+    /// Allows no more results. Later errors are not attributed to the memory pool.
     pub(super) fn use_up(&mut self) {
         (self.result_bytes, self.pool_exhausted) = (self.taken, false);
     }
@@ -139,9 +142,10 @@ impl Budget {
     }
 }
 
-/// About how long a text is in a reply, where a control character is as `\u0000`.
+/// The approximate size of `text` in a JSON reply, where a control character becomes `\u0000`.
 ///
-/// LIMIT: not quotes, tabs and ends of lines, which are common and only double.
+/// LIMIT: the escapes of quotes, tabs and line breaks are not counted. They are common, and only double in
+/// size.
 pub fn reply_bytes(text: &str) -> u64 {
     let is_control = |byte: &u8| (*byte < 0x20) & !matches!(byte, b'\t' | b'\n' | b'\r');
     (text.len() + 5 * text.bytes().filter(is_control).count()) as u64
@@ -150,9 +154,9 @@ pub fn reply_bytes(text: &str) -> u64 {
 /// Why the running statement was ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ended {
-    /// Its time was over.
+    /// It passed its deadline.
     Deadline,
-    /// It is not brief, where only brief statements may run.
+    /// It took too long to run inline.
     NotInline,
     /// It keeps too many pages.
     Pages,
@@ -183,30 +187,30 @@ impl Watch {
         *self.inline_until.lock() = until;
     }
 
-    /// When the statement that was armed for must end.
+    /// The deadline of the current statement.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.state.lock().deadline
     }
 
-    /// The time of the statement that was armed for is over. Unlike [`Watch::is_over`] this does not end it.
+    /// Whether the current statement is past its deadline. Unlike [`Watch::is_over`], this does not end it.
     pub(super) fn is_late(&self) -> bool {
         self.deadline()
             .is_some_and(|deadline| Instant::now() >= deadline || self.is_inline_time_over())
     }
 
-    /// Only what is brief may run now.
+    /// Whether statements run inline.
     pub(super) fn is_inline(&self) -> bool {
         self.inline_until.lock().is_some()
     }
 
-    /// Nothing more may begin where only what is brief may run.
+    /// Whether the time for inline execution is used up, so that no further statement may start.
     pub(super) fn is_inline_time_over(&self) -> bool {
         self.inline_until
             .lock()
             .is_some_and(|until| Instant::now() >= until)
     }
 
-    /// From any thread: what runs ends, and nothing begins until this is taken back.
+    /// While set, the running statement ends and no new one starts. Any thread may call this.
     pub(super) fn set_cancelled(&self, is_cancelled: bool) {
         self.cancelled.store(is_cancelled, Ordering::Release);
     }
@@ -223,12 +227,12 @@ impl Watch {
         };
     }
 
-    /// The statement that was armed for may be ended between two pages too.
+    /// Allows the current statement to be interrupted between page reads too.
     pub(super) fn include_reads(&self) {
         self.state.lock().includes_reads = true;
     }
 
-    /// Asked by the file; true ends the statement.
+    /// Called by the VFS between page reads. True ends the statement.
     pub(super) fn ends_reads(&self) -> bool {
         let includes_reads = self.state.lock().includes_reads;
         includes_reads && self.is_over()

@@ -1,5 +1,7 @@
-//! The compile options that SQLite must have, checked once at start. Without them commits would not arrive as
-//! batches. `.cargo/config.toml` and `build.rs` set them.
+//! Checks SQLite's compile options once at startup.
+//!
+//! Without the required options, the VFS would not receive commits as batches. `.cargo/config.toml` and
+//! `build.rs` set them.
 
 use crate::vfs;
 
@@ -20,7 +22,7 @@ pub enum CompileOptionsError {
     Broken(#[source] rusqlite::Error),
 }
 
-/// Starts SQLite, and fails unless it was compiled as it must be. The first use of SQLite in the process.
+/// Starts SQLite and checks its compile options. This must be the first use of SQLite in the process.
 pub fn check() -> Result<(), CompileOptionsError> {
     if !vfs::start().map_err(CompileOptionsError::Broken)? {
         return Err(CompileOptionsError::StartedTooEarly);

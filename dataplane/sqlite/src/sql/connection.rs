@@ -1,4 +1,4 @@
-//! One connection to one database: runs statements, one at a time, within policy and limits.
+//! A [`Connection`] runs statements on one database, one at a time, under the authorizer and within limits.
 
 use super::arguments::{self, Args};
 use super::budget::{Budget, Watch};
@@ -25,7 +25,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Steps of the virtual machine between two looks at the clock: about 10 to 100 µs.
+/// Virtual machine operations between two deadline checks: about 10 to 100 µs.
 const OPERATIONS_BETWEEN_CHECKS: i32 = 1000;
 
 /// A connection. Used by one thread at a time.
@@ -36,12 +36,12 @@ pub struct Connection {
     pub(super) watch: Arc<Watch>,
     pub(super) options: Options,
     pub(super) facts: RefCell<HashMap<Box<str>, Facts, RandomState>>,
-    /// Its heap when its programs were last counted.
+    /// The connection's heap size when its cached programs were last measured.
     pub(super) counted_at_bytes: Cell<u64>,
-    /// From then on the next statement tells the backend that work goes on.
+    /// The first statement after this time calls `Backend::goes_on`.
     pub(super) next_check: Cell<Instant>,
     pub(super) marked: Cell<bool>,
-    /// A transaction was rolled back for no reason of the client's, which does not know yet that it is over.
+    /// Set if the server rolled back the transaction and the client has not ended it yet.
     pub(super) lost_transaction: RefCell<Option<Error>>,
     /// Within a call: a transaction was open when it began, or when its last statement had run.
     pub(super) was_open: Cell<bool>,
@@ -53,7 +53,7 @@ pub struct Connection {
     pub(super) restored_table: RefCell<Option<String>>,
     /// A statement that writes has succeeded in the open transaction.
     pub(super) is_to_write: Cell<bool>,
-    /// Such a transaction was committed in this unit.
+    /// A transaction with such a statement was committed since [`Connection::begin_unit`].
     pub(super) has_written: Cell<bool>,
     pub(super) opening: RefCell<Opening>,
     in_doubt: RefCell<Option<Error>>,
@@ -127,7 +127,8 @@ impl Connection {
             .set_prepared_statement_cache_capacity(limits.cached_statements);
         for (option, value) in [
             (DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true),
-            // As libSQL's server has it: its clients cannot turn them on for a transaction that they begin.
+            // On by default, as in libsql-server: its clients cannot enable them for a transaction that they
+            // begin.
             (DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, true),
             (DbConfig::SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, false),
         ] {
@@ -140,11 +141,12 @@ impl Connection {
         let (watch, link) = (Arc::clone(&self.watch), Arc::clone(&self.link));
         vfs::watch(&mut self.inner, OPERATIONS_BETWEEN_CHECKS, move |cached_bytes| {
             link.backend().goes_on();
-            // SQLite looks once more when a statement is over: what is committed must not be answered as interrupted.
+            // SQLite calls this once more after a statement. A committed statement must not be reported as
+            // interrupted.
             !link.has_committed() && watch.ends(cached_bytes, most_bytes)
         })?;
-        // One operation may read a whole table, as count(*) does. Not by sqlite3_interrupt: where an R-tree was written in the
-        // transaction that stays in force, also for ROLLBACK.
+        // One operation, such as count(*), may read a whole table, so page reads check the deadline too.
+        // sqlite3_interrupt is unsuitable: after a write to an R-tree it stays in force, even for ROLLBACK.
         let watch = Arc::clone(&self.watch);
         self.link.watch_reads(move || watch.ends_reads());
         let watch = Arc::clone(&self.watch);
@@ -182,7 +184,8 @@ impl Connection {
             let wanted = if want_rows { Wanted::Rows } else { Wanted::Columns };
             let mut result = connection.execute_once(sql, args, wanted, budget, Facts::default(), began);
             if result.is_err() && connection.policy.take_outgrown() {
-                // It came out of the cache and was no more what was known of it, or runs statements that nobody saw. Nothing ran.
+                // The cached statement no longer matches its facts, or runs nested statements that the
+                // authorizer had not seen. Nothing ran, so retry with the stricter limits.
                 let limited = Facts {
                     compares_polygons: true,
                     ..Facts::default()
@@ -221,13 +224,14 @@ impl Connection {
             prepared.forget();
         }
         if self.policy.wrote_more() {
-            // What it writes is known when it is prepared anew.
+            // Preparing it again will reveal which tables it writes.
             prepared.forget();
         }
         result
     }
 
-    /// Counts what ended. What will go on elsewhere has not.
+    /// Reports a finished statement to the observer, unless it will be retried with the write lock or on a
+    /// blocking thread.
     pub fn ended(&self, sql: &str, took: Duration, outcome: Result<u64, &Error>) {
         let goes_on = |error: &Error| error.kind() == Kind::NeedsTurn || self.link.needs_blocking();
         if let Some(observer) = &self.options.observer
@@ -242,8 +246,9 @@ impl Connection {
         self.sequence_from(&mut 0, sql, Access::Write, budget)
     }
 
-    /// The same from byte `ran` on, which becomes the end of each statement that ran: a script that stopped where it needs the
-    /// writer's turn goes on there. With [`Access::Read`] it ends before its first write, with [`Kind::ReadOnly`].
+    /// Runs a script from byte `ran`, and advances `ran` past each statement that succeeds. A script that
+    /// stopped for the write lock can resume there. With [`Access::Read`], the first write fails with
+    /// [`Kind::ReadOnly`].
     pub fn sequence_from(
         &mut self,
         ran: &mut usize,
@@ -254,15 +259,16 @@ impl Connection {
         let began = Instant::now();
         let result = self.enter(|connection| {
             connection.admit(sql, For::Running, budget, began)?;
-            // Behind a zero SQLite does not look: else it copies all that is left for each statement, and takes its length for the
-            // statement's.
+            // Without a terminating NUL, SQLite copies the rest of the script for each statement, and applies
+            // the length limit to all of it.
             let left = [&sql[*ran..], "\0"].concat();
             let mut batch = Batch::new(&connection.inner, &left);
             loop {
                 let began = Instant::now();
                 connection.arm(budget, began);
-                // INVARIANT: past the grace it is only looked whether one is left: a script whose COMMIT took long has succeeded, and a
-                // pragma that is refused has not acted. Tested by `a_script_that_passes_the_grace_says_what_it_did`.
+                // INVARIANT: after the grace period, the loop only checks whether a statement is left. A
+                // script whose final COMMIT was slow still succeeds, and a refused pragma has no effect.
+                // Tested by `a_script_that_passes_the_grace_says_what_it_did`.
                 let is_refused = budget.is_past_grace(began);
                 let purpose = if is_refused { For::Looking } else { For::Running };
                 let (mut next, mut seen) = connection.under_policy(purpose, || batch.next());
@@ -285,7 +291,7 @@ impl Connection {
                 }
                 let text = connection.text_of(&statement)?;
                 debug_assert!(sql[*ran..].starts_with(&text));
-                // What else stands in for a pragma only answers, and a script has no answers.
+                // The other pragma substitutes only return rows, which a script discards.
                 if facts.instead == Some(Instead::Optimize) && statement.is_explain() == 0 {
                     let text = connection.text_instead(Instead::Optimize);
                     let instead = connection.internally(|sqlite| sqlite.prepare(&text));
@@ -304,7 +310,8 @@ impl Connection {
         result
     }
 
-    /// For a text that could not be prepared: what it names may have gone with a transaction whose loss its client does not know of.
+    /// Reports a lost transaction instead of a parse error, because the rollback may have removed the table
+    /// that the statement names.
     fn loss_or(&self, error: Error) -> Error {
         match &*self.lost_transaction.borrow() {
             Some(loss) if error.code() == Code::SqlParseError => loss.clone(),
@@ -312,18 +319,22 @@ impl Connection {
         }
     }
 
-    /// The part of a script that a statement without parameters was made from, with what is before it and its semicolon.
+    /// The text of a statement without parameters, including what precedes it in the script and its
+    /// semicolon.
     fn text_of(&self, statement: &Statement<'_>) -> Result<String, Error> {
         // None: it is longer than a value may be, or memory has run out.
         let text = statement.expanded_sql();
         text.ok_or_else(|| self.failed_with(rusqlite::ffi::SQLITE_TOOBIG))
     }
 
-    /// Arms the watch for a text that comes at `began`, and refuses one that is not to be prepared here, or any more.
+    /// Arms the watch for a statement that arrives at `began`. Refuses it if it cannot run inline or is too
+    /// late.
     ///
-    /// INVARIANT: no long text is prepared where only what is brief may run. Tested by `what_may_take_long_in_one_call_is_not_brief`.
-    /// INVARIANT: soon after its time a request prepares nothing more: a short text can take SQLite long, and a request has thousands. Tested by
-    /// `what_fails_before_it_runs_has_its_time_too` and `after_the_grace_no_text_is_looked_at`.
+    /// INVARIANT: a long SQL text is never prepared inline. Tested by
+    /// `what_may_take_long_in_one_call_is_not_brief`.
+    /// INVARIANT: a request stops preparing statements soon after its deadline. Even a short text can be slow
+    /// to prepare, and a request can have thousands. Tested by `what_fails_before_it_runs_has_its_time_too`
+    /// and `after_the_grace_no_text_is_looked_at`.
     fn admit(&self, sql: &str, purpose: For, budget: &Budget, began: Instant) -> Result<(), Error> {
         self.arm(budget, began);
         let is_long = sql.len() > INLINE_SQL_BYTES;
@@ -338,7 +349,8 @@ impl Connection {
         Err(self.undo_if_late(self.ended_by_watch(), purpose))
     }
 
-    /// INVARIANT: what may be a write takes its transaction along when its time is over: else a COMMIT behind it would commit a part.
+    /// INVARIANT: a possible write that times out rolls back its transaction. Otherwise a following COMMIT
+    /// would commit only a part of it.
     pub(super) fn undo_if_late(&self, error: Error, purpose: For) -> Error {
         if error.kind() == Kind::Deadline && purpose == For::Running {
             self.undo_transaction();
@@ -386,7 +398,7 @@ impl Connection {
         })
     }
 
-    /// Another client uses it from now on: it sees no count and no rowid of the one before.
+    /// Resets the connection for its next client, which must not see the previous client's counts or rowid.
     pub fn begin_unit(&mut self) {
         self.counters.restart(&self.inner);
         self.link.set_busy_timeout_ms(0);
@@ -394,12 +406,13 @@ impl Connection {
         self.has_written.set(false);
     }
 
-    /// Whether the unit has committed a statement that writes. No page need have changed by that.
+    /// Whether a write statement was committed since [`Connection::begin_unit`], even if it changed no page.
     pub fn has_written(&self) -> bool {
         self.has_written.get()
     }
 
-    /// Rolls back the transaction between two requests. The client hears why until it ends that one, or begins another.
+    /// Rolls back the transaction between two requests. The client's statements fail with the reason until it
+    /// ends that transaction or begins another.
     pub fn take_away(&mut self, why: Loss) {
         self.rollback();
         self.lost_transaction.replace(Some(match why {
@@ -433,18 +446,24 @@ impl Connection {
         )
     }
 
-    /// The last call failed because the backend answered `Refusal::NoTurn`; reading it clears it.
+    /// Whether the last call failed for lack of the write lock (`Refusal::NoTurn`). Clears the flag.
     pub fn take_needs_write_lock(&mut self) -> bool {
         self.link.take_needs_write_lock()
     }
 
-    /// Until it is called with `None`: a statement that is not over by then, that needs a page from the object
-    /// store, a value of more than `INLINE_VALUE_BYTES` or a function that may take long in one call, or whose text
-    /// has more than `INLINE_SQL_BYTES`, is ended, and [`Connection::take_needs_blocking`] says so. Ending a write ends its transaction.
+    /// Runs statements inline until the given time. `None` returns to blocking execution.
     ///
-    /// INVARIANT: nothing that a statement can do holds up a thread that serves others for long. SQLite looks at
-    /// its clock between operations only; a function's call is one, also in a CHECK or an index where nobody sees
-    /// it coming. Tested by `what_may_take_long_in_one_call_is_not_brief`.
+    /// An inline statement is aborted, and [`Connection::take_needs_blocking`] returns true, if it:
+    /// - is still running at `until`,
+    /// - needs a page from the object store,
+    /// - needs a value larger than `INLINE_VALUE_BYTES`, or a function that may be slow in one call, or
+    /// - has a text longer than `INLINE_SQL_BYTES`.
+    ///
+    /// Aborting a write rolls back its transaction.
+    ///
+    /// INVARIANT: no statement blocks a shared thread for long. SQLite checks the deadline only between
+    /// operations, and a function call is one operation. That includes calls in a CHECK or an index, which
+    /// the authorizer does not see. Tested by `what_may_take_long_in_one_call_is_not_brief`.
     pub fn set_inline(&mut self, until: Option<Instant>) {
         self.watch.set_inline(until);
         self.link.set_inline(until.is_some());
@@ -473,7 +492,7 @@ impl Connection {
         );
     }
 
-    /// The last call failed because it was not brief; reading it clears it.
+    /// Whether the last call failed because it could not run inline. Clears the flag.
     pub fn take_needs_blocking(&mut self) -> bool {
         self.link.take_needs_blocking()
     }
@@ -488,7 +507,7 @@ impl Connection {
         !self.is_autocommit() && self.link.is_pinned()
     }
 
-    /// A following user of this connection could see what this one left: it must not be shared any more.
+    /// Whether the connection holds state that its next client could see, so that it must not be shared.
     pub fn is_marked(&self) -> bool {
         self.marked.get()
     }
@@ -498,8 +517,8 @@ impl Connection {
         !self.is_marked() && !self.is_poisoned()
     }
 
-    /// A statement failed for this reason after the backend had taken its commit. SQLite has rolled back and believes that there
-    /// is none: what became of it is the backend's to say, and the connection must be closed.
+    /// The error of a statement that failed after the backend had accepted its commit. SQLite has rolled
+    /// back, so only the backend knows the outcome. The connection must be closed.
     pub fn in_doubt(&self) -> Option<Error> {
         self.in_doubt.borrow().clone()
     }
@@ -529,9 +548,9 @@ impl Connection {
         debug_assert!(self.inner.is_autocommit());
     }
 
-    /// Drops cached pages and schema: after pending versions were discarded, or another node's commits took
-    /// their place. Without it, a commit with the same change counter leaves stale pages in the cache, and the
-    /// next write puts them back. Both parts are needed; only outside of a transaction.
+    /// Drops the cached pages and schema. Call it outside a transaction, after pending versions were
+    /// discarded or replaced by another node's commits. Otherwise a commit with the same change counter
+    /// leaves stale pages in the cache, and the next write commits them.
     pub fn forget_cached_pages(&mut self) -> Result<(), Error> {
         let link = Arc::clone(&self.link);
         link.run(|| {
@@ -545,11 +564,11 @@ impl Connection {
 
     /// Gives back the memory of cached pages, which are read again when they are needed.
     pub fn release_cached_pages(&self) {
-        // SQLite says what could not be given back, and nobody needs to know.
+        // A failure to release memory is harmless.
         let _ = self.link.run(|| self.inner.release_memory());
     }
 
-    /// The same, if it has more of the heap than this.
+    /// Releases the cached pages if the connection uses more than `heap_bytes` of heap.
     pub fn release_cached_pages_beyond(&self, heap_bytes: u64) {
         if self.link.heap_used() > heap_bytes {
             self.release_cached_pages();
@@ -569,7 +588,7 @@ impl Connection {
         }
     }
 
-    /// Takes an interrupt back. Nobody may interrupt any more whom it was not meant for.
+    /// Clears an interrupt. The caller must ensure that no interrupt meant for earlier work can still arrive.
     pub fn clear_interrupt(&mut self) {
         self.watch.set_cancelled(false);
     }
@@ -621,8 +640,9 @@ impl Connection {
         self.was_open.get() && self.is_autocommit()
     }
 
-    /// INVARIANT: no transaction ends unnoticed between statements. Preparing runs statements too, to read the schema, and where one
-    /// lacks memory or a page SQLite rolls back, whether or not it says so. Tested by `a_transaction_that_preparing_ends_is_lost`.
+    /// INVARIANT: no transaction ends unnoticed between statements. Preparing runs internal statements to
+    /// read the schema. If one lacks memory or a page, SQLite rolls back and may not report it. Tested by
+    /// `a_transaction_that_preparing_ends_is_lost`.
     pub(super) fn check_transaction(&self) -> Result<(), Error> {
         if !self.has_ended_unnoticed() {
             return Ok(());
@@ -631,12 +651,13 @@ impl Connection {
         Err(self.after_loss(None, self.failed_with(rusqlite::ffi::SQLITE_NOMEM)))
     }
 
-    /// A page that could not be read although the statement succeeded: `integrity_check` makes text of it, and a schema is loaded
-    /// without its statistics. What it says is then no answer about the database.
+    /// Fails if a page read failed although the statement succeeded. `integrity_check` reports such a failure
+    /// as text, and a schema loads without its statistics. The result would then misrepresent the database.
     pub(super) fn check_reads(&self) -> Result<(), Error> {
         match self.link.take_fault() {
             Some(fault @ vfs::Fault::Read(_)) => {
-                // Such a schema stays as it is for as long as the connection lives: who may wait for the page takes another one.
+                // The incomplete schema lasts as long as the connection, so the blocking retry must use
+                // another one.
                 self.marked.set(self.marked.get() || self.link.needs_blocking());
                 Err(Error::from_fault(&fault))
             }
@@ -648,15 +669,16 @@ impl Connection {
         }
     }
 
-    /// The error that SQLite would have given, had it looked at the watch.
+    /// The error that SQLite would have returned if it had checked the watch.
     fn ended_by_watch(&self) -> Error {
         self.failed_with(rusqlite::ffi::SQLITE_INTERRUPT)
     }
 
-    /// A statement is over.
+    /// Records the outcome of a statement.
     ///
-    /// INVARIANT: what fails has changed nothing, or leaves the connection in doubt: SQLite flushes TEMP tables after the backend
-    /// has the commit. ON CONFLICT FAIL commits what came before the conflict, and says so.
+    /// INVARIANT: a failed statement has changed nothing, or leaves the connection in doubt. The latter
+    /// happens because SQLite flushes TEMP tables after the backend has the commit. The exception is ON
+    /// CONFLICT FAIL, which commits the rows before the conflict and reports the constraint.
     pub(super) fn settle<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
         if self.link.take_committed()
             && let Err(error) = &result
@@ -675,11 +697,11 @@ impl Connection {
     }
 }
 
-/// Bytes of a value where only what is brief may run: the square of it takes SQLite less than a second.
+/// The largest value in an inline statement. Even quadratic work on it takes less than a second.
 const INLINE_VALUE_BYTES: u32 = 16 << 10;
-/// Bytes of a LIKE or GLOB pattern there: its time grows with both lengths.
+/// The longest inline LIKE or GLOB pattern. Matching time grows with the lengths of both pattern and text.
 const INLINE_PATTERN_BYTES: u32 = 16;
-/// Bytes of a text that is prepared there. A megabyte takes SQLite up to a second, and it never looks at its clock.
+/// The longest SQL text that is prepared inline. A megabyte can take a second, without any deadline check.
 const INLINE_SQL_BYTES: usize = 16 << 10;
 
 fn poisoned() -> Error {
@@ -725,9 +747,9 @@ fn set_limits(connection: &rusqlite::Connection, limits: &Limits) -> rusqlite::R
 /// How a read transaction begins, in words that SQLite takes: READONLY is only the transaction's name to it.
 pub(super) const BEGIN_READ_ONLY: &str = "BEGIN TRANSACTION READONLY";
 
-/// What libSQL's clients send for a read transaction: `BEGIN TRANSACTION READONLY` those in TypeScript,
-/// `BEGIN READONLY` those on top of the Rust crate. To SQLite the one is a name and the other no SQL, so this
-/// one statement is known by its tokens: it may not write.
+/// Recognizes the statement with which libSQL clients begin a read-only transaction. TypeScript clients send
+/// `BEGIN TRANSACTION READONLY`, in which SQLite takes READONLY for a name. Clients built on the Rust crate
+/// send `BEGIN READONLY`, which SQLite cannot parse. This one statement is therefore matched by its tokens.
 pub(super) fn is_begin_read_only(sql: &str) -> bool {
     let sql = sql.trim_start();
     if !sql.starts_with(['B', 'b']) {

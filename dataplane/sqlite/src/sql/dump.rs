@@ -1,14 +1,14 @@
-//! The SQL text of a database, as `.dump` of SQLite's shell writes it: run on an empty database, it makes an
-//! equal one.
+//! Dumps a database as SQL, like `.dump` in SQLite's shell. Running the dump on an empty database recreates
+//! it.
 //!
-//! Format: foreign keys off, and one transaction. In it come each table with its rows, the views, the virtual
-//! tables (which may read those when they are created), `sqlite_sequence` and `sqlite_stat1`, and then indexes
-//! and triggers. Reals come back bit for bit. A text with a NUL, a CR LF or bytes that are not UTF-8 is written
-//! as a cast blob.
+//! A dump turns foreign keys off and is one transaction. It holds, in order: each table with its rows, views,
+//! virtual tables (which may read those when they are created), `sqlite_sequence` and `sqlite_stat1`,
+//! indexes, and triggers. Reals are restored bit for bit. A text with a NUL, a CR LF or invalid UTF-8 is
+//! written as a cast blob.
 //!
-//! A virtual table is its CREATE VIRTUAL TABLE and the rows that it shows. If those rows do not determine a
-//! full-text index, the rows of its shadow tables follow instead (see `shadow_tables`). SQLite's shell does the
-//! same through `writable_schema`, which is denied here.
+//! A virtual table is dumped as its CREATE VIRTUAL TABLE and its visible rows. If those rows do not determine
+//! a full-text index, the rows of its shadow tables follow instead (see `shadow_tables`). SQLite's shell does
+//! the same through `writable_schema`, which Orion denies.
 
 use super::arguments::borrowed;
 use super::pieces::{self, Pieces};
@@ -20,7 +20,8 @@ use std::io::{self, Write};
 /// Rows read at once: a dump never holds a whole table.
 const ROWS_AT_ONCE: i64 = 500;
 
-/// Rows of the part after one of `rows`, before which OFFSET skips so many. Parts grow with that, or the time would be quadratic.
+/// The size of the batch that follows one of `rows` rows. Batches grow with the number of rows that OFFSET
+/// skips, or the total time would be quadratic.
 pub(super) fn next_part(rows: i64, skipped: i64) -> i64 {
     (2 * rows).min(ROWS_AT_ONCE.max(skipped / 8))
 }
@@ -36,15 +37,17 @@ pub enum DumpError {
     Write(#[from] io::Error),
 }
 
-/// Where a dump has its rows from.
+/// The database that a dump reads.
 pub(super) trait Source {
     /// All rows of a query that has few.
     fn rows(&mut self, sql: &str, args: &Args) -> Result<Vec<Vec<Value>>, Error>;
 
-    /// Whether a virtual table takes rows, and does not only show what is elsewhere, such as `fts5vocab`.
+    /// Whether a virtual table accepts writes. Some, such as `fts5vocab`, only show data that is stored
+    /// elsewhere.
     fn takes_rows(&mut self, table: &str) -> bool;
 
-    /// Gives the quoted `columns` of each row of a table to `take`. `rowid` is a name of its rowid, if it can be asked for by that.
+    /// Passes the quoted `columns` of each row to `take`. `rowid` is a name that selects the table's rowid,
+    /// if there is one.
     fn each(
         &mut self,
         table: &str,
@@ -54,11 +57,11 @@ pub(super) trait Source {
     ) -> Result<(), DumpError>;
 }
 
-/// What a dump of a connection may take.
+/// A [`Source`] that reads from a connection within a budget.
 struct Limited<'a> {
     connection: &'a mut Connection,
     budget: &'a Budget,
-    /// Of the newest rows, which have their room until they are written.
+    /// The budget of the latest batch, which reserves memory for its rows until they are written.
     newest: &'a mut Budget,
 }
 
@@ -83,7 +86,7 @@ impl Source for Limited<'_> {
         take: &mut dyn FnMut(&[ValueRef<'_>]) -> io::Result<()>,
     ) -> Result<(), DumpError> {
         let mut at_once = ROWS_AT_ONCE;
-        // The rowid is the first of a row, and there only once: the widest table has room for one more column.
+        // Select the rowid first and only once: the widest table allows only one more column.
         let first = columns.first().map(String::as_str);
         let added = rowid.filter(|rowid| first != Some(rowid));
         let columns = Vec::from_iter(added.into_iter().chain(columns.iter().map(String::as_str)));
@@ -117,7 +120,8 @@ impl Source for Limited<'_> {
                 .rows;
             let mut last = None;
             for (number, row) in rows.into_iter().enumerate() {
-                // Its room is for its text now: a dump must not find the node full of its own rows.
+                // Release the row's memory for its SQL text, so that a dump cannot fill the pool with its own
+                // rows.
                 self.newest.give_back(row_bytes(&row));
                 let value = |(column, value)| match exact.get(number).and_then(|row| row.get(column)) {
                     Some(Value::Blob(bytes)) if may_be_altered(value) => ValueRef::Text(bytes),
@@ -170,9 +174,10 @@ fn pool_exhausted_or(error: DumpError, budget: &mut Budget) -> DumpError {
 /// SQLite's words for a virtual table that takes no rows; there is no code for it.
 pub(super) const NOT_MODIFIED: &str = "may not be modified";
 
-/// Writes the SQL text of one version of the database to `out`. Begins a transaction unless one is open, and
-/// ends it again. `budget` is what each statement gets: a copy of its bytes, and its deadline. Rows for which its room has no
-/// place are a write that fails with `OutOfMemory`.
+/// Writes one version of the database to `out` as SQL. If no transaction is open, it uses one of its own.
+///
+/// Each statement gets the bytes and the deadline of `budget`. Rows that do not fit in the memory pool cause
+/// a write error of kind `OutOfMemory`.
 pub fn dump(connection: &mut Connection, budget: &Budget, out: &mut impl Write) -> Result<(), DumpError> {
     dump_tables(connection, &[], budget, out)
 }
@@ -217,11 +222,12 @@ fn whole(source: impl Source, patterns: &[String], out: &mut impl Write) -> Resu
 pub(super) enum For {
     /// To be read, by people too, and run as a whole.
     Reading,
-    /// To be run in parts: nothing that takes as long as a table is large comes after its rows, and a large row comes in [`Pieces`].
+    /// To be run in several requests. No statement after a table's rows takes time in proportion to the
+    /// table's size, and a large row is sent in [`Pieces`].
     Copying,
 }
 
-/// Writes what makes the database, without a transaction around it. Each call of `out` gets one whole statement.
+/// Writes the dump without a surrounding transaction. Each write to `out` is one whole statement.
 pub(super) fn write(
     source: impl Source,
     patterns: &[String],
@@ -355,9 +361,11 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         Ok(())
     }
 
-    /// Shadow tables are left out, and SQLite knows them by their names alone. Those that a full-text index may lack, so that a
-    /// table of the user's can have the name, are told here by their columns, and by an index that names one as its external content.
-    /// The parentheses fail where a table hides the pragma itself.
+    /// Fails if SQLite mistakes a user's table for a shadow table, which the dump would omit.
+    ///
+    /// SQLite recognizes shadow tables by name alone. Some are optional, so a user's table can have such a
+    /// name. The columns give it away, or an index that names it as its external content. The parentheses
+    /// after the pragma make the query fail if a table hides the pragma itself.
     fn must_hide_no_table(&mut self) -> Result<(), Error> {
         // Without the columns of texts, locales and language, which are numbered and have no type.
         let hidden = "WITH own(ending, columns) AS (VALUES
@@ -386,7 +394,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         Err(Error::arguments(message))
     }
 
-    /// SQLite reads an index on a shadow table, and since 3.55 makes none.
+    /// Fails if a shadow table has an index. SQLite can read such an index, but since 3.55 cannot create one.
     fn must_index_no_shadow(&mut self) -> Result<(), Error> {
         let indexes = "SELECT name FROM sqlite_schema WHERE type = 'index' AND sql NOT NULL
                        AND tbl_name COLLATE NOCASE IN (SELECT name FROM pragma_table_list() WHERE type = 'shadow')";
@@ -421,8 +429,8 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         self.out.write_all(&self.line)
     }
 
-    /// A table of SQLite's own, if there is one with rows; `before` makes or empties it. Without rows it may be left of a table that is
-    /// gone, and the copy has none.
+    /// Dumps one of SQLite's internal tables if it has rows. `before` creates or empties it. An empty one is
+    /// skipped: it may be left over from a dropped table, and would not exist in the copy.
     fn internal_table(&mut self, name: &str, before: &str) -> Result<(), DumpError> {
         let args = Args::positional(vec![Value::Text(name.to_owned())]);
         let is_there = !self
@@ -503,7 +511,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         source.each(&table, &columns, rowid.filter(|_| !is_virtual), &mut insert)
     }
 
-    /// Why a full-text index cannot even be scanned, as some forms without content.
+    /// The error from scanning a full-text index, if it cannot be scanned. Some contentless forms cannot.
     fn blindness(&mut self, name: &str, table: &str) -> Result<Option<Error>, Error> {
         let probe = self
             .source
@@ -582,7 +590,7 @@ pub(super) fn keeps_no_texts(index: &str) -> Error {
     Error::arguments(message)
 }
 
-/// The statement for a row, whose large values may have gone ahead.
+/// Writes the INSERT for a row, whose large values may have been sent as `pieces`.
 fn write_insert(
     out: &mut impl Write,
     head: &str,
@@ -621,9 +629,10 @@ pub fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// The value as an SQL literal that SQLite reads back as the same value.
+/// Writes an SQL literal that SQLite reads back as the same value.
 ///
-/// LIMIT: no copy of it is made, which nothing would count. Tested by `a_large_value_is_dumped_without_a_copy`.
+/// LIMIT: the value is not copied, because no budget would count the copy. Tested by
+/// `a_large_value_is_dumped_without_a_copy`.
 fn write_literal(out: &mut impl Write, value: ValueRef<'_>) -> io::Result<()> {
     match value {
         ValueRef::Null => out.write_all(b"NULL"),
@@ -643,7 +652,8 @@ fn write_literal(out: &mut impl Write, value: ValueRef<'_>) -> io::Result<()> {
                 }
                 out.write_all(b"'")
             }
-            // SQL ends at a NUL, SQLite's shell drops a CR at a line's end, and SQLite keeps what is no UTF-8 too.
+            // A NUL ends SQL text, SQLite's shell drops a CR at the end of a line, and text may be invalid
+            // UTF-8.
             _ => {
                 out.write_all(b"CAST(")?;
                 write_blob(out, bytes)?;

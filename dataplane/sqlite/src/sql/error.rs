@@ -1,4 +1,4 @@
-//! Why a statement failed: a code for clients, a message for people, and a kind that tells the caller what
+//! The [`Error`] of a statement: a [`Code`] for clients, a message, and a [`Kind`] that tells the caller what
 //! to do.
 
 use super::budget::Ended;
@@ -7,7 +7,7 @@ use crate::vfs::{Fault, ReadError, Refusal};
 use rusqlite::ffi;
 use std::ffi::c_int;
 
-/// A code as clients see it (surface, section 1).
+/// An error code as clients see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Code {
     /// SQLite's, by its primary code.
@@ -55,7 +55,7 @@ pub enum Kind {
     Denied,
     /// Someone cancelled it.
     Interrupted,
-    /// Its time was over.
+    /// It passed its deadline.
     Deadline,
     /// A limit of result, value, transaction, heap or temporary files.
     TooLarge,
@@ -63,13 +63,13 @@ pub enum Kind {
     Full,
     /// The snapshot is not the newest: the transaction can only be run again.
     Conflict,
-    /// It would go on if the connection had its turn to write.
+    /// The statement needs the write lock, and can be retried with it.
     NeedsTurn,
     /// Writes are off here.
     ReadOnly,
     /// The data is damaged.
     Corrupt,
-    /// The data cannot be had at the moment.
+    /// The data is temporarily unavailable.
     Unavailable,
     /// The database was dropped.
     Gone,
@@ -88,7 +88,7 @@ pub struct Error {
     kind: Kind,
 }
 
-/// What else is known when SQLite answers with a code.
+/// What the connection knows about the cause of an SQLite error code.
 #[derive(Debug, Default)]
 pub(super) struct Circumstances {
     pub(super) fault: Option<Fault>,
@@ -96,12 +96,12 @@ pub(super) struct Circumstances {
     pub(super) denied: Option<String>,
 }
 
-/// Why a transaction was taken from its client.
+/// Why the server rolled back a client's transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// It was idle or open for too long, or kept too much in memory.
     TimedOut,
-    /// It had the writer's turn of a leader that is none any more.
+    /// It held the write lock on a node that is no longer the leader.
     LeadsNoMore,
     /// It kept a move of the database waiting for too long.
     Moved,
@@ -138,7 +138,7 @@ impl Error {
         }
     }
 
-    /// Another leader wrote while the transaction had the turn, or may have.
+    /// Another leader wrote, or may have written, while the transaction held the write lock.
     pub(super) fn overtaken() -> Error {
         let message =
             "the group had another leader while the transaction was open; it was rolled back, begin it again";
@@ -157,7 +157,7 @@ impl Error {
         )
     }
 
-    /// The same, and what else is to be known.
+    /// Appends `more` to the message.
     pub(super) fn with(mut self, more: &str) -> Error {
         self.message.push_str(more);
         self
@@ -176,8 +176,8 @@ impl Error {
         }
     }
 
-    /// SQLite did not understand the text: its syntax, or a name in it that means nothing here. SQLite has one
-    /// code for both, and so have clients, whether SQLite knows a place in the text or not.
+    /// Reports a syntax error or an unknown name as `SqlParseError`. SQLite has one code for both, and
+    /// clients get one code too, whether or not SQLite gives an offset.
     pub(super) fn while_preparing(self) -> Error {
         let is_of_the_text = self.kind == Kind::Invalid && self.extended == Some(ffi::SQLITE_ERROR);
         match is_of_the_text {
@@ -302,10 +302,10 @@ impl Error {
 
 const TOO_LARGE: &str = "the transaction, or all that its request commits, changes more than the limit of a transaction; use smaller ones, or raise transaction_bytes";
 
-/// Why a commit is refused that would be taken at another time.
+/// The message for a commit that is refused only because the node is short of memory at the moment.
 pub const OVERLOADED: &str = "large commits on their way fill the memory that this node has for them (twice materialize.node_overlay_bytes); run it again later, or in smaller parts";
 
-/// Codes with which the file answers; any other has its own reason.
+/// Whether a VFS fault can cause this code. Any other code has its own cause.
 fn is_a_consequence(extended: c_int) -> bool {
     matches!(
         extended & 0xff,

@@ -1,20 +1,20 @@
-//! Panics of rusqlite's that a client can bring about at will, and that are taken for an answer.
+//! Silences rusqlite panics that a client can trigger at will. They are caught and become ordinary results.
 //!
-//! INVARIANT: they are not printed: each statement of a request could else write to the node's log. Tested by
-//! `what_makes_rusqlite_panic_is_answered_and_not_logged`.
+//! INVARIANT: these panics are not printed, or every statement of a request could write to the node's log.
+//! Tested by `what_makes_rusqlite_panic_is_answered_and_not_logged`.
 
 use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::Once;
 
-/// Of the one that rusqlite catches itself, before the policy is asked. The statement is refused.
+/// The message of a panic that rusqlite catches itself before it calls the policy. The statement is refused.
 const NO_UTF8: &str = "received non-utf8 string as authorizer";
 
 thread_local! {
     static IS_EXPECTED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Before a client's statement runs. It holds for the process.
+/// Installs the process-wide panic hook. It must be called before a client's statement runs.
 pub(super) fn hush_expected_panics() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {

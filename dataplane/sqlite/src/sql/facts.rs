@@ -1,4 +1,4 @@
-//! What a statement is, put together from the questions that SQLite asks its authorizer. No text is looked at.
+//! Classifies a statement without parsing its text. [`Facts`] is built from SQLite's calls to the authorizer.
 
 use super::functions::polygons;
 use super::pragmas;
@@ -28,8 +28,8 @@ pub struct Classification {
     /// It may change the database (`sqlite3_stmt_readonly` says no); BEGIN IMMEDIATE does, BEGIN, COMMIT and
     /// SAVEPOINT do not.
     pub writes: bool,
-    /// It is a query or a pragma. What is neither and does not write is a trigger's IF EXISTS or IF NOT EXISTS, which may have had
-    /// something to do with another schema.
+    /// It is a query or a pragma. A statement that is neither and does not write is an IF EXISTS or IF NOT
+    /// EXISTS on a trigger, which might write under a different schema.
     pub asks: bool,
     /// It begins or ends a transaction.
     pub transaction: Option<TransactionControl>,
@@ -41,13 +41,14 @@ pub struct Classification {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Facts {
     pub(super) transaction: Option<TransactionControl>,
-    /// Which one, if that is a step with a savepoint.
+    /// The savepoint's name, for SAVEPOINT, RELEASE and ROLLBACK TO.
     pub(super) savepoint: Name,
     /// It leaves or asks for state of the connection that a following user could see.
     pub(super) touches_connection: bool,
-    /// It asks for the counters, or sets `busy_timeout`, which begin anew with each user of a shared connection.
+    /// It reads the change counters or sets `busy_timeout`. Both are reset for each client of a shared
+    /// connection.
     pub(super) asks_counters: bool,
-    /// It calls a function that may take long in one call, in which nothing can end it.
+    /// It calls a function that may be slow and cannot be interrupted.
     pub(super) may_hold: bool,
     /// It compares polygons, in a time that grows with their square.
     pub(super) compares_polygons: bool,
@@ -55,26 +56,27 @@ pub(super) struct Facts {
     pub(super) selects: bool,
     /// It is about the schema, statistics or a transaction: no query, INSERT, UPDATE or DELETE.
     pub(super) is_command: bool,
-    /// It writes a table of `main`. Changes of the schema do not count: with IF NOT EXISTS they may need no lock.
+    /// It writes a table of `main`. Changes of the schema do not count: with IF NOT EXISTS they may need no
+    /// lock.
     pub(super) writes_rows: bool,
     pub(super) drops_table: bool,
     pub(super) renames_table: bool,
     pub(super) creates_virtual_table: bool,
-    /// It is the pragma that turns them on, or off.
+    /// The value that it gives to `PRAGMA foreign_keys`.
     pub(super) sets_foreign_keys: Option<bool>,
     /// It gathers statistics for the query planner, or writes them as a dump does.
     pub(super) analyzes: bool,
     /// The tables that it writes, a bit each; the last bit is for all that have none of their own.
     pub(super) written: u64,
-    /// It writes a virtual table, whose module runs statements of its own. None: nobody looked.
+    /// It writes a virtual table, whose module runs statements of its own. `None` if that was not checked.
     pub(super) writes_by_module: Option<bool>,
-    /// A PRAGMA. Many act when they are prepared, not when they run, so that one must never come out of a cache.
+    /// A PRAGMA. Many take effect when they are prepared, so they must never be cached.
     pub(super) is_pragma: bool,
     /// `integrity_check` or `quick_check`, as a pragma or as a table.
     pub(super) checks_integrity: bool,
-    /// What answers in place of the statement.
+    /// The statement that runs in its place.
     pub(super) instead: Option<Instead>,
-    /// SQLite would answer it without columns, the file with one.
+    /// SQLite's own result would have no columns, but the VFS's result has one.
     pub(super) without_columns: bool,
 }
 
@@ -84,22 +86,24 @@ impl Facts {
         self.selects || self.is_pragma
     }
 
-    /// Where SQLite says whether it `writes`. It denies that of a RELEASE, and of a trigger's IF EXISTS that had nothing to do when it was prepared.
+    /// Whether it may write, given SQLite's verdict `writes`. SQLite reports RELEASE as read-only, and also a
+    /// trigger's IF EXISTS that was a no-op when it was prepared.
     pub(super) fn may_write(&self, writes: bool) -> bool {
         writes || !self.asks()
     }
 
-    /// SQLite asks nothing about a DROP TABLE IF EXISTS that had nothing to do when it was prepared.
+    /// SQLite does not call the authorizer for a DROP TABLE IF EXISTS that was a no-op when it was prepared.
     pub(super) fn may_drop_table(&self) -> bool {
         self.drops_table || !(self.is_command || self.asks() || self.written != 0)
     }
 
-    /// It begins also when its request's time is over: clients end their transaction, and set the connection's pragmas back, after an error too.
+    /// Whether it may start after the request's deadline. Clients end their transaction and restore the
+    /// connection's pragmas after an error too.
     pub(super) fn may_be_late(&self) -> bool {
         self.transaction.is_some() || (self.is_pragma && (self.touches_connection || self.asks_counters))
     }
 
-    /// It begins a transaction or undoes one, which takes no time: it is not to be ended half-way.
+    /// Whether it begins or rolls back a transaction or savepoint. That is fast, and must not be interrupted.
     pub(super) fn is_over_at_once(&self) -> bool {
         matches!(
             self.transaction,
@@ -113,18 +117,20 @@ impl Facts {
     }
 }
 
-/// What answers in place of a pragma that SQLite is not given as it stands.
+/// The substitute for a pragma that is not passed to SQLite unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Instead {
     /// The same pragma without its argument.
     Asking(&'static str),
-    /// The number that is kept.
+    /// A query that returns the stored `busy_timeout`.
     BusyTimeout,
-    /// `optimize` of all tables. Left alone it takes those that its own connection has queried, and clients do not choose theirs.
+    /// `optimize` for all tables. By default it covers only those that this connection has queried, and
+    /// clients do not choose their connection.
     Optimize,
 }
 
-/// Adds what one question tells. While a statement `runs`, questions are about those that SQLite prepares for itself.
+/// Adds one authorizer call to `facts`. While a statement `runs`, the calls concern SQLite's internal
+/// statements.
 pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     let is_main = context.database_name == Some("main");
     facts.writes_rows |= is_main && written_by(&context.action).is_some_and(|table| table != "sqlite_master");
@@ -133,9 +139,10 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     facts.checks_integrity |= ["integrity_check", "quick_check"]
         .iter()
         .any(|check| asks_pragma(&context.action, check));
-    // Its values can only be compared on one connection. FTS5 asks for it with each search, and shows it to nobody.
+    // `data_version` values are comparable only on one connection. FTS5 reads it in each search, but only
+    // internally.
     facts.touches_connection |= !runs && asks_pragma(&context.action, "data_version");
-    // FTS5 sets what it keeps of a table, such as its rank, and does not forget that at a ROLLBACK.
+    // FTS5 caches a table's settings, such as its rank, and keeps them after a ROLLBACK.
     facts.touches_connection |= runs
         && matches!(context.action, AuthAction::Insert { table_name } if table_name.ends_with("_config"));
     match context.action {
@@ -156,7 +163,8 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
         }
         AuthAction::Function { function_name } => {
             facts.may_hold |= !is_prompt(function_name);
-            // SQLite asks the same for each kind of ALTER TABLE, but rewrites the schema by a function of its own for each.
+            // SQLite asks the same for each kind of ALTER TABLE, but rewrites the schema by a function of its
+            // own for each.
             facts.renames_table |= function_name == "sqlite_rename_table";
             facts.compares_polygons |= polygons::are_compared_by(function_name);
         }
@@ -181,8 +189,8 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
         }
         _ => {}
     }
-    // SQLite says of a virtual table in which schema it is, and not that this is the temporary one. A trigger `temp.x` on a table of
-    // `main` shows only by the row that it inserts into the temporary schema.
+    // A temporary virtual table differs only by its schema name. A trigger `temp.x` on a table of `main` is
+    // visible only as an insert into the temporary schema.
     let is_temporary = context
         .database_name
         .is_some_and(|name| name.eq_ignore_ascii_case("temp"));
@@ -195,7 +203,8 @@ pub(super) fn note(facts: &mut Facts, context: &AuthContext<'_>, runs: bool) {
     facts.asks_counters |= asks_counters(&context.action);
 }
 
-/// Pragmas too: a module has some of its own when a statement is the first to meet it.
+/// Whether a query or DML statement can cause this action. Pragmas count, because a module runs some when a
+/// statement first uses it.
 fn may_be_asked_for_rows(action: &AuthAction<'_>) -> bool {
     matches!(
         action,
@@ -210,8 +219,8 @@ fn may_be_asked_for_rows(action: &AuthAction<'_>) -> bool {
     )
 }
 
-/// Functions whose time grows no faster than their arguments, some because they are ours (`sql::functions`). Others
-/// may take the square, and look at no interrupt meanwhile.
+/// Whether a function is safe to run inline, because it is fast on the small values that are allowed there.
+/// Other functions may take much longer, and cannot be interrupted.
 fn is_prompt(function: &str) -> bool {
     const PROMPT: &[&str] = &[
         "->",

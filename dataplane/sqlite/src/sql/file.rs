@@ -1,4 +1,4 @@
-//! A database in a file of SQLite's, to be read from beginning to end.
+//! Reads an ordinary SQLite file and dumps it as SQL, for an import.
 
 use super::arguments::borrowed;
 use super::dump::{self, For, NOT_MODIFIED, Source};
@@ -12,8 +12,8 @@ use std::io::{self, Write};
 use std::path::Path;
 use tempfile::NamedTempFile;
 
-/// Writes the SQL that makes an equal database, a whole statement at each call of `out`, without a transaction: one version of the
-/// file, also while others write to it. What cannot be made again is an error.
+/// Dumps one consistent version of the file, even while other processes write to it. Each write to `out` is
+/// one whole statement, and no transaction surrounds them. Fails if anything cannot be recreated.
 pub fn dump_file(path: &Path, out: &mut impl Write) -> Result<(), DumpError> {
     let file = open_file(path)?;
     let mode: String = file
@@ -22,19 +22,20 @@ pub fn dump_file(path: &Path, out: &mut impl Write) -> Result<(), DumpError> {
     if mode == "wal" {
         return write(file, out);
     }
-    // In the other modes whoever reads for long stops whoever writes. A copy takes a moment, and room beside the file.
+    // In the other journal modes a long read blocks writers. A copy is quick, but needs disk space beside the
+    // file.
     let copy = NamedTempFile::new_in(folder_of(path)).and_then(|mut copy| {
         io::copy(&mut std::fs::File::open(path)?, &mut copy)?;
         Ok(copy)
     });
-    // Also where there is no copy: closing the file above has ended SQLite's lock on it (fcntl(2)).
+    // Reopen even if the copy failed: closing the descriptor above released SQLite's lock (fcntl(2)).
     drop(file);
     write(open_file(copy.as_ref().map_or(path, NamedTempFile::path))?, out)
 }
 
 /// Opens the file in a read transaction.
 pub fn open_file(path: &Path) -> Result<Connection, Error> {
-    // Not read-only: what a crash has left beside the file belongs to it.
+    // Not read-only, because SQLite must recover a journal or WAL that a crash left behind.
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let file = Connection::open_with_flags(path, flags).map_err(failed)?;
     let begun = file.execute_batch("PRAGMA query_only=ON; BEGIN; SELECT count(*) FROM sqlite_schema");
@@ -48,8 +49,8 @@ pub fn open_file(path: &Path) -> Result<Connection, Error> {
     Ok(file)
 }
 
-/// INVARIANT: a file that ends within a page is refused: SQLite reads zeros for the rest, where the rows lie. Tested by
-/// `a_file_that_is_cut_is_refused`.
+/// INVARIANT: a file that ends within a page is refused. SQLite would read zeros for the rest of the page,
+/// which holds the rows. Tested by `a_file_that_is_cut_is_refused`.
 fn must_be_whole(file: &Connection, path: &Path) -> Result<(), Error> {
     let number = |name| file.pragma_query_value(None, name, |row| row.get::<_, u32>(0));
     let page = u64::from(number("page_size").map_err(failed)?);
@@ -75,7 +76,8 @@ struct File(Connection);
 impl File {
     /// INVARIANT: nothing of a file is left out silently. Tested by `what_cannot_be_copied_is_said`.
     fn check(&mut self) -> Result<(), Error> {
-        // With how many more columns it shows than its table of texts has, if it has one.
+        // Each index, with the number of its columns that its content table lacks, or NULL if it has no such
+        // table.
         let indexes =
             "WITH shadows AS (SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'shadow')
                        SELECT own.name, iif(own.name || '_content' IN shadows,
@@ -164,7 +166,8 @@ impl Source for File {
     }
 }
 
-/// A name with U+FFFD in it would be of no column, and SQLite takes such a one for a text: that would stand in place of all its values.
+/// Refuses schema text that is not UTF-8. A name with U+FFFD would match no column, so SQLite would treat it
+/// as a string literal and return that in place of the column's values.
 fn of_schema(value: ValueRef<'_>) -> Result<Value, Error> {
     match value {
         ValueRef::Text(text) if std::str::from_utf8(text).is_err() => {

@@ -1,12 +1,13 @@
-//! SQL on one database: connections with the product's policy and limits around SQLite, and typed results.
+//! Runs SQL on one database, under Orion's policy and limits, and returns typed results.
 //!
-//! Called by the Hrana layer (statements) and by the database's writer and readers (which connection runs).
-//! Synchronous: a call runs until SQLite is done or a limit ends it, so it belongs on an SQL thread.
-//! Not here: who may write when (`vfs::Backend` decides), transports, JSON.
+//! The Hrana layer supplies the statements, and the database's writer and readers choose the [`Connection`].
+//! Calls are synchronous: one runs until SQLite finishes or hits a limit. It therefore belongs on an SQL
+//! thread, unless it runs inline ([`Connection::set_inline`]). `vfs::Backend` decides which connection may
+//! write. Transports and JSON belong to other crates.
 //!
-//! INVARIANT: whatever SQL text comes in, it ends after the budget's deadline, within the limits of
-//! [`Limits`], and touches nothing but its own database. What it may not do is refused by SQLite's authorizer
-//! (`policy`) or by the file (`vfs::pragma`), never by looking at the text.
+//! INVARIANT: any SQL text stops at the budget's deadline, stays within [`Limits`], and touches only its own
+//! database. SQLite's authorizer (`policy`) or the VFS (`vfs::pragma`) refuses forbidden actions. No refusal
+//! depends on parsing the text.
 
 mod arguments;
 mod budget;

@@ -1,4 +1,4 @@
-//! How a connection is opened: its role and its limits. All defaults of the SQL layer stand here.
+//! A connection's role and limits ([`Options`]), with all defaults of the SQL layer.
 
 use super::Observer;
 use crate::vfs::{Quota, TempSpace};
@@ -11,11 +11,11 @@ const MIB: u64 = 1024 * KIB;
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Only reads: a write answers `SQLITE_READONLY`.
+    /// Read-only: a write fails with `SQLITE_READONLY`.
     Reader,
     /// The shared writer of a database.
     Writer,
-    /// A stream's own: reads, and writes when it has its turn.
+    /// A stream's own connection. It reads, and writes while it holds the write lock.
     Stream,
     /// The service's own work.
     Internal,
@@ -39,9 +39,9 @@ pub struct Options {
     pub limits: Limits,
     /// Where its temporary files go. The quota's parents are those of the database and the node.
     pub temp: TempSpace,
-    /// What SQLite's heap of this connection shares with those of others.
+    /// The heap quota that this connection shares with others.
     pub heap: Option<Arc<Quota>>,
-    /// Who counts what runs on it.
+    /// Collects statistics about its statements.
     pub observer: Option<Observer>,
 }
 
@@ -110,15 +110,15 @@ impl Default for Limits {
             statement_time: Duration::from_secs(30),
             // What a client can be expected to take in one JSON reply.
             result_bytes: 32 * MIB,
-            // Design 3: the largest transaction the log takes.
+            // The largest transaction that the log accepts.
             transaction_bytes: 256 * MIB,
-            // Changed pages, their originals in the memory journal, and room for values.
+            // Changed pages, their originals in the memory journal, and a margin for values.
             heap_bytes: 768 * MIB,
             // What stock SQLite keeps. The node's page cache is below.
             cache_bytes: 2 * MIB,
             // A sort or a VACUUM of a database that fits the transaction limit.
             temp_bytes: 1024 * MIB,
-            // A row of a dump has its values as text. As much as a request has.
+            // As large as a request, because a row of a dump has its values in the SQL text.
             sql_bytes: (32 * MIB) as u32,
             value_bytes: (32 * MIB) as u32,
             // SQLite's defaults, which ORMs know.
@@ -129,7 +129,8 @@ impl Default for Limits {
             arguments: 1000,
             // A tenth of SQLite's, a MiB of SQL does not need more.
             vdbe_operations: 25_000_000,
-            // SQLite's own: it is also the length of a chain of rows that a foreign key's action follows. Each level is a frame of a few KiB on the heap.
+            // SQLite's default. It also limits the chain of rows that a foreign key action follows. Each
+            // level takes a few KiB of heap.
             trigger_depth: 1000,
             // SQLite's default. A match costs the pattern's length times the text's, in one call that nothing
             // can end, so a hostile statement becomes a stuck one (`database/overrun.rs`).

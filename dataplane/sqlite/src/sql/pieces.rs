@@ -1,8 +1,10 @@
-//! A row that is too large for one request goes ahead in pieces, into a table that is dropped when the row is there.
+//! Sends a row that is too large for one request in [`Pieces`].
 //!
-//! As SQL a blob is twice as long as it is, and in a request's JSON a text up to six times. A value may be as large as a whole body.
+//! In SQL a blob doubles in size, and in JSON a text grows up to sixfold, while one value may be as large as
+//! a request body. Large values are therefore first inserted in pieces into a staging table. The row's INSERT
+//! joins them, and the table is dropped.
 //!
-//! LIMIT: the database needs room for the row twice, and has those pages free afterwards.
+//! LIMIT: the database needs space for the row twice. The staging pages are free afterwards.
 
 use super::dump::write_blob;
 use rusqlite::types::ValueRef;
@@ -12,12 +14,12 @@ use uuid::Uuid;
 /// Smaller values stay in the row's statement: of 2,000 columns they are 2 MiB.
 const AHEAD_FROM: usize = 1 << 10;
 
-/// Of a request's 32 MiB, with room for what is around the statement.
+/// A request's 32 MiB, less a margin for the JSON around the statement.
 const JSON_BYTES_MAX: usize = (32 << 20) - (4 << 10);
 
 const PIECE_BYTES: usize = 1 << 20;
 
-/// Whether a statement does as a string of JSON (RFC 8259, section 7).
+/// Whether a statement fits in a request as a JSON string (RFC 8259, section 7).
 pub(super) fn fits_a_request(statement: &[u8]) -> bool {
     let escaped = |byte: &u8| match byte {
         b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 2,

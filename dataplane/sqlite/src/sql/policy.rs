@@ -1,9 +1,9 @@
-//! What SQL may do: SQLite's authorizer. What it tells about each statement becomes its [`Facts`].
+//! SQLite's authorizer: [`Policy`] decides what SQL may do, and collects each statement's [`Facts`].
 //!
-//! SQLite asks the authorizer while it prepares a statement: ours, or one that SQLite itself runs inside of a
-//! step (VACUUM copies into an attached file without a name). That difference is the [`Phase`]: a client's
-//! ATTACH is prepared in `Prepare` and always denied; in `Step` only the empty name passes, which no client can
-//! get there, because its ATTACH was already denied.
+//! SQLite calls the authorizer while it prepares a statement. That is either a client's statement, or an
+//! internal one that SQLite runs during a step. [`Phase`] tells them apart. For example, VACUUM attaches an
+//! unnamed file during `Step`, which is allowed. A client's ATTACH is always denied in `Prepare`, so it never
+//! reaches `Step`.
 
 use super::facts::{Facts, Instead, note, written_by};
 use super::functions::polygons;
@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// Tables that have a bit of their own in [`Facts::written`].
 const OTHERS: usize = 63;
 
-/// Of such a table. Its name is kept as long as the connection, and no limit of the heap counts it.
+/// The longest name that gets a bit. Names live as long as the connection, and no heap limit counts them.
 const NAME_BYTES_MAX: usize = 256;
 
 /// What SQLite is doing when it asks.
@@ -27,7 +27,7 @@ const NAME_BYTES_MAX: usize = 256;
 enum Phase {
     /// A statement of a client is prepared, to be run.
     Prepare,
-    /// A statement of a client is prepared, only to be described: what acts at once must not.
+    /// A client's statement is prepared only to be described, so pragmas must not take effect.
     Describe,
     /// A statement runs; what is prepared now is SQLite's own.
     Step,
@@ -67,13 +67,13 @@ struct State {
     /// The authorizer was asked since `begin_prepare`; false for a statement out of the cache.
     asked: bool,
     facts: Facts,
-    /// Of the statement that runs.
+    /// The facts of the running statement.
     runs: Facts,
-    /// It may only take a moment.
+    /// The statement runs inline.
     is_inline: bool,
     /// It wrote a table that was none of its own when it was prepared.
     wrote_more: bool,
-    /// It was prepared again, for a changed schema, and is not what those say any more.
+    /// SQLite prepared it again after a schema change, and its facts no longer hold.
     is_outgrown: bool,
     denied: Option<String>,
     /// Set while [`Policy::recording`] runs.
@@ -81,8 +81,8 @@ struct State {
 }
 
 impl State {
-    /// INVARIANT: what has limits of its own runs within them, also where a view got it after the statement was prepared. Tested by
-    /// `a_view_that_changed_under_a_cached_statement_has_its_limits`.
+    /// INVARIANT: a function with special limits runs within them, even if a view began to use it after the
+    /// statement was prepared. Tested by `a_view_that_changed_under_a_cached_statement_has_its_limits`.
     fn outgrows(&self, action: &AuthAction<'_>) -> bool {
         let compares_polygons = matches!(*action, AuthAction::Function { function_name } if polygons::are_compared_by(function_name));
         self.phase == Phase::Step && compares_polygons && !self.runs.compares_polygons
@@ -133,13 +133,13 @@ impl Policy {
         };
     }
 
-    /// A statement of which this is known runs next.
+    /// Announces that a statement with these facts runs next.
     pub(super) fn begin_run(&self, facts: Facts, is_inline: bool) {
         let state = &mut *self.state.lock();
         (state.runs, state.is_inline, state.wrote_more) = (facts, is_inline, false);
     }
 
-    /// The last statement wrote what nobody knew it would: a module did, or a trigger that is newer.
+    /// Whether the last statement wrote an unexpected table, through a module or a newer trigger.
     pub(super) fn wrote_more(&self) -> bool {
         self.state.lock().wrote_more
     }
@@ -149,7 +149,7 @@ impl Policy {
         self.modules_write.load(Ordering::Relaxed)
     }
 
-    /// The last statement did nothing, because it is not any more what was known of it.
+    /// Whether the last statement was denied because its facts no longer hold. It has done nothing.
     pub(super) fn is_outgrown(&self) -> bool {
         self.state.lock().is_outgrown
     }
@@ -183,7 +183,7 @@ impl Policy {
         self.state.lock().denied.take()
     }
 
-    /// SQLite's question.
+    /// The authorizer callback.
     pub(super) fn authorize(&self, context: &AuthContext<'_>) -> Authorization {
         let written = written_by(&context.action).map_or(0, |table| self.tables.lock().bit_of(table));
         let (phase, is_inline, is_known) = {
@@ -205,7 +205,7 @@ impl Policy {
             state.wrote_more |= state.phase == Phase::Step && written != 0 && !is_known;
             (state.phase, state.is_inline, is_known)
         };
-        // A module's, or one that was prepared again and has got a trigger.
+        // The write comes from a module, or from a trigger that was added since the statement was prepared.
         if phase == Phase::Step && written != 0 && !is_known {
             if is_inline {
                 self.link.set_needs_blocking();
@@ -239,7 +239,7 @@ impl Policy {
         }
     }
 
-    /// Whether a client's pragma is SQLite's no more; what answers it is noted.
+    /// Whether SQLite should ignore a client's pragma. Records the substitute statement, if there is one.
     fn takes_without_effect(
         &self,
         phase: Phase,
@@ -248,7 +248,8 @@ impl Policy {
         value: Option<&str>,
     ) -> bool {
         let (name, rule) = pragmas::rule(name);
-        // Only a database without pages takes it, and then SQLite keeps it for the connection's first table, whoever makes that.
+        // Only an empty database accepts a page size. SQLite then keeps it on the connection, and applies it
+        // to the first table that any client creates there.
         let stays = name == "page_size" && value.is_some() && self.link.bytes_in_use().is_none();
         let facts = &mut self.state.lock().facts;
         facts.touches_connection |= stays;

@@ -1,30 +1,30 @@
-//! What each PRAGMA may do, as a table.
+//! The [`Rule`] for each PRAGMA.
 //!
-//! Drivers and ORMs set what they know from files on disk before anything else (`journal_mode=WAL`,
-//! `synchronous=NORMAL`, `mmap_size`, …). Where such a wish has no meaning here it is taken without effect, and
-//! answered in the shape in which SQLite answers when it cannot fulfil it: the value that holds, or nothing.
-//! What would reach past the database is refused.
+//! Drivers and ORMs begin by setting pragmas that are meant for files on disk, such as `journal_mode=WAL`,
+//! `synchronous=NORMAL` and `mmap_size`. A setting that has no meaning in Orion is accepted and ignored. The
+//! result is what SQLite returns when it cannot apply a setting: the current value, or nothing. Pragmas that
+//! would affect more than the database are refused.
 //!
-//! SQLite's authorizer says which pragma it is and whether it has an argument; no text is looked at.
+//! SQLite's authorizer reports the pragma's name and argument, so no SQL text is parsed.
 
 /// What giving a pragma an argument does here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// SQLite does it: the argument only asks, or what changes is the database.
+    /// SQLite runs it. The argument selects what to report, or changes the database.
     Database,
-    /// SQLite does it, and the connection is not the same afterwards.
+    /// SQLite runs it, and it changes the connection's state.
     Connection,
-    /// The file takes what it can (`vfs::pragma`). SQLite's answer has no columns.
+    /// The VFS applies it where it can (`vfs::pragma`). The result has no columns.
     File,
-    /// Nothing changes. SQLite's answer has no columns.
+    /// It is ignored. The result has no columns.
     Kept,
-    /// Nothing changes. The answer is the value that holds.
+    /// It is ignored. The result is the current value.
     Told,
-    /// Kept as a number, because it has no effect: nobody waits for locks here. The answer is the number.
+    /// The value is stored and returned, but has no effect: SQLite never waits for locks here.
     BusyTimeout,
-    /// Off is taken, which it is. On reaches past what SQL may do.
+    /// It is off, and may only be set to off. Turning it on would bypass the policy.
     Off,
-    /// It reaches past the database: to files, or to the whole process.
+    /// It is refused, because it affects files or the whole process.
     Refused,
 }
 
@@ -50,7 +50,8 @@ const RULES: [(&str, Rule); 69] = [
     ("default_cache_size", Rule::Kept),
     ("defer_foreign_keys", Rule::Connection),
     ("empty_result_callbacks", Rule::Connection),
-    // Always UTF-8. SQLite takes another one also where a file without tables has its own, and then writes a schema that it cannot read.
+    // Always UTF-8. SQLite accepts another encoding even if a file without tables already has one, and then
+    // writes a schema that it cannot read.
     ("encoding", Rule::Kept),
     ("foreign_key_check", Rule::Database),
     ("foreign_key_list", Rule::Database),
@@ -95,7 +96,8 @@ const RULES: [(&str, Rule); 69] = [
     ("temp_store", Rule::Kept),
     ("temp_store_directory", Rule::Refused),
     ("threads", Rule::Told),
-    // On, as in SQLite: else no view or trigger could search a full-text index. A schema can call nothing that a statement cannot.
+    // On, as in SQLite, or no view or trigger could search a full-text index. A schema can call only
+    // functions that a statement can call too.
     ("trusted_schema", Rule::Connection),
     ("user_version", Rule::Database),
     ("wal_autocheckpoint", Rule::Told),

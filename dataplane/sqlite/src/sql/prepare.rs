@@ -1,7 +1,7 @@
-//! From text to a prepared statement.
+//! Prepares and caches statements.
 //!
-//! Prepared statements are kept by rusqlite's cache, by their text; what the policy saw of each is kept beside
-//! it, because SQLite asks the authorizer only when it prepares.
+//! rusqlite caches prepared statements by their text. SQLite calls the authorizer only while it prepares, so
+//! each statement's [`Facts`] are cached beside it.
 
 use super::connection::{BEGIN_READ_ONLY, Connection, is_begin_read_only};
 use super::facts::{Facts, Instead};
@@ -15,15 +15,16 @@ use std::ops::{Deref, DerefMut};
 /// Longer texts are prepared anew each time: the connection would keep a hundred of up to a megabyte.
 const KEPT_SQL_BYTES: usize = 16 << 10;
 
-/// LIMIT: of all texts that a connection keeps. They, and rusqlite's copies, count towards no quota, and a database may have hundreds of streams.
-/// Tested by `a_connection_keeps_few_long_texts`.
+/// LIMIT: the total size of a connection's cached SQL texts. No quota counts them or rusqlite's copies, and a
+/// database may have hundreds of streams. Tested by `a_connection_keeps_few_long_texts`.
 const ALL_KEPT_SQL_BYTES: usize = 256 << 10;
 
-/// LIMIT: of all programs that it keeps. A text of a KiB can make one of megabytes, also later, when a view has changed; idle connections
-/// would so hold their database's half of the heap. Tested by `a_connection_keeps_few_large_programs`.
+/// LIMIT: the total size of a connection's cached programs. A KiB of SQL can compile to megabytes, also later
+/// when a view changes. Idle connections could otherwise hold their database's half of the heap. Tested by
+/// `a_connection_keeps_few_large_programs`.
 const ALL_KEPT_PROGRAM_BYTES: u64 = 2 << 20;
 
-/// They are counted when the connection's heap has changed by so much.
+/// The programs are measured again when the connection's heap has changed by this much.
 const COUNTED_AFTER_BYTES: u64 = 256 << 10;
 
 /// Why a statement is prepared.
@@ -35,7 +36,8 @@ pub(super) enum For {
     Describing,
 }
 
-/// A statement and what was seen when it was prepared. It goes back to the cache, unless it is a PRAGMA or long.
+/// A statement and what was seen when it was prepared. It goes back to the cache, unless it is a PRAGMA or
+/// long.
 pub(super) struct Prepared<'c> {
     /// `None` only while it is dropped.
     statement: Option<CachedStatement<'c>>,
@@ -74,7 +76,7 @@ impl Drop for Prepared<'_> {
 }
 
 impl Connection {
-    /// Of a text that was admitted.
+    /// Prepares a text that `admit` has accepted.
     pub(super) fn prepare(&self, sql: &str, purpose: For) -> Result<Prepared<'_>, Error> {
         let text = match is_begin_read_only(sql) {
             true => BEGIN_READ_ONLY,
@@ -165,7 +167,8 @@ impl Connection {
         done
     }
 
-    /// Before a brief write, where modules have written on this connection: whether it would do so by one.
+    /// Before an inline write, checks whether the statement writes through a virtual table's module. This is
+    /// needed only if a module has written on this connection.
     fn check_modules(&self, text: &str, statement: &Statement<'_>, facts: Facts) -> Facts {
         let is_known = facts.writes_by_module.is_some() || statement.readonly();
         if is_known || !self.policy.modules_write() || !self.watch.is_inline() {
@@ -188,7 +191,7 @@ impl Connection {
             Ok(false)
         });
         self.policy.end_prepare();
-        // Where nobody can say it has all the time that it needs.
+        // If that is unknown, assume that it does, so that the statement does not run inline.
         let facts = Facts {
             writes_by_module: Some(writes.unwrap_or(true)),
             ..facts
@@ -196,7 +199,7 @@ impl Connection {
         self.remember(text, facts)
     }
 
-    /// A statement wrote what was not known of it, by a module or a trigger: which ones do is looked up anew.
+    /// Forgets which statements write through a module. Called after a statement wrote an unexpected table.
     pub(super) fn reclassify(&self) {
         for facts in self.facts.borrow_mut().values_mut() {
             facts.writes_by_module = None;
@@ -233,14 +236,15 @@ impl Connection {
         facts
     }
 
-    /// After a call, when all statements are back in the cache: lets go of what is large and of no use to an idle connection.
+    /// Frees large buffers that an idle connection does not need. Called when all statements are back in the
+    /// cache.
     pub(super) fn trim_heap(&self, has_failed: bool) {
         if self.link.heap_used().abs_diff(self.counted_at_bytes.get()) < COUNTED_AFTER_BYTES {
             return;
         }
         if has_failed {
-            // SQLite keeps the buffer of its longest message, which may quote a value, until an error of syntax brings its own. Tested by
-            // `a_connection_keeps_no_long_message`.
+            // SQLite keeps the buffer of its longest error message, which may quote a value. A syntax error
+            // replaces that buffer. Tested by `a_connection_keeps_no_long_message`.
             drop(self.inner.prepare("?"));
         }
         if vfs::statement_bytes(&self.inner) > ALL_KEPT_PROGRAM_BYTES {
@@ -253,7 +257,7 @@ impl Connection {
     fn prepare_failed(&self, text: &str, error: rusqlite::Error) -> Error {
         let deadline = self.watch.deadline();
         let error = self.failed(error).while_preparing();
-        // Who has no time left has none to look again either.
+        // A statement that has run out of time is not prepared a second time.
         if error.code() == Code::SqlManyStatements
             || error.kind() == Kind::Deadline
             || self.link.needs_blocking()
@@ -268,7 +272,7 @@ impl Connection {
         let several = matches!(batch.next(), Ok(Some(_))) && !matches!(batch.next(), Ok(None));
         self.policy.end_prepare();
         if self.watch.is_inline_time_over() {
-            // The look may have been cut short.
+            // The check may have been interrupted.
             self.link.set_needs_blocking();
         }
         if several {

@@ -1,9 +1,9 @@
 //! Keeps child rows when a migration rebuilds their parent table.
 //!
 //! Migration tools change a table in four steps: create a new one, copy, DROP the old one, RENAME
-//! (sqlite.org/lang_altertable.html). They were written for files, where foreign keys are off by default. Here
-//! they are on, so the DROP would delete the rows that refer to the old table (sqlite.org/foreignkeys.html,
-//! section 5). Three rules therefore differ from SQLite's:
+//! (sqlite.org/lang_altertable.html). They were written for files, where foreign keys are off by default.
+//! Here they are on, so the DROP would delete the rows that refer to the old table
+//! (sqlite.org/foreignkeys.html, section 5). Three rules therefore differ from SQLite's:
 //!
 //! 1. A DROP TABLE runs without foreign keys if the table has a copy ([`table_copy`]).
 //! 2. `PRAGMA foreign_keys=OFF` within a transaction, which SQLite ignores, applies to DROP TABLE until the
@@ -13,8 +13,8 @@
 //!
 //! INVARIANT: foreign keys stay on for all other statements. SQLite only counts violations of deferred keys,
 //! and writes that it did not see would make the count wrong. Tested by `foreign_keys_hold_for_all_else`.
-//! LIMIT: a DROP under rule 1 or 2 is missing from that count too. A transaction that also violates a deferred
-//! key may fail although the DROP has mended that, or commit although nothing has.
+//! LIMIT: a DROP under rule 1 or 2 is missing from that count too. A transaction that also violates a
+//! deferred key may fail although the DROP has mended that, or commit although nothing has.
 //! LIMIT: rule 3 does not check which tables are involved, or whether a savepoint has undone a step. It also
 //! takes the flush of a full-text index within the DROP for changed rows.
 
@@ -24,7 +24,7 @@ use super::{Code, Error, Kind, table_copy};
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY as FOREIGN_KEYS;
 use std::cell::Cell;
 
-/// What the open transaction has done of one.
+/// The steps of a table rebuild that the open transaction has taken.
 #[derive(Default)]
 pub(super) struct Rebuild {
     /// It has sent `PRAGMA foreign_keys=OFF`.
@@ -51,8 +51,8 @@ const DANGLES: &str = "SELECT EXISTS (SELECT 1 FROM main.sqlite_schema s, pragma
     AND lower(k.\"table\") NOT IN (SELECT lower(name) FROM main.sqlite_schema WHERE type = 'table'))";
 
 impl Connection {
-    /// Runs a statement by `step`, without foreign keys if it is the DROP of a rebuild. `dropped` is the table
-    /// that the statement drops.
+    /// Runs a statement by `step`, without foreign keys if it is the DROP of a rebuild. `dropped` is the
+    /// table that the statement drops.
     pub(super) fn sparing_references<T>(
         &self,
         facts: Facts,
@@ -73,7 +73,8 @@ impl Connection {
         stepped
     }
 
-    /// After a statement that succeeded, and has `written` so many rows in all. An error has ended the transaction.
+    /// Tracks a successful statement, which has `written` rows in total. On error the transaction is rolled
+    /// back.
     pub(super) fn follow_rebuild(&self, facts: Facts, written: u64) -> Result<(), Error> {
         if self.is_autocommit() {
             return Ok(());
@@ -98,7 +99,8 @@ impl Connection {
         Ok(facts.may_drop_table() && self.inner.db_config(FOREIGN_KEYS)?)
     }
 
-    /// Of a DROP, `changes()` counts the rows of its own table. More are written also by a key to that table itself, and by modules.
+    /// Whether a DROP changed rows of other tables. `changes()` counts only the dropped table's rows.
+    /// Self-references and modules also write more than that, so a dangling key must confirm it.
     fn has_cascaded(&self, facts: Facts, written: u64) -> rusqlite::Result<bool> {
         Ok(!self.rebuild.has_spared.get()
             && self.drops_with_actions(facts)?

@@ -1,4 +1,4 @@
-//! What a statement answers.
+//! The result and the description of a statement.
 
 use super::Value;
 use std::time::Duration;

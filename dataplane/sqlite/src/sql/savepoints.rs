@@ -1,13 +1,15 @@
-//! The savepoints of a transaction that SAVEPOINT began, as its client believes them to be.
+//! Tracks the savepoints of a transaction that SAVEPOINT began, as its client sees them.
 //!
-//! Where such a transaction is lost, statements are refused up to the RELEASE that would have committed it. SQLite has forgotten the names by then.
+//! If the server rolls back such a transaction, it refuses statements up to the RELEASE that would have
+//! committed it. SQLite has forgotten the names by then, so [`Savepoints`] keeps them.
 //!
-//! INVARIANT: the RELEASE of an inner savepoint does not end the refusals. Tested by `only_the_outermost_release_ends_a_lost_transaction`.
+//! INVARIANT: releasing an inner savepoint does not end the refusals. Tested by
+//! `only_the_outermost_release_ends_a_lost_transaction`.
 
 use super::facts::{Facts, TransactionControl};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// LIMIT: a lost transaction that nested deeper ends only as one does that BEGIN began.
+/// LIMIT: a lost transaction with deeper nesting is treated as if BEGIN had started it.
 const DEPTH_MAX: usize = 4096;
 
 /// A hash of a savepoint's name, which SQLite compares without regard to the case of ASCII letters.
@@ -33,7 +35,8 @@ impl Savepoints {
         }
     }
 
-    /// A statement inside of the transaction; true if it releases the outermost savepoint. See <https://sqlite.org/lang_savepoint.html>.
+    /// Tracks a statement inside the transaction. Returns true if it releases the outermost savepoint. See
+    /// <https://sqlite.org/lang_savepoint.html>.
     pub(super) fn follow(&mut self, facts: Facts) -> bool {
         let place = || self.0.iter().rposition(|name| *name == facts.savepoint);
         match facts.transaction {

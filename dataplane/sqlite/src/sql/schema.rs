@@ -1,24 +1,27 @@
-//! Keeping a connection's copy of the schema current.
+//! Keeps a connection's cached schema current.
 //!
-//! SQLite prepares against the schema as it last read it, and finds out that another connection changed it when the statement runs, or a
-//! name is missing. That leaves statements which the old schema refuses (`INSERT … VALUES` after `ADD COLUMN`, an upsert after
-//! `CREATE UNIQUE INDEX`), and those that only report it. Clients do not choose their connection, and must not see which one they got.
+//! SQLite prepares against the schema that it last read. It notices another connection's change only when the
+//! statement runs or a name is missing. That misses statements that the old schema rejects (`INSERT … VALUES`
+//! after `ADD COLUMN`, an upsert after `CREATE UNIQUE INDEX`), and statements that only report the schema.
+//! Clients do not choose their connection, so the result must not depend on it.
 //!
-//! INVARIANT: nothing is refused or described by an outdated schema. Tested by `every_connection_knows_of_a_migration`.
+//! INVARIANT: no statement is rejected or described by an outdated schema. Tested by
+//! `every_connection_knows_of_a_migration`.
 
 use super::connection::Connection;
 use rusqlite::ErrorCode;
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_DEFENSIVE;
 use rusqlite::ffi::SQLITE_ERROR;
 
-/// LIMIT: a statement that is overtaken more often in a row fails with `SQLITE_SCHEMA`.
+/// LIMIT: after this many consecutive retries for schema changes, a statement fails with `SQLITE_SCHEMA`.
 const OVERTAKEN_MAX: u32 = 16;
 
 impl Connection {
-    /// Makes the attempt again while a change of the schema overtakes it.
+    /// Retries `attempt` while concurrent schema changes make it fail.
     ///
-    /// The module of a virtual table reads its own tables when a connection meets it, in a later transaction than the one that read the schema, and
-    /// fails if that has changed in between. SQLite tries only once more. Tested by `migrations_fail_no_query_of_a_virtual_table`.
+    /// A virtual table's module reads its own tables when a connection first uses it. That happens in a later
+    /// transaction than the one that read the schema, and fails if the schema has changed in between. SQLite
+    /// itself retries only once. Tested by `migrations_fail_no_query_of_a_virtual_table`.
     pub(super) fn despite_migrations<T>(
         &self,
         mut attempt: impl FnMut() -> rusqlite::Result<T>,
@@ -35,18 +38,21 @@ impl Connection {
         attempt()
     }
 
-    /// Reads the schema again if it has changed. Unlike a query this leaves no snapshot behind in an open transaction.
+    /// Reads the schema again if it has changed. Unlike a query this leaves no snapshot behind in an open
+    /// transaction.
     pub(super) fn check_schema(&self) {
         // No table can have this name, and before SQLite says so it compares its schema's cookie.
         let _ = self.internally(|sqlite| sqlite.prepare("SELECT 1 FROM main.sqlite_absent"));
     }
 
-    /// Before a check of integrity. FTS5 checks an index by what it knew of it when a cursor was last opened, and calls it corrupt if another
-    /// connection has written since. Tested by `a_full_text_index_that_others_wrote_is_not_called_corrupt`.
+    /// Refreshes the state of virtual tables before an integrity check. FTS5 checks an index against what it
+    /// cached when a cursor was last opened, and reports corruption if another connection has written since.
+    /// Tested by `a_full_text_index_that_others_wrote_is_not_called_corrupt`.
     ///
-    /// LIMIT: SQLite does not tell its authorizer of a pragma's table whose only column is named by `USING` or a natural join.
+    /// LIMIT: SQLite does not tell the authorizer about a pragma's table if its only column is named by
+    /// `USING` or a natural join.
     pub(super) fn refresh_modules(&self) {
-        // What is in the way here the check meets too, and reports.
+        // The integrity check will hit the same error and report it.
         let _ = self.internally(|sqlite| match sqlite.is_autocommit() {
             // A cursor would see an earlier version than the check.
             true => forget(sqlite),
@@ -54,11 +60,13 @@ impl Connection {
         });
     }
 
-    /// After each statement. Connections read statistics with the schema, so its version moves on when new ones are committed. Tested by
+    /// Increments the schema version after new statistics were committed, because connections load statistics
+    /// with the schema. Called after each statement. Tested by
     /// `every_connection_plans_by_the_newest_statistics`.
     ///
-    /// INVARIANT: never inside a transaction. This connection then reads its schema anew too, and FTS5 would go on without the terms
-    /// that it holds in memory. Tested by `statistics_in_the_middle_of_a_transaction_leave_a_full_text_index_whole`.
+    /// INVARIANT: this never happens inside a transaction. This connection reloads its schema too, and FTS5
+    /// would lose the terms that it holds in memory. Tested by
+    /// `statistics_in_the_middle_of_a_transaction_leave_a_full_text_index_whole`.
     pub(super) fn announce_statistics(&self, analyzed: bool) {
         self.has_analyzed.update(|has| has || analyzed);
         if !self.is_autocommit() || !self.has_analyzed.take() || !self.link.has_committed() {
@@ -71,7 +79,8 @@ impl Connection {
             sqlite.set_db_config(SQLITE_DBCONFIG_DEFENSIVE, true)?;
             moved
         });
-        // The client's commit stands, and old plans give right answers. No warning: a client can bring it about, by `query_only`.
+        // The client's commit stands, and old plans still give correct results. This is not a warning,
+        // because a client can cause it with `query_only`.
         if let Err(error) = moved {
             let fault = self.link.take_fault();
             tracing::debug!(%error, ?fault, "open connections go on with the statistics that they have");
@@ -79,25 +88,26 @@ impl Connection {
     }
 }
 
-/// Drops the schema, and what modules know of their tables. Not inside a transaction: FTS5 would go on without the terms that it holds in memory.
+/// Drops the cached schema and the state of modules. It must not run inside a transaction, because FTS5 would
+/// lose the terms that it holds in memory.
 pub(super) fn forget(sqlite: &rusqlite::Connection) -> rusqlite::Result<()> {
     sqlite.execute_batch("PRAGMA writable_schema=RESET")
 }
 
-/// Reads no row of any: the outer loop has none.
+/// Opens a cursor on each virtual table. No row is read, because the outer loop is empty.
 fn open_each_virtual_table(sqlite: &rusqlite::Connection) -> rusqlite::Result<()> {
     let mut queries = sqlite.prepare(
         r#"SELECT format('SELECT 1 FROM main.sqlite_schema CROSS JOIN main."%w" AS v WHERE sqlite_schema.rowid = -1', name)
            FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0"#,
     )?;
     for query in queries.query_map([], |row| row.get::<_, String>(0))? {
-        // One that is damaged is no reason to call the next one so.
+        // A damaged table must not prevent the others from being refreshed.
         let _ = sqlite.execute_batch(&query?);
     }
     Ok(())
 }
 
-/// Whether another schema might take the statement. Limits, faults and interrupts have other codes.
+/// Whether an outdated schema could cause this error. Limits, faults and interrupts have other codes.
 pub(super) fn may_cause(error: &rusqlite::Error) -> bool {
     match error {
         rusqlite::Error::SqliteFailure(error, _) | rusqlite::Error::SqlInputError { error, .. } => {

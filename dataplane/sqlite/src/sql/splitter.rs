@@ -1,6 +1,7 @@
-//! Finds where a statement ends, so that the shell can send it: the algorithm of SQLite's `sqlite3_complete()`
-//! (src/complete.c), which knows strings, comments and that a CREATE TRIGGER ends with `; END;`. It decides
-//! nothing else; what a statement means is for the server's SQLite to say.
+//! Splits the shell's input into statements.
+//!
+//! [`Splitter`] follows SQLite's `sqlite3_complete()` (src/complete.c). It recognizes strings and comments,
+//! and that a CREATE TRIGGER ends with `; END;`. Everything else is left to the server's SQLite.
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Token {
@@ -111,7 +112,8 @@ fn token(text: &[u8]) -> Option<(Token, usize)> {
     })
 }
 
-/// If a comment, a string or a quoted name begins here: its token, how long its beginning is, and what ends it.
+/// If a comment, a string or a quoted name begins here: its token, how long its beginning is, and what ends
+/// it.
 fn enclosed(text: &[u8]) -> Option<(Token, usize, &'static str)> {
     Some(match text {
         [b'/', b'*', ..] => (Token::Space, 2, "*/"),

@@ -1,4 +1,4 @@
-//! Running a prepared statement: its limits, its steps and its values.
+//! Runs a prepared statement within its limits, and collects its rows.
 
 use super::budget::{Budget, Ended, reply_bytes};
 use super::connection::Connection;
@@ -15,7 +15,8 @@ use rusqlite::{Row, Statement, StatementStatus};
 use std::ffi::c_int;
 use std::time::{Duration, Instant};
 
-/// The backend hears about this often that statements go on. SQLite counts its steps for each statement apart, so it is silent about short ones.
+/// How often `Backend::goes_on` is called between statements. SQLite counts operations per statement, so
+/// short statements never reach the progress handler.
 const TIME_BETWEEN_CHECKS: Duration = Duration::from_micros(100);
 
 /// What a value, a column or a parameter costs in a result besides its bytes.
@@ -24,7 +25,7 @@ const VALUE_OVERHEAD: u64 = size_of::<Value>() as u64;
 /// What a row costs besides its values.
 const ROW_OVERHEAD: u64 = size_of::<Vec<Value>>() as u64;
 
-/// A longer text is counted before it is copied as what it will be, which may be three times as much.
+/// A longer text is counted at its converted size before it is copied. Invalid UTF-8 can triple in size.
 const LONG_TEXT_BYTES: usize = 1 << 20;
 
 /// What is wanted of a result.
@@ -62,15 +63,17 @@ impl Connection {
             transaction: facts.transaction.filter(|_| statement.is_explain() == 0),
             ..facts
         })?;
-        // SQLite would say that there is none, and clients would report that in place of why.
+        // SQLite would fail with "no transaction is active", and clients would report that instead of the
+        // cause.
         if was_lost && facts.transaction == Some(TransactionControl::Rollback) {
             return Ok(StatementResult::default());
         }
         self.check_transaction()?;
         self.admit_write(statement, facts)?;
         let (is_inline, writes) = (self.watch.is_inline(), !statement.readonly());
-        // INVARIANT: no module writes while only small values may be: FTS5 and FTS4 take no notice when one of their own is refused, and
-        // the index would lack it for ever. Tested by `a_full_text_index_is_never_written_briefly`.
+        // INVARIANT: no module writes inline, where values must be small. FTS4 and FTS5 ignore the refusal of
+        // one of their own values, which would then be missing from the index for good. Tested by
+        // `a_full_text_index_is_never_written_briefly`.
         let may_lose = writes && self.policy.modules_write() && facts.writes_by_module != Some(false);
         if is_inline && (facts.may_hold || may_lose || self.watch.is_inline_time_over()) {
             self.link.set_needs_blocking();
@@ -82,7 +85,7 @@ impl Connection {
             self.next_check.set(began + TIME_BETWEEN_CHECKS);
             self.link.backend().goes_on();
         }
-        // Only with the turn, if it needs one: this takes the snapshot of an open transaction.
+        // This takes an open transaction's snapshot, so it must come after the check for the write lock.
         if facts.checks_integrity {
             self.refresh_modules();
             self.check_transaction()?;
@@ -90,7 +93,7 @@ impl Connection {
         let has_columns = wanted != Wanted::Nothing && !facts.without_columns;
         let taken = budget.taken();
         if has_columns && writes {
-            // What it does would not be undone for names that are too long.
+            // Count the column names first: after the write it is too late to fail because of their size.
             columns(statement, budget, 0)?;
         }
         let counted = budget.taken() - taken;
@@ -116,8 +119,8 @@ impl Connection {
         if facts.compares_polygons {
             self.set_value_bytes(polygons::BYTES_MAX.min(value_bytes));
         }
-        // INVARIANT: no statement begins after its request's time: SQLite may never look at the clock in a short one. Tested by
-        // `short_statements_do_not_begin_after_their_time`.
+        // INVARIANT: no statement starts after its request's deadline, because SQLite may never check the
+        // deadline in a short one. Tested by `short_statements_do_not_begin_after_their_time`.
         let is_late = began >= budget.deadline() && !facts.may_be_late() && self.watch.is_over();
         let stepped = match is_late {
             true => Err(failure(rusqlite::ffi::SQLITE_INTERRUPT)),
@@ -165,14 +168,14 @@ impl Connection {
             }
         }
         let (rows, returned) = self.settle(result)?;
-        // Only now: a statement that was prepared before the schema changed has learned its columns by its first step.
+        // A statement that was prepared before a schema change knows its columns only after its first step.
         let cols = match has_columns.then(|| columns(statement, budget, counted)) {
             Some(Err(_)) if writes => nameless(statement, budget),
             Some(cols) => cols?,
             None => Vec::new(),
         };
         let written = self.inner.total_changes() - changes_before;
-        // Else `changes()` is of what a module wrote for itself.
+        // Otherwise `changes()` would count a module's internal writes.
         let has_changed_rows = written > 0 && writes && !facts.is_command;
         let scanned = u64::try_from(statement.reset_status(StatementStatus::FullscanStep)).unwrap_or(0);
         Ok(StatementResult {
@@ -186,9 +189,10 @@ impl Connection {
         })
     }
 
-    /// After a statement that succeeded. SQLite says of some pragmas that only answer, and of BEGIN IMMEDIATE, that they write.
+    /// Records whether a successful statement wrote. SQLite also reports BEGIN IMMEDIATE and some read-only
+    /// pragmas as writes, and those do not count.
     fn note_write(&self, writes: bool, facts: Facts) {
-        // Not a module's own, as FTS4 asks one when a write is the first to meet it.
+        // Ignore a module's internal pragma: FTS4 runs one when a write is the first statement to use it.
         let is_pragma = facts.is_pragma && !facts.writes_rows;
         let is_write = facts.may_write(writes) && facts.transaction.is_none() && !is_pragma;
         self.is_to_write.update(|is| is || is_write);
@@ -200,7 +204,8 @@ impl Connection {
         }
     }
 
-    /// Ends the transaction of a statement that failed, where SQLite leaves that half done. Answers which step the client meant.
+    /// Finishes the rollback after a failed statement, where SQLite leaves it incomplete. Returns the
+    /// transaction control that the client intended.
     fn undo_after(
         &self,
         error: &Error,
@@ -208,27 +213,30 @@ impl Connection {
         may_write: bool,
         may_commit: bool,
     ) -> Option<TransactionControl> {
-        // INVARIANT: a RELEASE that could not commit ends its transaction, as a COMMIT does. SQLite has rolled back and still calls it
-        // open: a second RELEASE would succeed. Tested by `a_release_that_cannot_commit_ends_the_transaction`.
+        // INVARIANT: a RELEASE that fails to commit ends its transaction, as a COMMIT does. SQLite has rolled
+        // back but still reports it as open, so a second RELEASE would succeed. Tested by
+        // `a_release_that_cannot_commit_ends_the_transaction`.
         if may_commit && !self.is_autocommit() && !self.is_writing() {
             self.undo_transaction();
             return Some(TransactionControl::Commit);
         }
-        // SQLite has done so, unless it was still preparing the statement anew, or a module was half-way through what it writes at a RELEASE.
-        // Tested by `an_end_whose_time_is_over_takes_its_transaction_along`.
+        // SQLite has already rolled back, unless it was still preparing the statement again, or a module was
+        // in the middle of its writes for a RELEASE. Tested by
+        // `an_end_whose_time_is_over_takes_its_transaction_along`.
         if error.kind() == Kind::Deadline && may_write {
             self.undo_transaction();
         }
         step
     }
 
-    /// An error for whose reason SQLite rolled back the whole transaction, unless a constraint asked for that.
+    /// Records the transaction as lost if `error` made SQLite roll it back, unless a constraint asked for
+    /// that.
     pub(super) fn after_loss(&self, step: Option<TransactionControl>, error: Error) -> Error {
         if !self.inner.is_autocommit() || self.link.needs_blocking() || error.kind() == Kind::Constraint {
             return error;
         }
-        // INVARIANT: no COMMIT that ends its transaction is busy: clients would send it again, and take its silence for success. Tested by
-        // `a_transaction_that_another_leader_has_overtaken_cannot_commit`.
+        // INVARIANT: a COMMIT that ends its transaction never fails as busy. Clients would retry it, and take
+        // the retry for a success. Tested by `a_transaction_that_another_leader_has_overtaken_cannot_commit`.
         let is_stale =
             error.code() == Code::Sqlite(rusqlite::ffi::SQLITE_BUSY) && error.kind() == Kind::Conflict;
         if step == Some(TransactionControl::Commit) && is_stale {
@@ -240,7 +248,7 @@ impl Connection {
             Some(TransactionControl::Commit | TransactionControl::Rollback)
         ) {
             self.lost_transaction.replace(Some(match error.kind() {
-                // To begin again would not help, and Knex reports the error of its ROLLBACK TO in place of this one.
+                // A retry would not help, and Knex reports the error of its ROLLBACK TO instead of this one.
                 Kind::Denied => error.clone(),
                 _ => Error::transaction_lost(),
             }));
@@ -250,8 +258,9 @@ impl Connection {
         error.with("; its transaction was rolled back")
     }
 
-    /// INVARIANT: of a transaction that a limit, a fault or its time ended nothing commits by itself, though SQLite would run what
-    /// follows alone. Tested by `what_follows_a_lost_transaction_does_not_run_alone`.
+    /// INVARIANT: after a limit, fault or timeout has rolled back a transaction, its remaining statements are
+    /// refused. SQLite would run them in autocommit mode. Tested by
+    /// `what_follows_a_lost_transaction_does_not_run_alone`.
     fn admit_after_loss(&self, facts: Facts) -> Result<(), Error> {
         let mut lost = self.lost_transaction.borrow_mut();
         let Some(error) = &*lost else {
@@ -263,7 +272,7 @@ impl Connection {
                 *lost = None;
                 Ok(())
             }
-            // What the client took for its transaction ends here, and now it knows.
+            // The client ends its transaction here, and learns that it was lost.
             Some(step) if step == TransactionControl::Commit || releases_all => {
                 let error = error.clone();
                 *lost = None;
@@ -273,7 +282,8 @@ impl Connection {
         }
     }
 
-    /// SQLite prepares a cached statement that has expired again before it begins, and that too by its outdated [`schema`].
+    /// Steps the statement, and retries with the current [`schema`]. SQLite prepares an expired cached
+    /// statement again before it starts, and may use an outdated schema for that.
     fn step_current(
         &self,
         statement: &mut Statement<'_>,
@@ -281,11 +291,11 @@ impl Connection {
         budget: &mut Budget,
     ) -> rusqlite::Result<Option<Rows>> {
         statement.reset_status(StatementStatus::Run);
-        // Of a run that failed, which may have been another client's.
+        // Clear the count of an earlier failed run, which may have been another client's.
         statement.reset_status(StatementStatus::FullscanStep);
         let stepped = match statement.readonly() {
             true => self.despite_migrations(|| self.step(statement, wanted, budget)),
-            // A write of rows has the turn by now, and nobody overtakes it.
+            // A statement that writes rows holds the write lock by now, so the schema cannot change.
             false => self.step(statement, wanted, budget),
         };
         match stepped {
@@ -318,7 +328,7 @@ impl Connection {
             }
             let Some(values) = values(row, budget)? else {
                 if writes {
-                    // Only stopping here would commit what RETURNING reported of.
+                    // Stopping without an interrupt would commit the rows of a RETURNING statement.
                     self.inner.get_interrupt_handle().interrupt();
                     while matches!(rows.next(), Ok(Some(_))) {}
                 }
@@ -329,14 +339,14 @@ impl Connection {
         Ok(Some((kept, returned)))
     }
 
-    /// As if SQLite had answered with this code.
+    /// The error for `code`, as if SQLite had returned it.
     pub(super) fn failed_with(&self, code: c_int) -> Error {
         self.failed(failure(code))
     }
 
     pub(super) fn failed(&self, error: rusqlite::Error) -> Error {
-        // The allocator ends what does not look at the clock, and has no other word for it; FTS4 takes an index that it could not read to
-        // its end for damaged.
+        // The allocator stops overdue work by refusing memory, which SQLite reports as NOMEM. FTS4 reports an
+        // interrupted read of its index as corruption.
         let is_overdue = matches!(
             error.sqlite_error_code(),
             Some(rusqlite::ErrorCode::OutOfMemory | rusqlite::ErrorCode::DatabaseCorrupt)
@@ -346,7 +356,7 @@ impl Connection {
             return self.failed_with(rusqlite::ffi::SQLITE_INTERRUPT);
         }
         let ended = self.watch.disarm();
-        // Where only what is brief may run, values and patterns have limits of their own, and so has what SQLite may allocate.
+        // Inline statements have lower limits on values, patterns and allocation.
         let is_too_big = matches!(
             error.sqlite_error_code(),
             Some(rusqlite::ErrorCode::TooBig | rusqlite::ErrorCode::OutOfMemory)
@@ -387,10 +397,11 @@ pub(super) fn column_bytes(name: &str, decltype: Option<&str>) -> u64 {
     reply_bytes(name) + decltype.map_or(0, reply_bytes) + VALUE_OVERHEAD
 }
 
-/// The columns of a write that is done, where another schema has made them too large since they were counted. An error would say that
-/// it did nothing.
+/// Unnamed columns for a completed write whose columns a schema change has made too large since they were
+/// counted. An error would suggest that the write was not applied.
 ///
-/// LIMIT: once in a request, because nothing counts them. Tested by `the_columns_of_a_write_are_counted_by_its_newest_schema`.
+/// LIMIT: this happens once per request, because no budget counts these columns. Tested by
+/// `the_columns_of_a_write_are_counted_by_its_newest_schema`.
 fn nameless(statement: &Statement<'_>, budget: &mut Budget) -> Vec<Column> {
     budget.use_up();
     let column = Column {
@@ -400,7 +411,8 @@ fn nameless(statement: &Statement<'_>, budget: &mut Budget) -> Vec<Column> {
     vec![column; statement.column_count()]
 }
 
-/// Each is counted before it is copied: 2,000 may have one long type. So many bytes were `counted` for them before.
+/// The statement's columns. Each is counted before it is copied, because 2,000 columns may share one long
+/// type name. `counted` bytes were already charged for them.
 pub(super) fn columns(
     statement: &Statement<'_>,
     budget: &mut Budget,
@@ -415,7 +427,8 @@ pub(super) fn columns(
             decltype: decltype.map(str::to_owned),
         })
     };
-    // SQLite cuts the last byte off a type that begins with a bracket, also in the middle of a character; rusqlite panics at that.
+    // SQLite cuts the last byte off a type that begins with a bracket, even within a character. rusqlite then
+    // panics.
     let typed = catch_expected_panic(|| {
         let typed = statement.columns();
         typed
@@ -453,7 +466,7 @@ fn values(row: &Row<'_>, budget: &mut Budget) -> rusqlite::Result<Option<Vec<Val
     Ok(Some(values))
 }
 
-/// What [`values`] has counted for a row that is for no reply.
+/// The bytes that [`values`] counted for a row that is not part of a reply.
 pub(super) fn row_bytes(row: &[Value]) -> u64 {
     let bytes = |value: &Value| match value {
         Value::Text(text) => text.len(),
@@ -467,7 +480,8 @@ pub(super) fn row_bytes(row: &[Value]) -> u64 {
             .sum::<u64>()
 }
 
-/// SQLite may have to copy a text to end it with a zero, and rusqlite panics where it gets no memory for that.
+/// SQLite may have to copy a text to end it with a zero, and rusqlite panics where it gets no memory for
+/// that.
 pub(super) fn value_of<'r>(row: &'r Row<'_>, index: usize) -> rusqlite::Result<ValueRef<'r>> {
     catch_expected_panic(|| row.get_ref(index)).unwrap_or_else(|| Err(failure(rusqlite::ffi::SQLITE_NOMEM)))
 }
@@ -493,7 +507,7 @@ pub(super) fn owned(value: ValueRef<'_>) -> Value {
         ValueRef::Null => Value::Null,
         ValueRef::Integer(integer) => Value::Integer(integer),
         ValueRef::Real(real) => Value::Real(real),
-        // SQLite does not check that a text is UTF-8. The lossy way looks at one byte after the other.
+        // SQLite does not validate UTF-8. The lossy conversion is slower, so it is only the fallback.
         ValueRef::Text(text) => Value::Text(match str::from_utf8(text) {
             Ok(text) => text.to_owned(),
             Err(_) => String::from_utf8_lossy(text).into_owned(),

@@ -1,11 +1,13 @@
-//! What statements cost, by their text, and errors by their code: for views and metrics.
+//! Statement statistics for views and metrics: the cost of each SQL text, and the count of each error code.
 //!
-//! A *shape* is a statement's text as its client sent it, known only by a hash: neither the text nor a value
-//! of it is kept. Texts with parameters are few; those that are made anew each time, with values in them, are
-//! counted together once there are too many; from time to time the rarer half joins them, which makes room for new ones.
+//! A [`Shape`] identifies an SQL text by its hash. Neither the text nor its values are kept. Parameterized
+//! statements have few shapes, but statements with literal values can have any number. When the table is
+//! full, new shapes are counted in one shared entry. The rarer half of the shapes is periodically merged into
+//! that entry, which frees slots for new ones.
 //!
-//! Counting takes a hash of the text and a lock that few share: well below a microsecond.
-//! LIMIT: [`SHAPES_MAX`] shapes a node, about 200 bytes each.
+//! Recording a statement takes one hash and one sharded lock, well below a microsecond.
+//!
+//! LIMIT: a node keeps [`SHAPES_MAX`] shapes of about 200 bytes each.
 
 use super::Error;
 use orion_api::DatabaseId;
@@ -20,16 +22,17 @@ pub const SHAPES_MAX: usize = 8192;
 
 const SHARDS: usize = 16;
 
-/// LIMIT: of a text that are hashed. A request may name a stored text of megabytes 100,000 times, and each is counted also when its time is over.
+/// LIMIT: only this prefix of a text is hashed. A request may refer 100,000 times to a stored text of
+/// megabytes, and each use is counted, even after the deadline.
 const HASHED_BYTES_MAX: usize = 16 << 10;
 
-/// Calls that find no room in a shard, at most, before room is made.
+/// A full shard merges its rare shapes after this many calls that found no slot.
 const FOLD_AFTER: u64 = 1024;
 
 /// Times up to 2^n µs, for n below this; longer ones are in the last.
 const BUCKETS: usize = 26;
 
-/// What one shape of statements came to on one database.
+/// The accumulated cost of one shape on one database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cost {
     /// How often it ran, errors included.
@@ -69,7 +72,7 @@ impl Cost {
         }
     }
 
-    /// The time that so many of a thousand calls did not exceed, rounded up to a power of two of µs.
+    /// The given quantile of the call times, rounded up to a power of two of µs.
     pub fn quantile(&self, per_mille: u64) -> Duration {
         let all: u64 = self.times.iter().map(|many| u64::from(*many)).sum();
         let mut left = (all * per_mille).div_ceil(1000);
@@ -97,7 +100,7 @@ const OTHERS: Shape = Shape {
     fingerprint: 0,
 };
 
-/// With a quick hash: each statement looks here, and however keys collide a shard has few.
+/// A fast hash suffices even if keys collide, because a shard is small. Every statement does a lookup.
 type Shapes = HashMap<Shape, Cost, foldhash::fast::RandomState>;
 
 /// Counts the half with the fewest calls among the others.
@@ -111,7 +114,7 @@ fn fold_rare(shapes: &mut Shapes) {
     shapes.insert(OTHERS, others);
 }
 
-/// Of a node.
+/// The statement statistics of a node.
 #[derive(Debug, Default)]
 pub struct Statistics {
     shards: [Mutex<Shapes>; SHARDS],
@@ -126,7 +129,7 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Of `database`.
+    /// An observer that records into `statistics` for `database`.
     pub fn new(statistics: Arc<Statistics>, database: DatabaseId) -> Observer {
         Observer { statistics, database }
     }

@@ -2,7 +2,8 @@
 //!
 //! A table is a copy of the *parent* if all of these hold:
 //! - No other table refers to it.
-//! - It is not a child of the parent, directly or through other tables. `Parent::has_child` has the exceptions.
+//! - It is not a child of the parent, directly or through other tables. `Parent::has_child` has the
+//!   exceptions.
 //! - It has the columns that the parent's children refer to, under the same names.
 //! - It has every key of the parent that a child row refers to.
 //!
@@ -198,7 +199,8 @@ impl Table {
     }
 }
 
-/// Leaves out virtual tables and their shadow tables: those of a full-text index have the keys of its content.
+/// Leaves out virtual tables and their shadow tables: those of a full-text index have the keys of its
+/// content.
 fn tables(sqlite: &Connection) -> Result<Vec<Table>> {
     let mut names = Vec::new();
     sqlite.pragma_query(None, "table_list", |row| {

@@ -1,7 +1,7 @@
 //! The names of the tables that a statement acts on.
 //!
-//! [`Facts`] has no names, because it is copied for every statement. The few statements whose names matter are
-//! prepared once more, against the current schema, while the authorizer records them.
+//! [`Facts`] has no names, because it is copied for every statement. The few statements whose names matter
+//! are prepared once more, against the current schema, while the authorizer records them.
 
 use super::connection::Connection;
 use super::facts::{Facts, written_by};
@@ -19,7 +19,7 @@ pub(super) struct Targets {
 }
 
 impl Targets {
-    /// Adds what one question to the authorizer tells.
+    /// Records one authorizer call.
     pub(super) fn note(&mut self, context: &AuthContext<'_>) {
         if context.database_name != Some("main") {
             return;

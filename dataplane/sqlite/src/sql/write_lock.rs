@@ -1,6 +1,7 @@
-//! Waiting for the writer's turn without a trace.
+//! Hides the wait for the write lock from the client.
 //!
-//! A write that lacks the turn fails, and is run again when it has it. The client sent it once, and must not see the first attempt.
+//! A write without the lock fails, and runs again once the connection holds it. The client sent the statement
+//! once, so it must not see any effect of the first attempt.
 
 use super::connection::Connection;
 use super::facts::Facts;
@@ -15,8 +16,9 @@ const OPENING_BYTES: usize = 1 << 10;
 pub(super) struct Opening(Vec<String>);
 
 impl Connection {
-    /// INVARIANT: what is known to need the turn does not start without it: a statement that fails resets `changes()` and
-    /// `defer_foreign_keys`. Tested by `waiting_for_the_turn_leaves_no_trace`.
+    /// INVARIANT: a statement that is known to need the write lock does not start without it, because a
+    /// failed statement resets `changes()` and `defer_foreign_keys`. Tested by
+    /// `waiting_for_the_turn_leaves_no_trace`.
     pub(super) fn admit_write(&self, statement: &Statement<'_>, facts: Facts) -> Result<(), Error> {
         let locks = facts.writes_rows || facts.transaction == Some(TransactionControl::Begin);
         if !locks || statement.readonly() || statement.is_explain() != 0 || !self.link.lacks_write_lock() {
@@ -46,13 +48,14 @@ impl Connection {
         !self.is_autocommit() && !self.link.is_pinned() && self.link.lacks_write_lock()
     }
 
-    /// Gives back a snapshot that only preparing took: FTS5 and R-trees read their tables when a connection first meets them.
+    /// Restarts the transaction to release a snapshot that only preparing took. FTS5 and R-trees read their
+    /// tables when a connection first uses them.
     ///
-    /// INVARIANT: a transaction whose first statement writes is never overtaken. Tested by
+    /// INVARIANT: a transaction whose first statement writes never fails on a stale snapshot. Tested by
     /// `a_first_write_to_a_virtual_table_is_not_overtaken`.
     pub(super) fn begin_again(&self) {
         let Opening(texts) = &*self.opening.borrow();
-        // One that wrote TEMP tables has something to lose.
+        // A restart would lose writes to TEMP tables.
         let state = self.inner.transaction_state(None::<&str>);
         if texts.is_empty() || !matches!(state, Ok(TransactionState::Read)) {
             return;

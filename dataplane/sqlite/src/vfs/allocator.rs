@@ -1,8 +1,8 @@
-//! SQLite's memory, from the allocator of the process.
+//! Gives SQLite its memory from the process's Rust allocator.
 //!
-//! SQLite would take it from the C library, whose arenas have locks: a query that runs with the lowest priority and
-//! loses its core while it holds one makes every thread of that arena wait for it. The process's own allocator has
-//! a heap for each thread, and memory that was freed goes back to be used for anything.
+//! By default SQLite uses the C library's allocator, whose arenas have locks. A low-priority query that is
+//! descheduled while it holds one blocks every thread of that arena. The process's allocator has a heap per
+//! thread, and can reuse freed memory for any purpose.
 
 #![allow(unsafe_code, reason = "an allocator for SQLite is made of C functions")]
 
@@ -11,7 +11,7 @@ use std::alloc::{Layout, alloc, dealloc, realloc};
 use std::ffi::{c_int, c_void};
 use std::ptr;
 
-/// Before each piece of memory stands its size, which SQLite asks for and Rust's allocators want back.
+/// Each allocation is preceded by its size, which both SQLite and Rust's allocator need later.
 const HEADER: usize = 8;
 
 /// What SQLite's structures need.
@@ -22,7 +22,7 @@ pub(super) fn allocate(bytes: c_int) -> *mut c_void {
     let Some(layout) = layout(bytes) else {
         return ptr::null_mut();
     };
-    // SAFETY: the layout is not empty, and has room for the header at its beginning.
+    // SAFETY: the layout is not empty, and includes the header at its start.
     unsafe {
         let start = alloc(layout);
         if start.is_null() {
@@ -79,12 +79,12 @@ pub(super) unsafe extern "C" fn round_up(bytes: c_int) -> c_int {
     bytes.saturating_add(7) & !7
 }
 
-/// Nothing is to be made ready.
+/// The allocator needs no initialization.
 pub(super) unsafe extern "C" fn init(_: *mut c_void) -> c_int {
     ffi::SQLITE_OK
 }
 
-/// Nothing is to be put away.
+/// The allocator needs no cleanup.
 pub(super) unsafe extern "C" fn shutdown(_: *mut c_void) {}
 
 fn layout(bytes: c_int) -> Option<Layout> {

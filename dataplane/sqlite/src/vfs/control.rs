@@ -25,7 +25,8 @@ pub fn reset_cache(connection: &Connection) -> rusqlite::Result<()> {
 
 /// Bytes of heap that the connection holds: page cache, schema, statements.
 pub fn memory_used(connection: &Connection) -> u64 {
-    // SAFETY: the handle is open as long as `connection` is borrowed, and this thread is the only one to use it.
+    // SAFETY: the handle is open as long as `connection` is borrowed, and this thread is the only one to use
+    // it.
     let db = unsafe { connection.handle() };
     [
         ffi::SQLITE_DBSTATUS_CACHE_USED,
@@ -43,8 +44,8 @@ pub fn statement_bytes(connection: &Connection) -> u64 {
     read_status(unsafe { connection.handle() }, ffi::SQLITE_DBSTATUS_STMT_USED)
 }
 
-/// Calls `handler` about every `operations` steps of SQLite's virtual machine with the bytes of the page
-/// cache; when it answers true, the running statement is interrupted.
+/// Calls `handler` with the size of the page cache about every `operations` steps of SQLite's virtual
+/// machine. If it returns true, the running statement is interrupted.
 pub fn watch(
     connection: &mut Connection,
     operations: c_int,

@@ -1,13 +1,13 @@
-//! `changes()`, `total_changes()` and `last_insert_rowid()` as a fresh connection would answer them.
+//! Makes `changes()`, `total_changes()` and `last_insert_rowid()` behave as on a fresh connection.
 //!
-//! SQLite counts for the life of a connection, and nothing in it takes `changes()` back. So a connection that
-//! one client after the other uses has these functions from here, which count from where its present user
-//! began. SQLite finds them wherever it finds its own: in views, triggers, CHECK constraints and defaults too,
-//! of which the authorizer would not be asked.
+//! SQLite counts for the life of a connection, and cannot reset `changes()`. Clients use a connection one
+//! after another, so [`Counters`] installs replacements that count from where the current client began. They
+//! also apply in views, triggers, CHECK constraints and defaults, which the authorizer would not report.
 //!
-//! INVARIANT: nobody learns how much, or which row, the connection's user before wrote
-//! (`counters_before_the_first_write_are_those_of_a_fresh_connection`).
-//! LIMIT: but for one case. In a user's first write, a trigger that fires for a second row finds in `changes()` the count of the user before, not 0.
+//! INVARIANT: a client cannot learn how many rows, or which row, the previous client wrote. Tested by
+//! `counters_before_the_first_write_are_those_of_a_fresh_connection`.
+//! LIMIT: there is one exception. In a client's first write, a trigger that fires for a second row sees the
+//! previous client's count in `changes()` instead of 0.
 
 #![allow(unsafe_code, reason = "SQLite's C interface of functions")]
 
@@ -50,8 +50,8 @@ fn add(
     before: &Arc<AtomicI64>,
 ) -> rusqlite::Result<()> {
     let data = Arc::into_raw(Arc::clone(before)).cast_mut().cast::<c_void>();
-    // SAFETY: the handle is open; `data` is one strong count, which SQLite gives to `forget` when the function
-    // goes, or now if it cannot be added. INNOCUOUS, as SQLite's own are: schemas may call them.
+    // SAFETY: the handle is open; `data` is one strong count, which SQLite gives to `forget` when the
+    // function goes, or now if it cannot be added. INNOCUOUS, as SQLite's own are: schemas may call them.
     let code = unsafe {
         ffi::sqlite3_create_function_v2(
             connection.handle(),

@@ -1,10 +1,11 @@
-//! SQLite's C interface of a VFS: callbacks that turn pointers into `MainFile` and `TempFile`, and their
-//! answers into codes. No decision is made here.
+//! The C callbacks of the VFS. They convert pointers into `MainFile` and `TempFile`, and results into
+//! SQLite's codes. They make no decisions.
 //!
-//! SQLite's promises that every `SAFETY:` below rests on (sqlite3.h, "sqlite3_vfs" and "sqlite3_io_methods"):
-//! the file is `szOsFile` bytes that SQLite allocated, aligned for a pointer; after an xOpen that set
-//! `pMethods`, callbacks come with that file until xClose, which is the last; calls for one file never
-//! overlap; buffers are as long as the amount says; strings end with NUL.
+//! Every `SAFETY:` note below relies on these guarantees (sqlite3.h, "sqlite3_vfs" and "sqlite3_io_methods"):
+//! - A file is `szOsFile` bytes that SQLite allocated, aligned for a pointer.
+//! - After an xOpen that set `pMethods`, callbacks receive that file until xClose, which is the last.
+//! - Calls for one file never overlap.
+//! - Buffers are as long as the stated amount, and strings end with NUL.
 
 #![allow(
     unsafe_code,
@@ -32,7 +33,7 @@ struct File {
     state: *mut c_void,
 }
 
-/// Makes the VFS known to SQLite, once in the life of the process. Answers whether the heap is limited.
+/// Registers the VFS with SQLite, once per process. Returns whether the heap is limited.
 pub(super) fn register() -> rusqlite::Result<bool> {
     static REGISTERED: OnceLock<(c_int, bool)> = OnceLock::new();
     let (code, limited) = *REGISTERED.get_or_init(|| {
@@ -166,7 +167,7 @@ unsafe extern "C" fn access(
     _flags: c_int,
     exists: *mut c_int,
 ) -> c_int {
-    // SAFETY: SQLite passes a valid place for the answer. No journal exists, so that none is ever hot.
+    // SAFETY: SQLite passes a valid output pointer. No journal exists, so none is ever hot.
     unsafe { *exists = 0 };
     ffi::SQLITE_OK
 }
@@ -177,7 +178,7 @@ unsafe extern "C" fn full_pathname(
     capacity: c_int,
     out: *mut c_char,
 ) -> c_int {
-    // SAFETY: `name` is a C string, `out` has `room` bytes, and the two do not overlap.
+    // SAFETY: `name` is a C string, `out` has `capacity` bytes, and the two do not overlap.
     unsafe {
         let bytes = CStr::from_ptr(name).to_bytes_with_nul();
         if bytes.len() > capacity as usize {
@@ -192,7 +193,7 @@ fn into_state<T>(state: T) -> *mut c_void {
     Box::into_raw(Box::new(state)).cast()
 }
 
-/// Runs `work` on the database file; a panic poisons the connection and answers `on_panic`.
+/// Runs `work` on the database file. A panic poisons the connection and returns `on_panic`.
 ///
 /// # Safety
 /// `file` was opened with `MAIN` and is not closed.
@@ -272,7 +273,7 @@ unsafe extern "C" fn main_truncate(file: *mut sqlite3_file, size: sqlite3_int64)
 }
 
 unsafe extern "C" fn main_size(file: *mut sqlite3_file, size: *mut sqlite3_int64) -> c_int {
-    // SAFETY: called through `MAIN`; `size` is a valid place for the answer.
+    // SAFETY: called through `MAIN`; `size` is a valid output pointer.
     unsafe {
         with_main(file, ffi::SQLITE_IOERR_FSTAT, |main| {
             *size = main.size()? as sqlite3_int64;
@@ -309,7 +310,7 @@ unsafe extern "C" fn main_control(file: *mut sqlite3_file, op: c_int, argument: 
             }
             ffi::SQLITE_FCNTL_PRAGMA => pragma_control(main, argument.cast()),
             ffi::SQLITE_FCNTL_MMAP_SIZE => {
-                // The wish comes in, what holds goes out: nothing is mapped.
+                // The argument holds the requested size and receives the actual one. Nothing is mapped.
                 *argument.cast::<sqlite3_int64>() = 0;
                 Ok(())
             }
@@ -403,7 +404,7 @@ unsafe extern "C" fn temp_truncate(file: *mut sqlite3_file, size: sqlite3_int64)
 }
 
 unsafe extern "C" fn temp_size(file: *mut sqlite3_file, size: *mut sqlite3_int64) -> c_int {
-    // SAFETY: called through `TEMP`; `size` is a valid place for the answer.
+    // SAFETY: called through `TEMP`; `size` is a valid output pointer.
     unsafe {
         with_temp(file, |temp| {
             *size = temp.size() as sqlite3_int64;
@@ -421,7 +422,7 @@ unsafe extern "C" fn sync(_file: *mut sqlite3_file, _flags: c_int) -> c_int {
 }
 
 unsafe extern "C" fn not_reserved(_file: *mut sqlite3_file, reserved: *mut c_int) -> c_int {
-    // SAFETY: a valid place for the answer. Asked only beside a hot journal, which there is none of.
+    // SAFETY: `reserved` is a valid output pointer. SQLite asks only about a hot journal, and there is none.
     unsafe { *reserved = 0 };
     ffi::SQLITE_OK
 }

@@ -1,17 +1,18 @@
-//! Functions of SQL that take the place of SQLite's own on a connection: from C values to slices and back.
+//! Registers replacements for SQLite's built-in scalar functions, and converts between C values and slices.
 //!
-//! What a function does is safe code elsewhere ([`Function::run`]); here its arguments are read the way SQLite's
-//! own function reads them, and its answer is handed over. Not here: aggregates, functions with a state.
+//! A function's logic is safe code ([`Function::run`]). This module reads the arguments as the built-in
+//! function does, and passes the result to SQLite. It supports neither aggregates nor functions with state.
 //!
-//! rusqlite's `create_scalar_function` cannot take its place. It offers neither SQLite's conversion of an argument
-//! to text (of numbers, and of blobs in a UTF-16 database) nor the connection's length limit, and a replacement
+//! rusqlite's `create_scalar_function` is not enough. It offers neither SQLite's conversion of an argument to
+//! text (for numbers, and for blobs in a UTF-16 database) nor the connection's length limit. A replacement
 //! needs both to return what the built-in function returns.
 //!
-//! Each is INNOCUOUS, and DETERMINISTIC unless it answers by chance, as SQLite's own are: indexes, generated columns, CHECKs, views and triggers
-//! may call them. SQLite looks for functions of the connection before its own, wherever a name stands.
+//! Like the built-ins, each function is INNOCUOUS, and DETERMINISTIC unless it is random. Indexes, generated
+//! columns, CHECKs, views and triggers may therefore call it. SQLite always prefers a connection's function
+//! to a built-in of the same name.
 //!
-//! INVARIANT: no panic of a function crosses into SQLite; it ends the statement with an error.
-//! INVARIANT: what a function builds counts for the connection's heap limit ([`Buffer`]).
+//! INVARIANT: a function's panic never unwinds into SQLite. It ends the statement with an error.
+//! INVARIANT: a function's result counts towards the connection's heap limit ([`Buffer`]).
 
 #![allow(unsafe_code, reason = "SQLite's C interface of functions")]
 
@@ -21,7 +22,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::{ptr, slice};
 
-/// True if what runs on the connection is to end. Costs a look at the clock.
+/// Returns true if the running statement must stop. Each call reads the clock.
 pub type IsOver = dyn Fn() -> bool + Send + Sync;
 
 /// A function of SQL.
@@ -51,12 +52,13 @@ pub enum Reads {
     Integers,
 }
 
-/// What a function answers, as far as SQLite must know it beforehand.
+/// What SQLite must know in advance about a function's results.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Answers {
     /// The same for the same arguments.
     Values,
-    /// The same, and it may be [`Answer::Json`]. SQLite then takes no answer out of an index, which would not say so.
+    /// Deterministic, and possibly [`Answer::Json`]. SQLite then never takes the result from an index, which
+    /// would lose the subtype.
     Json,
     /// Something else each time.
     ByChance,
@@ -85,7 +87,7 @@ impl Argument<'_> {
     }
 }
 
-/// What a function answers.
+/// A function's result.
 pub enum Answer<'a> {
     /// NULL.
     Null,
@@ -103,12 +105,12 @@ pub enum Answer<'a> {
     Blob(Buffer),
 }
 
-/// Why it answers nothing.
+/// Why a function failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// The arguments are wrong, in SQLite's own words.
     Refused(String),
-    /// The answer, or what SQLite's own function would need for it, is larger than a value may be.
+    /// The result, or a buffer that the built-in function would need for it, exceeds the value limit.
     TooBig,
     /// No more memory for this connection.
     NoMemory,
@@ -156,7 +158,7 @@ impl<'a> Call<'a> {
     }
 }
 
-/// Bytes in SQLite's heap, with room for a fixed number of them.
+/// A growable byte buffer on SQLite's heap.
 pub struct Buffer {
     /// From `sqlite3_malloc64`.
     start: *mut u8,
@@ -165,7 +167,7 @@ pub struct Buffer {
 }
 
 impl Buffer {
-    /// Room for `room` bytes.
+    /// Allocates an empty buffer of `capacity` bytes.
     pub fn with_capacity(capacity: usize) -> Result<Buffer, Failure> {
         // SAFETY: takes a number only.
         let start = unsafe { ffi::sqlite3_malloc64(capacity.max(1) as u64) }.cast::<u8>();
@@ -179,25 +181,26 @@ impl Buffer {
         }
     }
 
-    /// Appends one byte, with more room where it is needed.
+    /// Appends one byte, growing the buffer if necessary.
     #[inline]
     pub fn push_byte(&mut self, byte: u8) -> Result<(), Failure> {
         if self.length == self.capacity {
             self.grow(self.capacity.saturating_mul(2).max(1))?;
         }
-        // SAFETY: the memory is `room` bytes, of which those from `length` on are free.
+        // SAFETY: the memory is `capacity` bytes, of which those from `length` on are free.
         unsafe { self.start.add(self.length).write(byte) };
         self.length += 1;
         Ok(())
     }
 
-    /// Appends, with more room where it is needed.
+    /// Appends `bytes`, growing the buffer if necessary.
     pub fn push(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         let length = self.length + bytes.len();
         if length > self.capacity {
             self.grow(length.max(self.capacity.saturating_mul(2)))?;
         }
-        // SAFETY: the memory is `room` bytes, of which those from `length` on are free; `bytes` is elsewhere.
+        // SAFETY: the memory is `capacity` bytes, of which those from `length` on are free. `bytes` does not
+        // overlap it.
         unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), self.start.add(self.length), bytes.len()) };
         self.length = length;
         Ok(())
@@ -225,7 +228,7 @@ impl std::ops::Deref for Buffer {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        // SAFETY: so many bytes were written, and nobody else has the memory.
+        // SAFETY: `length` bytes were written, and this buffer owns the memory.
         unsafe { slice::from_raw_parts(self.start, self.length) }
     }
 }
@@ -258,8 +261,8 @@ pub fn add_function(
         function,
         is_over: Arc::clone(is_over),
     }));
-    // SAFETY: the handle is open; SQLite gives `bound` to `forget` when the function goes, or now if it cannot be
-    // added.
+    // SAFETY: the handle is open; SQLite gives `bound` to `forget` when the function goes, or now if it
+    // cannot be added.
     let code = unsafe {
         ffi::sqlite3_create_function_v2(
             connection.handle(),
@@ -292,8 +295,8 @@ unsafe extern "C" fn run(
     count: c_int,
     values: *mut *mut ffi::sqlite3_value,
 ) {
-    // SAFETY: SQLite calls it with the data of the function that `add_function` made, which lives as long as it, and
-    // with `count` values that live as long as the call.
+    // SAFETY: SQLite calls it with the data of the function that `add_function` made, which lives as long as
+    // it, and with `count` values that live as long as the call.
     unsafe {
         let bound = &*ffi::sqlite3_user_data(context).cast_const().cast::<Bound>();
         let values = slice::from_raw_parts(values, usize::try_from(count).unwrap_or(0).min(ARGUMENTS_MAX));
@@ -317,7 +320,7 @@ unsafe extern "C" fn run(
     }
 }
 
-/// Answers SQLite with what a function did.
+/// Passes a function's outcome to SQLite.
 ///
 /// # Safety
 /// `context` is of a running function.
@@ -342,7 +345,7 @@ pub(super) unsafe fn end_with(
     }
 }
 
-/// Copies of the arguments, where reading a blob as text must not change it for who reads it next.
+/// Copies of the arguments. Reading a blob as text converts it, which its next reader must not see.
 struct Copies([*mut ffi::sqlite3_value; ARGUMENTS_MAX]);
 
 impl Copies {
@@ -390,8 +393,8 @@ unsafe fn argument_of<'a>(value: *mut ffi::sqlite3_value, as_blob: bool) -> Argu
     if value.is_null() {
         return Argument::Null;
     }
-    // SAFETY: the caller's. The bytes are asked for after the conversion, as sqlite3.h wants it; a text has as many
-    // as it says, and a terminator that is not counted.
+    // SAFETY: the caller's. The bytes are asked for after the conversion, as sqlite3.h wants it; a text has
+    // as many as it says, and a terminator that is not counted.
     unsafe {
         let start = match as_blob {
             true => ffi::sqlite3_value_blob(value).cast::<u8>(),
@@ -453,7 +456,7 @@ unsafe extern "C" fn free(memory: *mut c_void) {
     unsafe { ffi::sqlite3_free(memory) };
 }
 
-/// Runs `work` while nobody can have random numbers of SQLite's.
+/// Runs `work` while holding the lock of SQLite's random number generator.
 #[cfg(test)]
 pub(crate) fn without_sqlites_chance<T>(work: impl FnOnce() -> T) -> T {
     struct Entered(*mut ffi::sqlite3_mutex);

@@ -1,19 +1,20 @@
-//! A limit on the heap that SQLite takes for one connection.
+//! Limits the heap that SQLite uses for one connection.
 //!
-//! SQLite's own limits are for the process (`sqlite3_hard_heap_limit64`) or for one value
-//! (`SQLITE_LIMIT_LENGTH`): a statement with a thousand large values, or a transaction with millions of changed
-//! pages, passes them. So SQLite gets an allocator of ours once, before it starts: while a connection runs on
-//! a thread ([`Metered`]), what is allocated there counts for it, and past its limit SQLite gets no memory,
-//! which it answers with `SQLITE_NOMEM` and a rollback.
+//! SQLite's own limits apply to the process (`sqlite3_hard_heap_limit64`) or to one value
+//! (`SQLITE_LIMIT_LENGTH`). They do not stop a statement with a thousand large values, or a transaction with
+//! millions of changed pages. This module therefore installs an allocator before SQLite starts. While a
+//! connection runs on a thread ([`Metered`]), allocations there are charged to its [`Meter`]. Beyond the
+//! limit they fail, and SQLite returns `SQLITE_NOMEM` and rolls back.
 //!
-//! Many connections at their limits would still fill the node. So past [`FREE`] a connection's heap counts for the database and
-//! for the node too, whose shares are looked at in steps of [`CHUNK_BYTES`], not at each allocation.
+//! Many connections at their limits could still fill the node. Heap beyond [`FREE`] is therefore also charged
+//! to the quotas of the database and the node, in steps of [`CHUNK_BYTES`].
 //!
-//! The allocator is also the only place that SQLite comes by while it prepares a statement. Its limits on depth hold for each expression and
-//! each compound, and multiply through nested ones; so here it is stopped where it has gone too deep into the stack, or goes on long after its time.
+//! The allocator is also the only callback that SQLite reliably reaches while it prepares a statement.
+//! SQLite's depth limits apply per expression and per compound, and multiply when those are nested. So the
+//! allocator also refuses memory when the stack is too deep, or when a statement runs long past its deadline.
 //!
-//! What a connection frees while another one runs on the thread would count wrongly; SQLite shares no memory
-//! between connections here (no shared cache, one page cache each), so that does not happen.
+//! Memory that one connection frees while another runs on the thread would be miscounted. That cannot happen,
+//! because connections share no memory: the shared cache is off, and each has its own page cache.
 
 #![allow(unsafe_code, reason = "an allocator for SQLite is made of C functions")]
 
@@ -28,8 +29,8 @@ use std::ptr;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// Pages that a connection's cache gets at its opening. SQLite's 20 are 88 KiB, of which a small database uses
-/// little, and thousands of them are open on a node.
+/// Pages that a connection's cache gets at its opening. SQLite's 20 are 88 KiB, of which a small database
+/// uses little, and thousands of them are open on a node.
 const PAGES_AT_ONCE: c_int = 0;
 
 /// Bytes of a slot of the memory that each connection has for small things of its own, as SQLite's default.
@@ -41,38 +42,40 @@ const LOOKASIDE_SLOTS: c_int = 4;
 /// What each connection may have whatever the others take, so that small statements always run.
 const FREE: i64 = 4 << 20;
 
-/// Beyond that it takes so much at a time of what it shares with others.
+/// Beyond [`FREE`], a connection takes from the shared quota in steps of this size.
 const CHUNK_BYTES: i64 = 4 << 20;
 
-/// Stack of a thread on which a connection runs that is not brief. Some of SQLite's recursions allocate nothing, and are stopped only by
-/// the next one that does: so it may use a small part. Pages that it does not touch take no memory.
+/// The stack size of a thread that runs blocking statements. SQLite may use only a small part, because some
+/// of its recursions allocate nothing and are stopped only by a later allocation. Untouched pages take no
+/// memory.
 pub const STACK_BYTES: usize = 64 << 20;
 
-/// Below so much stack SQLite gets no memory.
+/// The stack depth beyond which SQLite gets no memory.
 const DEPTH_MAX: usize = STACK_BYTES / 32;
 
-/// The same where it is to be brief, on threads with Rust's 2 MiB.
+/// The same for inline statements, which run on threads with Rust's default stack of 2 MiB.
 const INLINE_DEPTH_MAX: usize = 128 << 10;
 
-/// Allocations between two looks at the clock: more than most statements need.
+/// Allocations between two deadline checks: more than most statements need.
 const CHECK_INTERVAL: u32 = 256;
 
-/// Looks that a statement gets after its time. One that runs is mostly interrupted before, which unlike a lack of memory leaves a reader
-/// its transaction.
+/// Deadline checks that an overdue statement survives. A running statement is usually interrupted first,
+/// which is better: unlike a failed allocation, an interrupt leaves a reader's transaction open.
 const LATE_CHECKS_MAX: u32 = 16;
 
-/// The first allocation of each second is a look too, and of those it gets so many: between two allocations may be a call that takes seconds.
+/// The first allocation in each second checks the deadline too, because a call between two allocations can
+/// take seconds. An overdue statement survives this many of those checks.
 const LATE_SECONDS_MAX: u32 = 2;
 
 thread_local! {
-    /// Who pays for what SQLite allocates on this thread; null for nobody.
+    /// The meter that is charged for SQLite's allocations on this thread, or null.
     static PAYER: Cell<*const Meter> = const { Cell::new(ptr::null()) };
 }
 
 /// Heap of one connection.
 pub(super) struct Meter {
     limit: i64,
-    /// What it takes beyond [`FREE`] is of this.
+    /// The quota for its heap beyond [`FREE`].
     shared: Option<Arc<Quota>>,
     /// Bytes that it may use without asking for more. Written as `used` is.
     granted: AtomicI64,
@@ -82,13 +85,13 @@ pub(super) struct Meter {
     /// Where the stack was when the connection began to run.
     stack_top: AtomicUsize,
     depth_max: AtomicUsize,
-    /// Whether the time of what runs is over.
+    /// Whether the running statement is past its deadline.
     is_late: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
-    /// Since the connection began to run, or the last look that found it in time.
+    /// Allocations since the connection began to run, or since the last check before the deadline.
     allocations: AtomicU32,
     /// Seconds in which it allocated since then.
     late_seconds: AtomicU32,
-    /// That of the last look.
+    /// The second of the last deadline check.
     second: AtomicI64,
 }
 
@@ -98,7 +101,8 @@ fn stack_address() -> usize {
     ptr::from_ref(std::hint::black_box(&local)).addr()
 }
 
-/// Reads a flag and clears it. Each statement asks several that are hardly ever set, and a load is cheaper than an exchange.
+/// Reads and clears a flag. Each statement reads several that are rarely set, and a load is cheaper than a
+/// swap.
 pub(super) fn take_flag(flag: &AtomicBool) -> bool {
     flag.load(Ordering::Relaxed) && flag.swap(false, Ordering::Relaxed)
 }
@@ -125,9 +129,10 @@ impl Meter {
         self.is_late.get_or_init(|| Box::new(is_late));
     }
 
-    /// INVARIANT: preparing ends with the statement's time, also where SQLite does it anew inside of a step. Tested by
-    /// `what_takes_long_to_prepare_ends_with_its_time`.
-    /// INVARIANT: so do slow calls in a row that allocate. SQLite looks at no clock between them. Tested by `slow_calls_in_a_row_end_with_their_time`.
+    /// INVARIANT: preparing stops at the statement's deadline, even when SQLite prepares again during a step.
+    /// Tested by `what_takes_long_to_prepare_ends_with_its_time`.
+    /// INVARIANT: so does a series of slow calls that allocate, between which SQLite checks no deadline.
+    /// Tested by `slow_calls_in_a_row_end_with_their_time`.
     fn is_overdue(&self, second: i64) -> bool {
         let allocations = self.allocations.load(Ordering::Relaxed).wrapping_add(1);
         self.allocations.store(allocations, Ordering::Relaxed);
@@ -150,13 +155,14 @@ impl Meter {
         self.late_seconds.store(0, Ordering::Relaxed);
     }
 
-    /// Whether it runs on a thread that has not [`STACK_BYTES`].
+    /// Sets whether the connection runs inline, on a thread with less stack than [`STACK_BYTES`].
     pub(super) fn set_inline(&self, is_inline: bool) {
         let most = if is_inline { INLINE_DEPTH_MAX } else { DEPTH_MAX };
         self.depth_max.store(most, Ordering::Relaxed);
     }
 
-    /// INVARIANT: no statement overflows the stack, which would end the process. Tested by `what_nests_too_deeply_is_an_error`.
+    /// INVARIANT: no statement overflows the stack, which would abort the process. Tested by
+    /// `what_nests_too_deeply_is_an_error`.
     fn is_too_deep(&self) -> bool {
         let depth = self
             .stack_top
@@ -187,7 +193,7 @@ impl Meter {
         fits
     }
 
-    /// Takes as many steps as `needed` bytes need; false if the others left too little.
+    /// Takes enough chunks from the shared quota for `needed` bytes. Returns false if it has too few left.
     fn reserve_chunks(&self, needed: i64) -> bool {
         let granted = self.granted.load(Ordering::Relaxed);
         let more = (needed - granted + CHUNK_BYTES - 1) / CHUNK_BYTES * CHUNK_BYTES;
@@ -206,7 +212,8 @@ impl Meter {
         }
     }
 
-    /// All but one step more than `used` needs, so that who frees and allocates by turns does not ask each time.
+    /// Returns unused chunks to the shared quota. One is kept, so that alternating frees and allocations stay
+    /// cheap.
     fn release_chunks(&self, used: i64) {
         let granted = self.granted.load(Ordering::Relaxed);
         let spare = (granted - used.max(0)).div_euclid(CHUNK_BYTES) - 1;
@@ -253,7 +260,7 @@ impl Drop for Metered<'_> {
     }
 }
 
-/// Nobody pays for what `work` allocates: it stays when the connection that runs here is closed.
+/// Runs `work` without charging its allocations to a connection, for memory that outlives the current one.
 pub fn for_nobody<R>(work: impl FnOnce() -> R) -> R {
     let _metered = Metered {
         before: PAYER.replace(ptr::null()),
@@ -262,8 +269,8 @@ pub fn for_nobody<R>(work: impl FnOnce() -> R) -> R {
     work()
 }
 
-/// Bytes that a function of ours holds outside of SQLite's heap: they count for the connection too, until this is
-/// dropped, on the same thread.
+/// Bytes that a function of ours holds outside of SQLite's heap: they count for the connection too, until
+/// this is dropped, on the same thread.
 #[derive(Debug, Default)]
 pub struct Held {
     bytes: i64,
@@ -290,8 +297,8 @@ impl Drop for Held {
     }
 }
 
-/// Gives SQLite its allocator. Must come before anything else that uses SQLite in this process, and once; answers
-/// false if SQLite had already started, and then nothing is limited.
+/// Installs the allocator. It must be called once, before any other use of SQLite in the process. Returns
+/// false if SQLite had already started, in which case nothing is limited.
 pub(super) fn install() -> bool {
     let metered = sqlite3_mem_methods {
         xMalloc: Some(metered_malloc),
@@ -303,8 +310,8 @@ pub(super) fn install() -> bool {
         xShutdown: Some(allocator::shutdown),
         pAppData: ptr::null_mut(),
     };
-    // SAFETY: SQLite copies the struct. It refuses (MISUSE) if it has started, when memory of another allocator
-    // may be in use. The other two take numbers only, and no memory.
+    // SAFETY: SQLite copies the struct. It refuses (MISUSE) if it has started, when memory of another
+    // allocator may be in use. The other two take numbers only, and no memory.
     unsafe {
         ffi::sqlite3_config(ffi::SQLITE_CONFIG_MALLOC, &raw const metered) == ffi::SQLITE_OK
             && ffi::sqlite3_config(
@@ -324,7 +331,8 @@ fn with_payer<R>(nobody: R, work: impl FnOnce(&Meter) -> R) -> R {
     if payer.is_null() {
         return nobody;
     }
-    // SAFETY: `Metered` put it there, borrows the meter for as long as it lives, and takes it away when dropped.
+    // SAFETY: `Metered` put it there, borrows the meter for as long as it lives, and takes it away when
+    // dropped.
     work(unsafe { &*payer })
 }
 

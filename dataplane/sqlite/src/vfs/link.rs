@@ -1,7 +1,7 @@
-//! What a connection and its file tell each other: the backend, limits, and why something was refused.
+//! [`Link`] is the state that a connection shares with its VFS file: the backend, limits and the last error.
 //!
-//! SQLite passes only a number from the file to the caller. The reason behind it is kept here as a
-//! [`Fault`], and `sql::Error` reads it.
+//! SQLite passes only an error code from the file to the caller. The link keeps the cause as a [`Fault`],
+//! from which `sql::Error` is built.
 
 use super::heap::{Meter, Metered, take_flag};
 use super::{Backend, Quota, ReadError, Refusal, TempSpace};
@@ -16,7 +16,7 @@ thread_local! {
     static CURRENT: RefCell<Option<Arc<Link>>> = const { RefCell::new(None) };
 }
 
-/// Why the file answered with an error.
+/// Why a VFS call failed.
 #[derive(Clone, Debug)]
 pub enum Fault {
     /// A page or a version could not be read.
@@ -100,12 +100,13 @@ impl Link {
         work()
     }
 
-    /// After every few pages `ends` is asked whether the next read is to fail with `SQLITE_INTERRUPT`. The first one that is given stays.
+    /// Sets a callback that is called every few pages. If it returns true, the read fails with
+    /// `SQLITE_INTERRUPT`. Only the first callback is kept.
     pub fn watch_reads(&self, ends: impl Fn() -> bool + Send + Sync + 'static) {
         self.ends_reads.get_or_init(|| Box::new(ends));
     }
 
-    /// What goes on to allocate while `is_late` holds soon gets no memory, unless it has committed.
+    /// Makes allocations fail soon after `is_late` becomes true, unless the statement has committed.
     pub fn watch_heap(self: &Arc<Link>, is_late: impl Fn() -> bool + Send + Sync + 'static) {
         let link = Arc::downgrade(self);
         self.meter
@@ -150,12 +151,12 @@ impl Link {
         self.meter.used()
     }
 
-    /// It may write, once it has the writer's turn.
+    /// Whether the connection may write, but does not hold the write lock.
     pub fn lacks_write_lock(&self) -> bool {
         !self.is_read_only() && self.backend.lacks_turn()
     }
 
-    /// Notes the refusal that the file would give to a write without the turn.
+    /// Records the refusal that the VFS would give to a write without the write lock.
     pub fn request_write_lock(&self) {
         self.set_fault(Fault::Refused(Refusal::NoTurn));
     }
@@ -205,17 +206,17 @@ impl Link {
         self.read_only.load(Ordering::Relaxed)
     }
 
-    /// The running statement takes longer than it may here.
+    /// Records that the running statement cannot run inline.
     pub fn set_needs_blocking(&self) {
         self.needs_blocking.store(true, Ordering::Relaxed);
     }
 
-    /// The last statement was ended because it must not take long here.
+    /// Whether the last statement was aborted because it cannot run inline.
     pub fn needs_blocking(&self) -> bool {
         self.needs_blocking.load(Ordering::Relaxed)
     }
 
-    /// True if the last statement was ended because it must not take long here; reading it clears it.
+    /// Like [`Link::needs_blocking`], and clears the flag.
     pub fn take_needs_blocking(&self) -> bool {
         take_flag(&self.needs_blocking)
     }
@@ -261,7 +262,8 @@ impl Link {
         self.busy_timeout_ms.load(Ordering::Relaxed)
     }
 
-    /// Keeps what `PRAGMA busy_timeout` is set to. It has no effect: nobody waits for locks here.
+    /// Stores the value of `PRAGMA busy_timeout`. It has no effect, because SQLite never waits for locks
+    /// here.
     pub fn set_busy_timeout_ms(&self, milliseconds: u32) {
         self.busy_timeout_ms.store(milliseconds, Ordering::Relaxed);
     }

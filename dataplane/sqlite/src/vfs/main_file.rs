@@ -1,7 +1,8 @@
-//! The database file as SQLite sees it: reads from the pinned view, locks, and the batch of a commit.
+//! The database file as SQLite sees it. [`MainFile`] reads from the pinned view and collects a commit's
+//! batch.
 //!
-//! States: unlocked → shared (a view is pinned) → reserved (the backend's turn) → exclusive; a batch is open
-//! only between BEGIN and COMMIT or ROLLBACK_ATOMIC_WRITE, in the exclusive state.
+//! The lock states are unlocked → shared (a view is pinned) → reserved (the backend's write lock is held) →
+//! exclusive. A batch is open only in the exclusive state, from BEGIN_ATOMIC_WRITE to its commit or rollback.
 
 use super::link::{Fault, Link};
 use super::{Batch, Refusal, View};
@@ -29,7 +30,7 @@ struct Pinned {
     reads: Cell<u64>,
 }
 
-/// Pages between two looks at the clock: more than a short transaction reads.
+/// Page reads between two deadline checks: more than a short transaction needs.
 const READS_BETWEEN_CHECKS: u64 = 16;
 
 /// Pages between BEGIN and COMMIT_ATOMIC_WRITE.
@@ -66,7 +67,7 @@ impl MainFile {
         &self.link
     }
 
-    /// Fills `out`; bytes past the end are zeros and answered with SHORT_READ.
+    /// Fills `out`. A read past the end yields zeros and SHORT_READ.
     pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), c_int> {
         match &self.pinned {
             Some(pinned) => self.read_from(pinned, offset, out),
@@ -85,7 +86,7 @@ impl MainFile {
             return Err(self.fault(Fault::Interrupted, ffi::SQLITE_INTERRUPT));
         }
         let mut done = 0;
-        // One page, unless the connection still believes in a smaller or larger page size.
+        // The read covers one page, unless the connection still assumes a different page size.
         while done < out.len() {
             let at = offset + done as u64;
             let within = (at % u64::from(size.bytes())) as usize;
@@ -137,7 +138,7 @@ impl MainFile {
         Ok(())
     }
 
-    /// Cutting the file: its size is in page 1, so that only the size it has makes sense.
+    /// Accepts only a truncation to the current size, because page 1 determines the size of the file.
     pub(super) fn truncate(&self, size: u64) -> Result<(), c_int> {
         if self.size()? == size {
             return Ok(());

@@ -1,9 +1,11 @@
-//! Auxiliary functions of FTS5 in the place of its own: what a query found in a row, for safe code.
+//! A safe interface for replacing FTS5's auxiliary functions.
 //!
-//! FTS5 looks for a function of a name among those that were added last, so its own are not reached any more. What
-//! such a function does is safe code elsewhere ([`Auxiliary::run`]).
+//! Orion runs FTS5's own functions. This module remains only because it is part of the released API.
 //!
-//! INVARIANT: no panic of a function crosses into SQLite, as in `function`.
+//! FTS5 prefers the most recently added function of a name, so a replacement hides the built-in one. Its
+//! logic is safe code ([`Auxiliary::run`]), which reads a row's matches from [`FoundRow`].
+//!
+//! INVARIANT: a function's panic never unwinds into SQLite, as in `function`.
 
 #![allow(unsafe_code, reason = "FTS5's C interface of auxiliary functions")]
 
@@ -96,9 +98,9 @@ impl<'a> FoundRow<'a> {
         unsafe { self.api.xPhraseSize.expect(OWN)(self.context, phrase) }
     }
 
-    /// Tells where a phrase was found in the row, in the order of columns and tokens.
+    /// Calls `each` for every match of a phrase in the row, ordered by column and token.
     ///
-    /// FTS5 has a list of all matches too (`xInst`), but for each of them it looks at all phrases.
+    /// FTS5 also has a list of all matches (`xInst`), but it scans all phrases for each entry.
     pub fn matches(
         &self,
         phrase: c_int,
@@ -154,7 +156,7 @@ impl<'a> FoundRow<'a> {
         Ok(count)
     }
 
-    /// Tells each row of the table that has the phrase.
+    /// Calls `each` for every row of the table that contains the phrase.
     pub fn rows_with(
         &self,
         phrase: c_int,
@@ -174,8 +176,8 @@ impl<'a> FoundRow<'a> {
 
     /// What the function keeps from row to row of a query; made at the first.
     pub fn kept<T: Any>(&self, make: impl FnOnce() -> Result<T, Failure>) -> Result<&T, Failure> {
-        // SAFETY: FTS5 gives back what this function set for the query, a box with a box, which lives until the query
-        // ends, or nothing.
+        // SAFETY: FTS5 gives back what this function set for the query, a box with a box, which lives until
+        // the query ends, or nothing.
         unsafe {
             let mut kept = self.api.xGetAuxdata.expect(OWN)(self.context, 0);
             if kept.is_null() {
@@ -204,7 +206,8 @@ impl<'a> FoundRow<'a> {
     /// The text of a column; `None` if the table keeps none.
     pub fn column(&self, column: c_int) -> Result<Option<&'a [u8]>, Failure> {
         let (mut start, mut length) = (ptr::null(), 0);
-        // SAFETY: as above; the text stays as long as FTS5's cursor stands on the row, which outlives the call.
+        // SAFETY: as above; the text stays as long as FTS5's cursor stands on the row, which outlives the
+        // call.
         unsafe {
             done(self.api.xColumnText.expect(OWN)(
                 self.context,
@@ -216,7 +219,7 @@ impl<'a> FoundRow<'a> {
         }
     }
 
-    /// Tells the tokens of a column's text, in their order: where each begins and ends. Synonyms are left out.
+    /// Calls `each` with the start and end of every token of a column's text, in order. Synonyms are skipped.
     pub fn tokens(
         &self,
         column: c_int,
@@ -266,7 +269,7 @@ unsafe fn bytes<'a>(start: *const c_char, length: c_int) -> Option<&'a [u8]> {
     (!start.is_null()).then(|| unsafe { slice::from_raw_parts(start.cast(), length) })
 }
 
-/// Who hears of tokens or rows.
+/// The callback for tokens or rows, and its first failure.
 struct Listener<'l> {
     each: &'l mut dyn FnMut(usize, usize) -> Result<(), Failure>,
     failure: Option<Failure>,
@@ -284,7 +287,7 @@ impl Listener<'_> {
         }
     }
 
-    /// What came of it, where FTS5 answers with `code`.
+    /// The outcome, given FTS5's return `code`.
     fn end(self, code: c_int) -> Result<(), Failure> {
         match self.failure {
             Some(failure) => Err(failure),
@@ -406,8 +409,8 @@ unsafe extern "C" fn run(
     count: c_int,
     values: *mut *mut ffi::sqlite3_value,
 ) {
-    // SAFETY: FTS5 calls it with its interface, the data of the function that `add_auxiliaries` made, and `count`
-    // values; all of them outlive the call.
+    // SAFETY: FTS5 calls it with its interface, the data of the function that `add_auxiliaries` made, and
+    // `count` values; all of them outlive the call.
     unsafe {
         let bound = &*(*api).xUserData.expect(OWN)(fts).cast_const().cast::<Bound>();
         let values = match usize::try_from(count) {

@@ -1,5 +1,5 @@
-//! A backend in memory for tests: every version of a database, pending ones that only writers see, and
-//! refusals and faults that a test asks for.
+//! An in-memory backend for tests. [`Memory`] holds the versions of a database, including pending ones that
+//! only writers see. A test can inject refusals and read faults.
 
 use super::{Backend, Batch, ReadError, Refusal, View};
 use orion_core::page::{Extent, Image, PageNo};
@@ -69,7 +69,7 @@ impl Memory {
         self.backend(true)
     }
 
-    /// A backend that reads the newest durable version and has no turn.
+    /// A backend that reads the newest durable version and never gets the write lock.
     pub fn reader(&self) -> Arc<dyn Backend> {
         self.backend(false)
     }
@@ -141,7 +141,7 @@ impl Memory {
         std::mem::take(&mut self.state.lock().batches)
     }
 
-    /// Some connection holds the turn.
+    /// Whether a connection holds the write lock.
     pub fn is_reserved(&self) -> bool {
         self.state.lock().reserved
     }

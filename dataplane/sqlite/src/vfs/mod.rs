@@ -1,30 +1,29 @@
-//! The SQLite VFS: SQLite reads pages of one pinned version and hands over exactly the pages that a
+//! The SQLite VFS. SQLite reads the pages of one pinned version, and hands over exactly the pages that a
 //! transaction changed.
 //!
-//! A connection is opened through [`open`] with a [`Link`], which names its [`Backend`] and its limits. The
-//! way of the link to the file: a token in a registry, taken out when SQLite opens the file, so that no SQL
-//! text can name another connection's database.
+//! [`open`] opens a connection with a [`Link`], which holds its [`Backend`] and limits. The link reaches the
+//! file through a single-use token in a registry, so that no SQL text can name another connection's database.
 //!
-//! Life of a write:
-//! 1. `xLock(SHARED)` asks the backend for a [`View`] and pins it; every read is from that view.
-//! 2. `xLock(RESERVED)` is `Backend::reserve`; refused with BUSY_SNAPSHOT, READONLY or FULL.
-//! 3. The pager keeps changed pages in memory (`cache_spill=OFF`) and their originals too
-//!    (`journal_mode=MEMORY`). At commit it finds `SQLITE_IOCAP_BATCH_ATOMIC` and an in-memory journal:
-//!    `BEGIN_ATOMIC_WRITE`, one `xWrite` per changed page, `COMMIT_ATOMIC_WRITE`.
-//! 4. `COMMIT_ATOMIC_WRITE` is `Backend::commit` with one [`Batch`]; the view that comes back is read from
-//!    then on, until the lock is given back.
+//! A write has four steps:
+//! 1. `xLock(SHARED)` gets a [`View`] from the backend and pins it. All reads use that view.
+//! 2. `xLock(RESERVED)` calls `Backend::reserve`, which may refuse with BUSY_SNAPSHOT, READONLY or FULL.
+//! 3. The pager keeps changed pages (`cache_spill=OFF`) and their originals (`journal_mode=MEMORY`) in
+//!    memory. The file reports `SQLITE_IOCAP_BATCH_ATOMIC`, so a commit is `BEGIN_ATOMIC_WRITE`, one `xWrite`
+//!    per changed page, and `COMMIT_ATOMIC_WRITE`.
+//! 4. `COMMIT_ATOMIC_WRITE` calls `Backend::commit` with one [`Batch`]. Reads use the returned view until the
+//!    lock is released.
 //!
-//! INVARIANT: nothing changes a database but a batch. A write outside of one is refused, journals and WAL
-//! files cannot be opened, and the pragmas that would lead there are refused (`pragma`). Tested by
+//! INVARIANT: only a batch changes a database. A write outside a batch is refused, journals and WAL files
+//! cannot be opened, and pragmas that would need them are refused (`pragma`). Tested by
 //! `a_write_outside_of_a_batch_is_refused`.
-//! INVARIANT: a refused batch answers with a code after which SQLite rolls back (FULL, BUSY_SNAPSHOT,
-//! READONLY, ABORT), never with an IOERR (SQLite would write past the batch), never with plain BUSY (an
-//! explicit COMMIT would stay open).
-//! INVARIANT: no panic crosses into SQLite: it becomes an error and the connection is poisoned.
+//! INVARIANT: a refused batch returns a code after which SQLite rolls back (FULL, BUSY_SNAPSHOT, READONLY,
+//! ABORT). It never returns an IOERR, after which SQLite would write outside the batch. It never returns
+//! plain BUSY, which would leave the transaction open after a COMMIT.
+//! INVARIANT: no panic unwinds into SQLite. A panic becomes an error and poisons the connection.
 //!
-//! Modules: `main_file`, `temp_file`, `pragma`, `quota` and `link` are safe code that decides; `ffi`,
-//! `allocator`,
-//! `control`, `counters`, `function`, `heap`, `matches` and `table` speak C, and are the only unsafe code of the product.
+//! `main_file`, `temp_file`, `pragma`, `quota` and `link` are safe code and make the decisions. `ffi`,
+//! `allocator`, `control`, `counters`, `function`, `heap`, `matches` and `table` use the C interface, and are
+//! the only unsafe code of the product.
 
 mod allocator;
 mod control;
@@ -60,8 +59,9 @@ pub use quota::{Quota, TempSpace};
 pub use registry::open;
 pub use table::{Rows, Table, add_table};
 
-/// Starts SQLite with the VFS and the heap limit. Before anything else uses SQLite in this process; [`open`] does
-/// it too. False if SQLite had already started, so that the heap of a connection is not limited.
+/// Starts SQLite with the VFS and the heap limit. It must be called before any other use of SQLite in the
+/// process, and [`open`] calls it too. Returns false if SQLite had already started, in which case the heap is
+/// not limited.
 pub fn start() -> rusqlite::Result<bool> {
     ffi::register()
 }

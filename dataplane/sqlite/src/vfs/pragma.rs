@@ -1,10 +1,11 @@
-//! Which pragmas the file refuses or answers itself. Pure.
+//! Decides which pragmas the VFS refuses or handles itself. This module does no I/O.
 //!
-//! Refused is what would make SQLite write outside of a batch or keep unbounded pages on the heap. Clients do not
-//! get that far: `sql::pragmas` takes such a wish without effect before SQLite asks the file. A page size that
-//! comes too late and a cache that is too large are ignored here. Values are compared with the few spellings that
-//! SQLite is known to take; anything else is refused, because SQLite's own parsing is lenient (`synchronous=256`
-//! means OFF).
+//! The VFS refuses settings that would make SQLite write outside a batch, or keep an unbounded number of
+//! pages on the heap. Clients never get that far, because `sql::pragmas` ignores such settings first. The VFS
+//! ignores a page size that comes too late and a cache size that is too large.
+//!
+//! Values must match a few known spellings, because SQLite's own parsing is lenient: `synchronous=256` means
+//! OFF.
 
 /// What to do with a pragma.
 #[derive(Debug, PartialEq, Eq)]
@@ -15,7 +16,7 @@ pub(super) enum Answer {
     Refuse(String),
     /// No result, SQLite does nothing.
     Nothing,
-    /// The value is noted, and what holds is the result: `busy_timeout` in milliseconds.
+    /// Stores `busy_timeout` in milliseconds, if a value is given, and returns the current value.
     BusyTimeout(Option<u32>),
 }
 
@@ -78,6 +79,6 @@ fn cache_size(value: &str, known: &Known) -> Answer {
     if bytes <= known.cache_bytes {
         return Answer::Pass;
     }
-    // A larger wish is not an error: the shared page cache below serves what does not fit here.
+    // A larger request is not an error: the shared page cache serves the pages that do not fit here.
     Answer::Nothing
 }

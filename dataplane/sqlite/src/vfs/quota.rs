@@ -1,5 +1,7 @@
-//! How many bytes temporary files, or SQLite's heap, may take, and how many such files there may be: per connection, database and node, each a counter with a limit
-//! and a parent that counts too.
+//! Hierarchical quotas for SQLite's heap, and for the size and number of temporary files.
+//!
+//! A [`Quota`] is a counter with a limit. Usage also counts against its parents, so that one charge covers
+//! the connection, the database and the node.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,7 +25,7 @@ impl Quota {
         })
     }
 
-    /// The most.
+    /// The limit.
     pub fn limit(&self) -> u64 {
         self.limit
     }
@@ -33,7 +35,7 @@ impl Quota {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// Counts `bytes` here and above, or nowhere and answers false.
+    /// Charges `bytes` to this quota and all its parents. If one is full, charges nothing and returns false.
     pub fn grow(&self, bytes: u64) -> bool {
         let fits = |used: u64| used.checked_add(bytes).filter(|sum| *sum <= self.limit);
         if self
@@ -66,6 +68,7 @@ pub struct TempSpace {
     pub directory: PathBuf,
     /// The connection's quota.
     pub quota: Arc<Quota>,
-    /// Of their number: each has a descriptor, and one statement can have thousands of sorters.
+    /// The quota for the number of files. Each takes a descriptor, and one statement can have thousands of
+    /// sorters.
     pub files: Arc<Quota>,
 }

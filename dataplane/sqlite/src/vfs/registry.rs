@@ -1,4 +1,5 @@
-//! Opening a connection: the link waits under a token until SQLite opens the file of that name.
+//! Opens connections. SQLite passes only a file name to the VFS, so the [`Link`] is registered under a token
+//! that serves as that name.
 
 use super::ffi;
 use super::link::Link;

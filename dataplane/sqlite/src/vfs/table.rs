@@ -1,10 +1,10 @@
-//! Read-only tables whose rows come from the service itself: SQLite virtual tables over a function.
+//! Read-only virtual tables whose rows come from a function of the service.
 //!
-//! Each scan takes the rows once, when it begins, so that one scan sees one moment. Eponymous only: no text
-//! can create or drop one, and a schema never names one.
+//! A scan fetches all rows when it begins, so it sees a consistent snapshot. The tables are eponymous-only:
+//! SQL cannot create or drop them, and they never appear in a schema.
 //!
-//! INVARIANT: no panic of a row source crosses into SQLite; it ends the statement with an error.
-//! LIMIT: the rows of a scan are held outside of the connection's heap limit; the source bounds them.
+//! INVARIANT: a panic of a row source never unwinds into SQLite. It ends the statement with an error.
+//! LIMIT: a scan's rows do not count towards the connection's heap limit, so the source must bound them.
 
 #![allow(unsafe_code, reason = "rusqlite's traits of virtual tables are unsafe")]
 

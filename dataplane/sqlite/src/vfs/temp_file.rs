@@ -1,6 +1,6 @@
-//! A temporary file: TEMP tables, large sorts, VACUUM's copy. Local, without a name, counted in a quota.
+//! Temporary files for TEMP tables, large sorts and VACUUM's copy. They are local and count towards a quota.
 //!
-//! CRASH: nothing is left behind, the file has no name.
+//! CRASH: the files have no name, so nothing is left behind.
 
 use super::link::{Fault, Link};
 use super::quota::Quota;

@@ -1,4 +1,4 @@
-//! Laws of the VFS's own parts, without the SQL layer: what SQLite would only do if it broke its word.
+//! Tests of the VFS without the SQL layer, including calls that a correct SQLite never makes.
 
 use super::link::{Fault, Link, Settings};
 use super::main_file::MainFile;

@@ -8,9 +8,9 @@
 //! - `random` and `randomblob` (`random`) avoid a lock that all connections share.
 //!
 //! LIMIT: other functions also take the product of two lengths, and cannot be interrupted: `LIKE`, `GLOB`,
-//! `trim`, `unhex`, `json_patch`, FTS5's `bm25`, `highlight` and `snippet`, and FTS4's `matchinfo`. With values
-//! of many megabytes a call can run for hours. The engine gives up on such a statement and isolates its thread
-//! (see "stuck statements" in `database`).
+//! `trim`, `unhex`, `json_patch`, FTS5's `bm25`, `highlight` and `snippet`, and FTS4's `matchinfo`. With
+//! values of many megabytes a call can run for hours. The engine gives up on such a statement and isolates
+//! its thread (see "stuck statements" in the `database` module of `orion-engine`).
 
 mod own;
 pub(super) mod polygons;
@@ -22,7 +22,8 @@ use crate::vfs::{self, Answers, Call, Failure, Function, IsOver, Reads};
 use rusqlite::Connection;
 use std::sync::Arc;
 
-/// SQLite is built without it. Only a function that is there comes before the policy, which says that it is denied.
+/// A stub, because SQLite is built without this function. The authorizer can deny only a function that
+/// exists.
 static LOAD_EXTENSION: Function = Function {
     name: c"load_extension",
     arguments: -1,
@@ -54,10 +55,10 @@ fn is_over(watch: &Arc<Watch>) -> Arc<IsOver> {
     Arc::new(move || watch.is_over())
 }
 
-/// Steps of a function between two looks at the clock: about 100 µs.
+/// Steps of a function between two deadline checks: about 100 µs.
 const STEPS_BETWEEN_CHECKS: usize = 1 << 14;
 
-/// Counts steps, and looks at the clock now and then.
+/// Counts a function's steps and checks the deadline periodically.
 struct Steps<'a> {
     call: &'a Call<'a>,
     left: usize,
@@ -81,7 +82,7 @@ impl<'a> Steps<'a> {
     }
 }
 
-/// A byte that goes on with a character of UTF-8.
+/// Whether this is a UTF-8 continuation byte.
 fn is_continuation(byte: u8) -> bool {
     byte & 0xc0 == 0x80
 }

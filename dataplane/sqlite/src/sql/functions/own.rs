@@ -1,7 +1,7 @@
-//! SQLite's own functions, for those that took their place and still need them.
+//! Lets a replacement function call the SQLite built-in that it replaced.
 //!
-//! Each thread that asks has a connection in memory for it, on which nothing was replaced. It is made when it is first
-//! needed, belongs to no database and keeps no data; what an answer takes counts for the connection that runs.
+//! Each thread opens an in-memory connection without replacements on first use. That connection belongs to no
+//! database and keeps no data. The memory for a call is charged to the client's connection.
 
 use crate::vfs::{self, Argument, Call, Failure};
 use rusqlite::limits::Limit;
@@ -9,7 +9,7 @@ use rusqlite::types::{Assign, ToSql, ValueRef};
 use rusqlite::{Connection, Row, ffi, params_from_iter};
 use std::cell::OnceCell;
 
-/// What is asked.
+/// A query that calls one built-in function.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Question(&'static str);
 
@@ -22,7 +22,7 @@ thread_local! {
     static CONNECTION: OnceCell<Connection> = const { OnceCell::new() };
 }
 
-/// Asks, and has the row of the answer read.
+/// Runs the query and passes its row to `read`.
 pub(super) fn ask<R>(
     call: &Call<'_>,
     question: Question,
@@ -48,7 +48,7 @@ pub(super) fn ask<R>(
     })
 }
 
-/// Also prepares what will be asked: later it would count for whoever asks first.
+/// Prepares the queries too, so that their memory is not charged to the first caller.
 fn open() -> rusqlite::Result<Connection> {
     let connection = Connection::open_in_memory()?;
     for question in QUESTIONS {

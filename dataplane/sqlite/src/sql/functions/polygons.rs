@@ -1,10 +1,12 @@
-//! `geopoly_overlap(P, Q)` and `geopoly_within(P, Q)`, of polygons that are not too large.
+//! `geopoly_overlap(P, Q)` and `geopoly_within(P, Q)` with a size limit.
 //!
-//! SQLite's own take up to the square of the corners: 8 s for two polygons of 16,000, days for the largest values. So
-//! larger ones are refused, as values that are too large. A column of a geopoly table as the first argument makes SQLite
-//! take its own functions, whatever is in their place; so a statement that names one of them runs with this limit for
-//! all of its values ([`BYTES_MAX`]). What no statement names, in a CHECK, an index or a generated column, is of
-//! ordinary tables and comes here.
+//! SQLite's versions are quadratic in the number of vertices, and would run for days on the largest values.
+//! These replacements refuse a polygon larger than [`BYTES_MAX`] as too big.
+//!
+//! If the first argument is a column of a geopoly table, SQLite uses its own version regardless. A statement
+//! that names either function therefore runs with [`BYTES_MAX`] as the limit for all its values. Calls that a
+//! statement does not name (in a CHECK, an index or a generated column) are on ordinary tables, and always
+//! reach the replacements.
 
 use super::own::{self, Question};
 use crate::vfs::{Answer, Answers, Argument, Call, Failure, Function, Reads};

@@ -1,11 +1,13 @@
-//! `random()` and `randomblob(N)`, from a generator that each thread has for itself (`rand::rng`: ChaCha12, seeded by the system).
+//! `random()` and `randomblob(N)` from a per-thread generator (`rand::rng`: ChaCha12, seeded by the system).
 //!
-//! SQLite's own share one generator, and one lock, with all connections of the process. Whoever wants a number would wait until another
-//! database's large blob is filled, or until a heavy query has a core again: also on a thread that serves connections, and all of those with it.
+//! SQLite's versions share one generator and one lock across the process. A caller could wait for another
+//! database to fill a large blob, or for a descheduled query that holds the lock. An inline statement would
+//! then stall every connection on its thread.
 //!
-//! INVARIANT: neither takes that lock. Tested by `chance_needs_no_lock_of_all_connections`.
+//! INVARIANT: neither function takes that lock. Tested by `chance_needs_no_lock_of_all_connections`.
 //!
-//! LIMIT: a table whose largest rowid is taken still has new ones from SQLite's generator, eight bytes at a time.
+//! LIMIT: a table that has used the largest rowid still draws new rowids from SQLite's generator, eight bytes
+//! at a time.
 
 use super::Steps;
 use crate::vfs::{Answer, Answers, Argument, Buffer, Call, Failure, Function, Reads};
@@ -16,7 +18,7 @@ pub(super) static RANDOM: Function = Function {
     arguments: 0,
     reads: Reads::Integers,
     answers: Answers::ByChance,
-    // Not the least integer, of which `abs` fails.
+    // Exclude i64::MIN, on which `abs` fails.
     run: |_| Ok(Answer::Integer(rand::random::<i64>().max(-i64::MAX))),
 };
 

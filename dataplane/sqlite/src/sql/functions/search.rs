@@ -1,10 +1,10 @@
-//! `instr(X, Y)` and `replace(X, Y, Z)`, by a search in linear time (two-way, of the crate memchr).
+//! `instr(X, Y)` and `replace(X, Y, Z)` in linear time, using the two-way search of the memchr crate.
 //!
-//! They look at no clock: 32 MiB take some 10 ms.
+//! They do not check the deadline, because 32 MiB take only about 10 ms.
 //!
-//! One answer is not SQLite's: in a database in UTF-16, a blob of one byte (or of a byte order mark) is no text at all, and
-//! SQLite's `instr` then answers where the other text's first NUL is; here an empty text is found at 1, as it is
-//! everywhere else.
+//! One result differs from SQLite's. In a UTF-16 database, a blob of one byte, or of only a byte order mark,
+//! converts to an empty text. SQLite's `instr` then returns the position of the other text's first NUL. This
+//! version returns 1, as for any other empty text.
 
 use crate::vfs::{Answer, Answers, Argument, Buffer, Call, Failure, Function, Reads};
 use memchr::memmem::Finder;
@@ -36,7 +36,7 @@ fn instr<'a>(call: &Call<'a>) -> Result<Answer<'a>, Failure> {
         None => 0,
         Some(0) => 1,
         Some(at) if !is_text => at + 1,
-        // A text is searched from character to character, which none of its continuation bytes begins.
+        // Text is searched by character, and no character starts with a continuation byte.
         Some(_) if super::is_continuation(what[0]) => 0,
         Some(at) => 1 + characters(&within[1..=at]),
     };
@@ -59,7 +59,7 @@ fn replace<'a>(call: &Call<'a>) -> Result<Answer<'a>, Failure> {
     let Argument::Text(with) = with else {
         return Ok(Answer::Null);
     };
-    // SQLite makes room for the text and its terminator first, and that is a value too.
+    // SQLite first allocates the text and its terminator, and applies the value limit to that.
     if text.len() >= call.value_bytes {
         return Err(Failure::TooBig);
     }
@@ -120,7 +120,7 @@ impl Replaced {
     }
 }
 
-/// Up to so many bytes, and for patterns of up to so many, looking at each byte costs less than preparing a search.
+/// Up to these lengths of text and pattern, a bytewise scan is cheaper than building a searcher.
 const SHORT: usize = 4096;
 const NARROW: usize = 8;
 

@@ -1,4 +1,4 @@
-//! What SQL may not do, and what it may although it looks like it.
+//! Tests of what the policy denies, and of similar statements that it allows.
 
 use super::fixture::{error, integer, rows, run, script, text, writer};
 use crate::sql::{Code, Kind};

@@ -1,4 +1,4 @@
-//! A dump makes an equal database.
+//! Tests that restoring a dump recreates the database.
 
 use super::fixture::{assert_sound, budget, error, rows, script, writer};
 use crate::sql::{Args, Budget, Connection, DumpError, Value, dump};

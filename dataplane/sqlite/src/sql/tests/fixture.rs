@@ -1,4 +1,4 @@
-//! What the tests of this module share: connections on a database in memory, and short ways to run SQL.
+//! Test helpers: connections to an in-memory database, and shortcuts to run SQL.
 
 use crate::sql::{Args, Budget, Connection, Error, Limits, Options, Role, StatementResult, Value};
 use crate::vfs::memory::Memory;
@@ -82,7 +82,7 @@ pub(super) fn assert_sound(connection: &mut Connection) {
     assert_eq!(rows(connection, "PRAGMA integrity_check"), [[text("ok")]]);
 }
 
-/// What this thread has had of the processor since: what others took of it says nothing about a statement.
+/// Measures this thread's CPU time, which unlike wall-clock time does not depend on other load.
 pub(super) struct CpuTime(Duration);
 
 impl CpuTime {

@@ -1,4 +1,5 @@
-//! Functions in the place of SQLite's own answer as SQLite's do, and end where those would not.
+//! Tests that the replacement functions return what SQLite's built-ins return, and finish where those would
+//! not.
 
 use super::fixture::{CpuTime, assert_sound, error, integer, rows, run, script, text, writer, writer_with};
 use crate::sql::{Args, Budget, Code, Connection, Kind, Value};
@@ -31,7 +32,7 @@ const CALLS: [&str; 4] = [
     "instr(?1, ?2)",
     "replace(?1, ?2, ?3)",
     "replace(?1, ?2, '')",
-    // Reading an argument leaves it as it was for who reads it next.
+    // Reading an argument must not change it for its next reader.
     "(SELECT instr(x, y) || typeof(x) || typeof(y) || hex(x) || hex(y) FROM (SELECT ?1 AS x, ?2 AS y LIMIT 1))",
 ];
 
@@ -55,7 +56,7 @@ pub(super) fn outcome(connection: &rusqlite::Connection, call: &str, values: &[A
     })
 }
 
-/// The one difference (`sql::functions::search`): less than a character of UTF-16 is searched for in a text.
+/// The one known difference (`sql::functions::search`): the search term is less than one UTF-16 character.
 fn half_a_character(values: &[Any]) -> bool {
     matches!(values, [Any::Text(_) | Any::Other(Stored::Integer(_) | Stored::Real(_)), Any::Other(Stored::Blob(what)), _]
         if what.len() <= 2)
@@ -131,7 +132,7 @@ proptest! {
     }
 }
 
-/// One byte more, and SQLite's own has no room.
+/// With one more byte, SQLite's built-in function exceeds the value limit.
 #[test]
 fn functions_have_the_limits_of_sqlites_own() {
     let (stock, ours) = both_with_values_of(1200);

@@ -351,8 +351,8 @@ fn a_temporary_file_over_its_quota_is_refused() {
     assert_eq!(parent.used(), 0);
 }
 
-/// The heap is limited only if nothing used SQLite before, and other tests of this process do: so this runs in
-/// a process of its own, which `the_heap_of_a_connection_is_limited` starts.
+/// The heap is limited only if nothing used SQLite before, and other tests of this process do: so this runs
+/// in a process of its own, which `the_heap_of_a_connection_is_limited` starts.
 #[test]
 #[ignore = "started by the_heap_of_a_connection_is_limited"]
 fn heap_limit_alone() {
@@ -591,7 +591,7 @@ fn what_takes_long_to_prepare_ends_with_its_time() {
 #[test]
 fn a_text_that_finds_no_memory_on_its_way_out_is_an_error() {
     let (_, mut connection) = writer_with(|limits| limits.heap_bytes = 20 << 20);
-    // There is room for it once.
+    // There is memory for only one copy.
     let text = "CAST(randomblob(12000000) AS TEXT)";
     assert_eq!(integer(&mut connection, &format!("SELECT {text} NOT NULL")), 1);
     let error = error(&mut connection, &format!("SELECT {text}"));
@@ -610,7 +610,7 @@ fn slow_calls_in_a_row_end_with_their_time() {
         &mut connection,
         &format!("CREATE VIRTUAL TABLE f USING fts4; INSERT INTO f VALUES ('{text}')"),
     );
-    // Each `s` allocates once and takes 32 million steps. SQLite itself would do them all, and answer.
+    // Each `s` allocates once and takes 32 million steps. SQLite itself would run them all.
     let calls = |count| {
         format!(
             "SELECT length(matchinfo(f, '{}')) FROM f WHERE f MATCH '{query}'",
@@ -667,7 +667,8 @@ fn an_end_whose_time_is_over_takes_its_transaction_along() {
         ("BEGIN; SAVEPOINT s", "RELEASE s", false),
         ("SAVEPOINT r; SAVEPOINT s", "RELEASE s", false),
     ] {
-        // The terms are written at the end, and in small pages that takes long enough for a look at the clock.
+        // The terms are written at the end. With small pages that takes long enough to reach a deadline
+        // check.
         let (_, mut connection) = writer();
         script(
             &mut connection,
@@ -716,7 +717,8 @@ fn a_read_whose_time_is_over_leaves_its_transaction_open() {
     assert_eq!(integer(&mut connection, "SELECT count(*) FROM t"), 1);
 }
 
-/// What a database in use costs, many of which are open on a node: lookaside, cached pages and statements, schema.
+/// The memory of an active database, of which a node has many: lookaside, cached pages, statements and
+/// schema.
 #[test]
 fn an_idle_connection_holds_little_memory() {
     let (memory, mut writer) = writer();
@@ -763,7 +765,7 @@ fn a_full_text_index_is_never_written_briefly() {
         );
         script(&mut connection, &make);
         let many = "INSERT INTO f WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n LIMIT 2000) SELECT 'a a a a' FROM n";
-        // A merge of two segments makes one that is larger than what is brief.
+        // Merging two segments produces one that exceeds the inline value limit.
         run(&mut connection, many).expect("it has time");
         run(&mut connection, many).expect("it has time");
         let direct = "INSERT INTO f(f) VALUES ('optimize')";
@@ -801,7 +803,7 @@ fn a_full_text_index_is_never_written_briefly() {
     }
 }
 
-/// The plan of a write may depend on a value, and is then made anew for each: that is no module's writing.
+/// SQLite prepares a write again for each value if its plan depends on it. That is not a write by a module.
 #[test]
 fn a_write_that_is_prepared_for_each_value_stays_brief() {
     let (_, mut connection) = writer();
@@ -949,7 +951,8 @@ fn only_the_outermost_release_ends_a_lost_transaction() {
     }
 }
 
-/// With STAT4 each connection would hold whole keys for as long as it lives, and with enough of them none could read its schema.
+/// With STAT4, each connection would keep whole keys in memory. With enough of them, no connection could load
+/// its schema.
 #[test]
 fn statistics_of_large_keys_cost_a_connection_no_memory() {
     let (memory, mut connection) = writer();

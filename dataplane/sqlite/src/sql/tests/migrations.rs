@@ -1,4 +1,4 @@
-//! Another connection changes the schema while a statement is prepared.
+//! Tests of schema changes that another connection makes while a statement is prepared.
 
 use super::fixture::{budget, error, integer, open_writer, run, script, writer};
 use crate::sql::{Connection, Error, Kind, Options, Role};

@@ -1,4 +1,4 @@
-//! Laws of the SQL layer, each on a database in memory.
+//! Tests of the SQL layer, each on an in-memory database.
 
 mod denied;
 mod dump;

@@ -1,4 +1,4 @@
-//! Polygons are compared as SQLite does, up to a size.
+//! Tests that polygon comparisons match SQLite's, up to the size limit.
 
 use super::fixture::{error, integer, rows, run, script, text, writer};
 use super::functions::{Any, outcome, stock};

@@ -1,4 +1,4 @@
-//! PRAGMAs: what they answer and what they leave alone.
+//! Tests of the results and effects of PRAGMAs.
 
 use super::fixture::{budget, error, integer, open_writer, rows, run, script, text, writer};
 use crate::sql::{Code, Connection, Kind, Value};

@@ -1,4 +1,5 @@
-//! Random scripts do on our VFS exactly what they do on stock SQLite, whatever the backend refuses.
+//! Property tests: random scripts behave on Orion's VFS as on stock SQLite, even when the backend refuses
+//! commits.
 
 use super::fixture::{assert_sound, budget, open_reader, open_writer, rows, writer};
 use crate::sql::{Args, Connection};

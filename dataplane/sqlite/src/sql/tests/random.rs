@@ -1,4 +1,4 @@
-//! `random` and `randomblob` are ours, and do what SQLite's do.
+//! Tests that the replacements for `random` and `randomblob` behave like SQLite's.
 
 use super::fixture::{error, integer, script, writer};
 use super::functions::{Any, both_with_values_of, outcome};

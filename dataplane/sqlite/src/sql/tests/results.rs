@@ -1,4 +1,4 @@
-//! Arguments in, rows and codes out.
+//! Tests of argument binding, result rows and error codes.
 
 use super::fixture::{
     budget, error, integer, open_reader, open_writer, rows, run, script, text, writer, writer_with,

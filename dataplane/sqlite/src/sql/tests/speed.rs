@@ -1,4 +1,4 @@
-//! Measurements, not laws: `cargo test --release -- --ignored --nocapture speed`.
+//! Benchmarks, which are ignored by default: `cargo test --release -- --ignored --nocapture speed`.
 
 use super::fixture::{budget, script, writer};
 use crate::sql::{Args, Value};

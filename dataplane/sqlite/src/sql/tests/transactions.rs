@@ -1,4 +1,4 @@
-//! Transactions against a backend that refuses, moves on, or forgets.
+//! Tests of transactions when the backend refuses a commit, advances, or discards pending versions.
 
 use super::fixture::{
     assert_sound, budget, error, integer, open_reader, open_writer, rows, run, script, text, writer,
@@ -265,7 +265,8 @@ fn forgotten_pages_make_reads_right_after_a_discard() {
 
 #[test]
 fn without_forgetting_a_discard_leaves_stale_pages() {
-    // Not a wish but the reason for `forget_cached_pages`: if SQLite ever noticed by itself, it could go.
+    // This documents why `forget_cached_pages` exists. If SQLite ever detects the change itself, it can be
+    // removed.
     let (mut connection, _) = discard_and_replace(false);
     assert_eq!(
         rows(&mut connection, "SELECT b FROM t ORDER BY a"),
@@ -426,7 +427,7 @@ fn a_release_that_cannot_commit_ends_the_transaction() {
     assert_eq!(count(&mut connection), 0);
 }
 
-/// SQLite looks at the clock once more when a statement is over.
+/// SQLite calls the progress handler once more after a statement has finished.
 #[test]
 fn what_is_said_to_have_failed_for_its_time_has_changed_nothing() {
     let (_, mut connection) = writer();
