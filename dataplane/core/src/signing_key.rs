@@ -14,7 +14,7 @@ pub enum KeyError {
     #[error("not an Ed25519 private key in PKCS #8 PEM")]
     Private,
     /// The system gave no randomness.
-    #[error("no key could be made")]
+    #[error("cannot generate a key")]
     Generate,
 }
 

@@ -31,16 +31,16 @@ pub enum FileError {
     },
     /// The file is not valid PEM. The parser's error is omitted: it quotes a line, which may be the whole
     /// key.
-    #[error("{0} is not the PEM that it should be")]
+    #[error("{0} is not a valid PEM file of the expected type")]
     Pem(PathBuf),
     /// It holds no certificate.
     #[error("{0} holds no certificate")]
     Empty(PathBuf),
     /// The certificate has expired.
-    #[error("the certificate in {0} is over, and nobody accepts it: renew it")]
+    #[error("the certificate in {0} has expired: renew it")]
     Over(PathBuf),
     /// The certificate is not valid yet.
-    #[error("the certificate in {0} is not good yet, by this machine's clock")]
+    #[error("the certificate in {0} is not valid yet, according to this machine's clock")]
     Early(PathBuf),
 }
 
@@ -113,7 +113,7 @@ pub async fn follow<E: Error + Send + 'static>(
         let Some(looked) = stop.run_until_cancelled(looking).await else {
             return;
         };
-        let trouble = match looked {
+        let problem = match looked {
             Ok(Ok(is_new)) => {
                 if is_new {
                     tracing::info!("the certificates for {whose} have changed");
@@ -124,10 +124,13 @@ pub async fn follow<E: Error + Send + 'static>(
             // The runtime is shutting down.
             Err(_) => return,
         };
-        if trouble != said && !trouble.is_empty() {
-            tracing::warn!(error = trouble, "the certificates for {whose} stay as they were");
+        if problem != said && !problem.is_empty() {
+            tracing::warn!(
+                error = problem,
+                "cannot reload the certificates for {whose}; keeping the current ones"
+            );
         }
-        said = trouble;
+        said = problem;
     }
 }
 
@@ -143,7 +146,7 @@ mod tests {
         );
         assert_eq!(
             crate::error_chain::text(&error.expect_err("no PEM")),
-            "tls.key is not the PEM that it should be"
+            "tls.key is not a valid PEM file of the expected type"
         );
     }
 }

@@ -44,7 +44,7 @@ pub const GRAIN: u64 = 16 << 10;
 
 /// The pool stayed full until the timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("no room within the time")]
+#[error("timed out waiting for memory")]
 pub struct Full;
 
 /// A memory budget that requests share.

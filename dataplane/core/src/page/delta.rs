@@ -18,7 +18,7 @@ pub struct Delta<'a>(pub &'a [u8]);
 
 /// A difference that cannot be applied: it was damaged, or belongs to another page size.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("page difference is malformed at byte {at}")]
+#[error("page delta is malformed at byte {at}")]
 pub struct DeltaError {
     /// Offset in the encoding at which it stopped making sense.
     pub at: usize,

@@ -12,10 +12,10 @@ const REQUIRED: [&str; 2] = ["ENABLE_BATCH_ATOMIC_WRITE", "TEMP_STORE=1"];
 #[derive(Debug, thiserror::Error)]
 pub enum CompileOptionsError {
     /// Compiled without it.
-    #[error("SQLite was compiled without {0}: build with the bundled SQLite, not that of the system")]
+    #[error("SQLite was compiled without {0}: build with the bundled SQLite, not the system library")]
     Missing(&'static str),
     /// Something used SQLite before this check.
-    #[error("SQLite was already in use, so that its heap cannot be limited")]
+    #[error("cannot limit SQLite's heap because SQLite was already in use")]
     StartedTooEarly,
     /// SQLite does not even run.
     #[error("SQLite does not start")]

@@ -33,7 +33,7 @@ pub enum DumpError {
     #[error("the database could not be read")]
     Sql(#[from] Error),
     /// The receiver failed.
-    #[error("the text could not be written")]
+    #[error("the dump could not be written")]
     Write(#[from] io::Error),
 }
 
@@ -389,7 +389,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             return Ok(());
         };
         let message = format!(
-            "SQLite takes the table {table} for a part of a full-text index, because of its name: rename it before"
+            "SQLite treats the table {table} as part of a full-text index because of its name: rename it first"
         );
         Err(Error::arguments(message))
     }
@@ -403,7 +403,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             return Ok(());
         };
         Err(Error::arguments(format!(
-            "the index {index} is on a table that a virtual table keeps for itself, and cannot be made again: drop it before"
+            "the index {index} is on a shadow table of a virtual table and cannot be recreated: drop it first"
         )))
     }
 
@@ -473,7 +473,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         if is_virtual {
             self.settings(name, &table)?;
             if let Some(why) = self.blindness(name, &table)? {
-                let unreadable = keeps_no_texts(name).with(&format!("; reading it says: {why}"));
+                let unreadable = keeps_no_texts(name).with(&format!("; reading it failed: {why}"));
                 return Err(unreadable.into());
             }
         }
@@ -585,7 +585,7 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
 /// Why a full-text index without content cannot be copied.
 pub(super) fn keeps_no_texts(index: &str) -> Error {
     let message = format!(
-        "the full-text index {index} does not keep its texts, so that it cannot be copied: drop it in a copy of the file, and make it anew afterwards"
+        "the full-text index {index} does not keep its texts, so it cannot be copied: drop it in a copy of the file, and recreate it afterwards"
     );
     Error::arguments(message)
 }

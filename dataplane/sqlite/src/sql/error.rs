@@ -125,7 +125,7 @@ impl Error {
             ..Error::new(
                 Code::Sqlite(ffi::SQLITE_ABORT),
                 Kind::Conflict,
-                "an earlier error rolled the transaction back, and this did not run; begin it again",
+                "an earlier error rolled the transaction back, so this statement did not run; begin the transaction again",
             )
         }
     }
@@ -140,8 +140,7 @@ impl Error {
 
     /// Another leader wrote, or may have written, while the transaction held the write lock.
     pub(super) fn overtaken() -> Error {
-        let message =
-            "the group had another leader while the transaction was open; it was rolled back, begin it again";
+        let message = "the transaction was rolled back because another leader took over while it was open; begin it again";
         Error {
             message: message.into(),
             ..Error::transaction_lost()
@@ -153,7 +152,7 @@ impl Error {
         Error::new(
             Code::TransactionTimeout,
             Kind::Deadline,
-            "the transaction waited too long for its next statement (transactions.idle_timeout_ms), was open for too long, or kept too much of old versions in memory, and was rolled back; begin it again",
+            "the transaction was rolled back because it was idle for too long (transactions.idle_timeout_ms), was open for too long, or kept too many old page versions in memory; begin it again",
         )
     }
 
@@ -300,10 +299,10 @@ impl Error {
     }
 }
 
-const TOO_LARGE: &str = "the transaction, or all that its request commits, changes more than the limit of a transaction; use smaller ones, or raise transaction_bytes";
+const TOO_LARGE: &str = "the changes of this transaction or request exceed the transaction size limit; use smaller transactions, or raise transaction_bytes";
 
 /// The message for a commit that is refused only because the node is short of memory at the moment.
-pub const OVERLOADED: &str = "large commits on their way fill the memory that this node has for them (twice materialize.node_overlay_bytes); run it again later, or in smaller parts";
+pub const OVERLOADED: &str = "large commits in flight have filled this node's memory for them (twice materialize.node_overlay_bytes); run it again later, or in smaller parts";
 
 /// Whether a VFS fault can cause this code. Any other code has its own cause.
 fn is_a_consequence(extended: c_int) -> bool {
@@ -336,7 +335,7 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
         Fault::Refused(Refusal::NoTurn) => with(Kind::NeedsTurn, "another connection is writing"),
         Fault::Refused(Refusal::Full) => with(
             Kind::Full,
-            "the database may not grow further; a DELETE from a full-text index or an R-tree needs room too",
+            "the database may not grow further; even a DELETE from a full-text index or an R-tree needs free space",
         ),
         Fault::Refused(Refusal::TooLarge) => with(Kind::TooLarge, TOO_LARGE),
         Fault::Refused(Refusal::Crowded) => (
@@ -347,11 +346,11 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
         Fault::Interrupted => with(Kind::Interrupted, "interrupted"),
         Fault::HeapFull => with(
             Kind::TooLarge,
-            "the statement needs more memory than a connection, its database, or the node (limits.heap_bytes_total) has for it",
+            "the statement needs more memory than is available to its connection, its database, or the node (limits.heap_bytes_total)",
         ),
         Fault::TempFull => with(
             Kind::TooLarge,
-            "temporary files would exceed their limit of bytes or of number",
+            "temporary files would exceed their size or count limit",
         ),
         Fault::TempDisk(error) => (
             Kind::Unavailable,

@@ -41,7 +41,7 @@ pub fn open_file(path: &Path) -> Result<Connection, Error> {
     let begun = file.execute_batch("PRAGMA query_only=ON; BEGIN; SELECT count(*) FROM sqlite_schema");
     begun.map_err(|error| match error.sqlite_error_code() {
         Some(ErrorCode::ReadOnly | ErrorCode::CannotOpen) => Error::arguments(format!(
-            "{error}: SQLite must write beside this file to read it; import a copy in a folder of your own"
+            "{error}: SQLite needs write access to this file's directory to read it; import a copy from a writable directory"
         )),
         _ => failed(error),
     })?;
@@ -172,7 +172,7 @@ fn of_schema(value: ValueRef<'_>) -> Result<Value, Error> {
     match value {
         ValueRef::Text(text) if std::str::from_utf8(text).is_err() => {
             let message = format!(
-                "the schema has a text that is no UTF-8, so that it cannot be copied: {:.80}",
+                "the schema cannot be copied because it contains text that is not UTF-8: {:.80}",
                 String::from_utf8_lossy(text)
             );
             Err(Error::arguments(message))

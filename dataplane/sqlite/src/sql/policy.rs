@@ -302,13 +302,13 @@ impl Policy {
                 pragma_name,
                 pragma_value: Some(_),
             } if pragma_name.eq_ignore_ascii_case("writable_schema") => Some(format!(
-                "PRAGMA {pragma_name} cannot be set here: give a dump of sqlite3 to `orion cli`, or its file to `orion db import`"
+                "PRAGMA {pragma_name} cannot be set here: load a sqlite3 dump with `orion cli`, or import the database file with `orion db import`"
             )),
             AuthAction::Pragma {
                 pragma_name,
                 pragma_value: Some(_),
             } if matches!(pragmas::rule(pragma_name).1, Rule::Refused | Rule::Off) => Some(format!(
-                "PRAGMA {pragma_name} cannot be set here: it reaches past what a database's SQL may do"
+                "PRAGMA {pragma_name} cannot be set here: it would affect more than this database"
             )),
             _ => None,
         }

@@ -113,7 +113,7 @@ fn refusal() -> Error {
     Error::new(
         Code::Sqlite(rusqlite::ffi::SQLITE_AUTH),
         Kind::Denied,
-        "this looks like the rebuild of a table, and its DROP has deleted or changed the rows that referred to it. To keep them, send \
-         PRAGMA foreign_keys=OFF before the DROP; if they are to go, DELETE them first",
+        "this looks like a table rebuild, and its DROP has deleted or changed the rows that referred to the table. To keep them, send \
+         PRAGMA foreign_keys=OFF before the DROP; to remove them, DELETE them first",
     )
 }

@@ -83,7 +83,7 @@ impl Connection {
         // because a client can cause it with `query_only`.
         if let Err(error) = moved {
             let fault = self.link.take_fault();
-            tracing::debug!(%error, ?fault, "open connections go on with the statistics that they have");
+            tracing::debug!(%error, ?fault, "cannot announce new planner statistics; open connections keep the old ones");
         }
     }
 }

@@ -20,7 +20,9 @@ const STRUCTURAL: [&str; 2] = ["*** in database", "wrong # of entries in index"]
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     /// The file's structure is corrupt.
-    #[error("the file is damaged: {0}; if only an index is, `orion db import --as-sql` can copy the rows")]
+    #[error(
+        "the file is damaged: {0}; if only an index is damaged, `orion db import --as-sql` can copy the rows"
+    )]
     Damaged(String),
     /// The file's text encoding is not UTF-8.
     #[error("the file's encoding is {0}, and pages can only be imported from a UTF-8 file")]

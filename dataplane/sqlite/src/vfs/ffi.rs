@@ -346,8 +346,8 @@ unsafe fn pragma_control(main: &MainFile, argument: *mut *mut c_char) -> Result<
         Answer::Pass => return Err(ffi::SQLITE_NOTFOUND),
         Answer::Refuse(text) => (text, Err(ffi::SQLITE_ERROR)),
         Answer::Nothing => return Ok(()),
-        Answer::BusyTimeout(wish) => {
-            if let Some(milliseconds) = wish {
+        Answer::BusyTimeout(requested) => {
+            if let Some(milliseconds) = requested {
                 main.link().set_busy_timeout_ms(milliseconds);
             }
             (main.link().busy_timeout_ms().to_string(), Ok(()))

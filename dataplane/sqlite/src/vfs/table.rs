@@ -99,7 +99,7 @@ unsafe impl VTabCursor for Scan {
     fn filter(&mut self, _idx_num: c_int, _idx_str: Option<&CStr>, _args: &Filters<'_>) -> Result<()> {
         self.at = 0;
         self.rows = catch_unwind(AssertUnwindSafe(|| (self.source)()))
-            .map_err(|_| Error::ModuleError("the rows could not be had".to_owned()))?;
+            .map_err(|_| Error::ModuleError("cannot read the rows of this table".to_owned()))?;
         Ok(())
     }
 

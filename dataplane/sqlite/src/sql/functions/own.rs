@@ -43,7 +43,9 @@ pub(super) fn ask<R>(
         let mut rows = statement.query(params_from_iter(arguments))?;
         match rows.next()? {
             Some(row) => read(row),
-            None => Err(Failure::Refused("no answer".to_owned())),
+            None => Err(Failure::Refused(
+                "the built-in function returned no row".to_owned(),
+            )),
         }
     })
 }
