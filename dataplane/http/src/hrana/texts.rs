@@ -86,7 +86,7 @@ impl Texts {
         Ok(())
     }
 
-    /// Forgets a text, if it is there. One that was resolved and is still held counts until [`Texts::settle`].
+    /// Removes a text if it exists. A text that a request still uses is counted until [`Texts::settle`].
     pub fn close(&mut self, id: i32) {
         if let Some(sql) = self.by_id.remove(&id) {
             self.bytes -= sql.len();
