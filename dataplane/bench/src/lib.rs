@@ -54,7 +54,7 @@ pub fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()> {
         options::Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&report)?)?,
     }
     if report.rows.is_some_and(|rows| !rows.ok) {
-        bail!("the tables do not hold what was acknowledged");
+        bail!("the row count does not match the acknowledged writes");
     }
     Ok(())
 }

@@ -84,7 +84,7 @@ fn work(shared: &Arc<Shared>, thread: usize, threads: usize) -> anyhow::Result<T
     let _entered = runtime.enter();
     let pace = |rate| Pace::new(rate, shared.begin..shared.window.end, thread, threads);
     let pace = shared.load.rate.map(pace).transpose();
-    let pace = pace.context("cannot make a timer")?;
+    let pace = pace.context("cannot create a timer")?;
     let tally = RefCell::new(Tally::new());
     let own = Rc::new((pace, tally));
     let local = LocalSet::new();

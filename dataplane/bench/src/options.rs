@@ -15,7 +15,8 @@ use super::workload::Workload;
 /// The valid rates of an open loop, in requests per second.
 const RATES: RangeInclusive<f64> = 0.001..=1e8;
 
-/// Measure a server. The tables `bench_insert` and `bench_select` stay in its database, and so do the databases `bench-<number>`.
+/// Benchmark a server. The tables `bench_insert` and `bench_select` and the databases `bench-<number>` are
+/// left behind.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Options {
     #[command(subcommand)]
@@ -24,18 +25,18 @@ pub struct Options {
 
 #[derive(Clone, Debug, clap::Subcommand)]
 enum Command {
-    /// Insert a row of about 100 bytes a request.
+    /// Insert one row of about 100 bytes per request.
     Insert(Settings),
-    /// Select a row of 100,000 by its rowid, strongly consistent; loads the rows first.
+    /// Select one of 100,000 rows by rowid, with strong consistency. Loads the rows first.
     Select(Settings),
-    /// Nine selects to one insert.
+    /// Run 90 % selects and 10 % inserts.
     Mixed(Settings),
-    /// Insert many rows a transaction.
+    /// Insert many rows per transaction.
     Bulk {
-        /// Rows of a transaction.
+        /// Rows per transaction.
         #[arg(long, default_value_t = 1000)]
         rows: u32,
-        /// One INSERT statement with all the rows instead of a batch of single ones.
+        /// Use one multi-row INSERT instead of a batch of single-row statements.
         #[arg(long)]
         values: bool,
         #[command(flatten)]
@@ -43,21 +44,21 @@ enum Command {
     },
     /// Insert round-robin over many databases; creates them first.
     Databases {
-        /// How many databases.
+        /// Number of databases.
         #[arg(long, short = 'n', default_value_t = 200)]
         databases: u32,
         #[command(flatten)]
         settings: Settings,
     },
-    /// Create databases, one after the other, and drop them again.
+    /// Create databases one at a time, then drop them.
     Create {
-        /// How many databases.
+        /// Number of databases.
         #[arg(long, short = 'n', default_value_t = super::create::DATABASES)]
         databases: u32,
         #[command(flatten)]
         common: Common,
     },
-    /// Measure the whole table of docs/benchmarks.md against servers that are started for it.
+    /// Start temporary servers and run all workloads of docs/benchmarks.md.
     Suite(SuiteOptions),
 }
 
@@ -75,10 +76,10 @@ pub enum Plan<'a> {
 /// The server to measure, and the output options.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Common {
-    /// The server, with the database as its path if not the default one.
+    /// Server URL. Its path selects a database other than the default one.
     #[arg(long, env = "ORION_URL", default_value = "http://127.0.0.1:8091")]
     pub url: String,
-    /// Database to use, in place of the path of the URL.
+    /// Database to use. Overrides the path of the URL.
     #[arg(long)]
     pub database: Option<String>,
     /// Bearer token.
@@ -87,7 +88,7 @@ pub struct Common {
     /// Directory on the disk to measure with 4 KiB append + fdatasync.
     #[arg(long, default_value = ".")]
     pub disk: PathBuf,
-    /// Seconds to measure the disk; 0 leaves it out.
+    /// Seconds to measure the disk; 0 skips the measurement.
     #[arg(long, default_value_t = 1.0)]
     pub(crate) disk_seconds: f64,
     /// Format of the result.
@@ -100,19 +101,19 @@ pub struct Common {
 pub struct Settings {
     #[command(flatten)]
     pub(crate) common: Common,
-    /// Keep-alive connections.
+    /// Number of keep-alive connections.
     #[arg(long, short, default_value_t = 1)]
     pub connections: usize,
-    /// Threads of the client.
+    /// Number of client threads.
     #[arg(long, default_value_t = 1)]
     pub threads: usize,
     /// Seconds to measure.
     #[arg(long, short, default_value_t = 10.0)]
     pub(crate) duration: f64,
-    /// Seconds before that which are not measured.
+    /// Seconds of warm-up before the measurement.
     #[arg(long, default_value_t = 2.0)]
     pub(crate) warm_up: f64,
-    /// Open loop: requests a second over all connections, with latency from when each was due.
+    /// Total requests per second (open loop). Latency counts from when each request was due.
     #[arg(long, short)]
     pub(crate) rate: Option<f64>,
 }
@@ -120,9 +121,9 @@ pub struct Settings {
 /// Format of the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Output {
-    /// For people.
+    /// Human-readable text.
     Table,
-    /// For programs.
+    /// Machine-readable JSON.
     Json,
 }
 

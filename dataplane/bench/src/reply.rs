@@ -92,7 +92,7 @@ impl Reader {
                 return Ok(head);
             }
             if self.filled - self.start > HEAD_BYTES_MAX {
-                return Err(malformed("the reply's head does not end"));
+                return Err(malformed("the headers are too long"));
             }
             self.fill_some(from).await?;
         }
@@ -132,7 +132,7 @@ impl Reader {
                 return Ok(at + end);
             }
             if self.filled - at > HEAD_BYTES_MAX {
-                return Err(malformed("a chunk's head does not end"));
+                return Err(malformed("a trailer line is too long"));
             }
             self.fill_some(from).await?;
         }
@@ -149,7 +149,7 @@ impl Reader {
         match self.fill(from).await? {
             0 => Err(io::Error::new(
                 io::ErrorKind::UnexpectedEof,
-                "the connection ended within a reply",
+                "the connection closed before the reply was complete",
             )),
             _ => Ok(()),
         }
@@ -185,7 +185,7 @@ fn parse_head(buffer: &[u8], start: usize) -> io::Result<Option<ReplyHead>> {
     for &httparse::Header { name, value } in &*reply.headers {
         let name = name.as_bytes();
         if name.eq_ignore_ascii_case(b"content-length") {
-            let length = parse_decimal(value).ok_or_else(|| malformed("content-length is no number"))?;
+            let length = parse_decimal(value).ok_or_else(|| malformed("content-length is not a number"))?;
             if framing == Framing::UntilClose {
                 framing = Framing::Length(length);
             }

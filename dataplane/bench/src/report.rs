@@ -157,7 +157,7 @@ impl Report {
             let verdict = if rows.ok {
                 "as acknowledged"
             } else {
-                "WRONG: rows lost or invented"
+                "WRONG: rows are missing or unexpected"
             };
             writeln!(
                 out,

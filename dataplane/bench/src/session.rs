@@ -89,7 +89,7 @@ impl Session {
             .await?;
         let text = result["rows"][0][0]["value"]
             .as_str()
-            .context("count(*) gave no integer")?;
+            .context("count(*) did not return an integer")?;
         Ok(text.parse()?)
     }
 

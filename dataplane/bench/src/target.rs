@@ -23,13 +23,13 @@ impl Target {
         let parsed = url::Url::parse(url).with_context(|| format!("{url:?} is not a URL"))?;
         if parsed.scheme() != "http" {
             bail!(
-                "orion bench speaks plain http only, {url:?} is {}",
+                "orion bench supports only plain http, but {url:?} uses {}",
                 parsed.scheme()
             );
         }
         let host = parsed
             .host_str()
-            .with_context(|| format!("{url:?} names no host"))?;
+            .with_context(|| format!("{url:?} has no host"))?;
         let port = parsed.port_or_known_default().unwrap_or(80);
         Ok(Target {
             address: format!("{host}:{port}"),

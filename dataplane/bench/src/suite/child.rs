@@ -55,7 +55,7 @@ impl Child {
         let directory = tempfile::Builder::new()
             .prefix("orion-bench-")
             .tempdir_in(parent)
-            .with_context(|| format!("cannot make a directory in {parent:?}"))?;
+            .with_context(|| format!("cannot create a directory in {parent:?}"))?;
         let address = free_address().to_string();
         let target = Target::new(&format!("http://{address}"), None)?;
         std::fs::write(directory.path().join(CONFIG), config)?;
@@ -120,10 +120,13 @@ impl Child {
 
     fn wait_for_write(&mut self, start: Instant) -> anyhow::Result<Duration> {
         let runtime = runtime()?;
-        let mut last = anyhow::anyhow!("it was not asked");
+        let mut last = anyhow::anyhow!("no request was sent");
         while start.elapsed() < START_TIMEOUT {
             if let Some(status) = self.process.try_wait()? {
-                bail!("the server ended at its start ({status}): {}", self.last_words());
+                bail!(
+                    "the server exited during startup ({status}): {}",
+                    self.last_words()
+                );
             }
             match runtime.block_on(write_once(&self.target)) {
                 Ok(()) => return Ok(start.elapsed()),
@@ -131,12 +134,12 @@ impl Child {
             }
             std::thread::sleep(ATTEMPT_PAUSE);
         }
-        Err(last.context(format!("no write in {} s", START_TIMEOUT.as_secs())))
+        Err(last.context(format!("no write succeeded within {} s", START_TIMEOUT.as_secs())))
     }
 
     fn last_words(&self) -> String {
         let text = std::fs::read_to_string(self.directory.path().join("server.log")).unwrap_or_default();
-        text.lines().last().unwrap_or("it said nothing").to_owned()
+        text.lines().last().unwrap_or("its log is empty").to_owned()
     }
 
     /// Resident memory now, in bytes.
@@ -167,7 +170,9 @@ impl Child {
         let stat = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
         // Read fields 14 and 15 of proc_pid_stat(5). They follow the process name, which may contain any
         // character.
-        let (_, fields) = stat.rsplit_once(')').context("it has no name")?;
+        let (_, fields) = stat
+            .rsplit_once(')')
+            .context("the stat file has no process name")?;
         let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
         let ticks = ticks.sum::<Result<u64, _>>()?;
         Ok(Duration::from_millis(ticks * 1000 / USER_HZ))
@@ -186,7 +191,7 @@ impl Child {
         let mut connection = Connection::new(&self.target.address);
         let status = runtime.block_on(connection.request(&request))?;
         if status.code != 200 {
-            bail!("/metrics answers {}", status.code);
+            bail!("/metrics returned status {}", status.code);
         }
         Ok(String::from_utf8_lossy(connection.body()).into_owned())
     }
@@ -197,17 +202,17 @@ impl Child {
     pub(super) fn until_metric(
         &self,
         name: &str,
-        patience: Duration,
+        timeout: Duration,
         is_wanted: impl Fn(f64) -> bool,
     ) -> anyhow::Result<()> {
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         loop {
             let value = self.metric(name)?;
             if is_wanted(value) {
                 return Ok(());
             }
             if Instant::now() >= deadline {
-                bail!("{name} is {value} after {} s", patience.as_secs());
+                bail!("{name} is {value} after {} s", timeout.as_secs());
             }
             std::thread::sleep(METRIC_PAUSE);
         }
@@ -291,7 +296,7 @@ mod tests {
         let error = Child::start(directory.path(), Some(Path::new("/bin/false")), "", &[])
             .err()
             .map(|error| error.to_string());
-        assert!(error.is_some_and(|text| text.contains("ended at its start")));
+        assert!(error.is_some_and(|text| text.contains("exited during startup")));
         assert_eq!(std::fs::read_dir(directory.path()).expect("readable").count(), 0);
     }
 }

@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Reads of cold databases.
 pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
     let program = suite.options.s3_server.as_deref();
-    let program = program.context("no --s3-server: `make bench` builds and names one")?;
+    let program = program.context("--s3-server is required; `make bench` builds one and passes it")?;
     let store = ObjectStore::start(program)?;
     let mut server = suite.server_with(&store.config(), &store.keys())?;
     let runtime = runtime()?;
@@ -52,7 +52,7 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
     let asked = server.object_store_requests()? - asked;
     ensure!(
         asked >= f64::from(DATABASES),
-        "only {asked} requests to the object store: nothing was cold"
+        "only {asked} requests reached the object store, so the databases were not cold"
     );
     times.sort_unstable();
     let ms = |part: f64| times[((times.len() - 1) as f64 * part) as usize].as_secs_f64() * 1e3;
@@ -109,7 +109,7 @@ impl ObjectStore {
         let (Ok(_), Ok(words)) = (read, <[String; 4]>::try_from(words)) else {
             let _ = process.kill();
             let _ = process.wait();
-            anyhow::bail!("{program:?} did not say where it serves");
+            anyhow::bail!("{program:?} did not print its endpoint, bucket and keys");
         };
         Ok(ObjectStore { process, words })
     }

@@ -36,11 +36,11 @@ impl Tenant {
 
     pub(super) fn name(self) -> &'static str {
         match self {
-            Tenant::Heavy => "a hostile tenant",
-            Tenant::Chatty => "one with short queries on 64 connections",
-            Tenant::Busy => "one with many queries of some ms",
-            Tenant::Writing => "four with many writes of some ms",
-            Tenant::Bulky => "one with large results and bodies",
+            Tenant::Heavy => "a tenant with heavy queries and large writes",
+            Tenant::Chatty => "a tenant with short queries on 64 connections",
+            Tenant::Busy => "a tenant with many queries of 5 to 10 ms",
+            Tenant::Writing => "four tenants with many writes of 5 to 10 ms",
+            Tenant::Bulky => "a tenant with large results and bodies",
         }
     }
 
@@ -112,7 +112,7 @@ impl Drop for Hostile {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
-            let _ = thread.join(); // what it met is not what is measured
+            let _ = thread.join(); // the tenant's own results are not measured
         }
     }
 }

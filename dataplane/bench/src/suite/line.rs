@@ -138,7 +138,7 @@ pub(super) fn summary(report: &Report) -> String {
         text += &format!(", {count} × {code}");
     }
     if report.rows.is_some_and(|rows| !rows.ok) {
-        text += ", ROWS LOST OR INVENTED";
+        text += ", ROWS MISSING OR UNEXPECTED";
     }
     text
 }

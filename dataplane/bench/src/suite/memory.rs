@@ -24,7 +24,7 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
     let load = suite.load(&server.target, Workload::Databases(ACTIVE), 64);
     let report = crate::measure(&load, None)?;
     let mut active = line(
-        "memory, 10,000 databases, 100 active, at most",
+        "memory, 10,000 databases, 100 active, peak",
         server.peak_memory()?,
         300,
     );
@@ -53,7 +53,11 @@ fn idle(server: &mut Child) -> anyhow::Result<Line> {
         if now == before {
             break;
         }
-        anyhow::ensure!(Instant::now() < deadline, "never idle in {} s", TIMEOUT.as_secs());
+        anyhow::ensure!(
+            Instant::now() < deadline,
+            "the server did not become idle within {} s",
+            TIMEOUT.as_secs()
+        );
         before = now;
     }
     std::thread::sleep(IDLE_FOR);

@@ -29,19 +29,21 @@ use line::Line;
 /// Options of the suite.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SuiteOptions {
-    /// Directory on the disk to measure; each server's data goes below it (`orion-bench-*`), and is removed unless the suite is interrupted.
+    /// Directory on the disk to measure. Server data goes into `orion-bench-*` below it, and is removed
+    /// unless the suite is interrupted.
     #[arg(long, default_value = ".")]
     dir: PathBuf,
     /// Seconds of each measurement.
     #[arg(long, short, default_value_t = 10.0)]
     duration: f64,
-    /// Seconds before each that are not measured.
+    /// Seconds of warm-up before each measurement.
     #[arg(long, default_value_t = 2.0)]
     warm_up: f64,
-    /// The server's binary; this one if not given.
+    /// Server binary to run. Defaults to this executable.
     #[arg(long)]
     binary: Option<PathBuf>,
-    /// Program that serves S3 for cold reads and moves, and says where (the example `s3-server`).
+    /// S3 server program for cold reads and moves, such as the example `s3-server`. It must print its
+    /// endpoint, bucket, key and secret.
     #[arg(long)]
     s3_server: Option<PathBuf>,
     /// Parts to measure: speed, databases, cold, start, memory, nodes, idle-nodes, new-member, moves; all if

@@ -47,7 +47,7 @@ impl Nodes {
         for address in nodes.addresses.clone() {
             nodes.add(suite, &address)?;
         }
-        nodes.until("all vote", |group| votes(group) == 3)?;
+        nodes.until("all nodes vote", |group| votes(group) == 3)?;
         Ok(nodes)
     }
 
@@ -80,7 +80,7 @@ impl Nodes {
     fn group(&self, node: usize) -> anyhow::Result<Group> {
         let client = self.client(node)?;
         let groups = self.runtime.block_on(client.list_groups())?.groups;
-        groups.into_iter().next().context("it has no group")
+        groups.into_iter().next().context("the node has no group")
     }
 
     /// Waits until the first node sees the group as wanted.
@@ -88,7 +88,7 @@ impl Nodes {
         let deadline = Instant::now() + TIMEOUT;
         while !self.group(0).is_ok_and(|group| is_wanted(&group)) {
             if Instant::now() >= deadline {
-                bail!("not in {} s: {what}", TIMEOUT.as_secs());
+                bail!("timed out after {} s waiting until {what}", TIMEOUT.as_secs());
             }
             std::thread::sleep(PAUSE);
         }
@@ -111,7 +111,7 @@ impl Nodes {
                 .all(|group| group.as_ref().is_some_and(|group| group.leader.is_some()));
             match groups.iter().position(leads) {
                 Some(leader) if settled => return Ok(leader),
-                _ if Instant::now() >= deadline => bail!("nobody leads in {} s", TIMEOUT.as_secs()),
+                _ if Instant::now() >= deadline => bail!("no leader after {} s", TIMEOUT.as_secs()),
                 _ => std::thread::sleep(PAUSE),
             }
         }
@@ -124,7 +124,7 @@ impl Nodes {
         let id: NodeId = {
             let client = self.client(next)?;
             let nodes = self.runtime.block_on(client.list_nodes())?.nodes;
-            nodes.first().context("it does not know itself")?.id
+            nodes.first().context("the node returned an empty node list")?.id
         };
         let name: GroupName = self.group(leader)?.name;
         let client = self.client(leader)?;

@@ -130,7 +130,7 @@ fn alone(suite: &Suite, nodes: &Nodes) -> anyhow::Result<Vec<Line>> {
     Ok(vec![
         Line::of("three nodes: insert, 1 connection", &report, 2200.0, None),
         Line::new(
-            "three nodes: bytes an insert to a follower, 1 connection",
+            "three nodes: bytes per insert to a follower, 1 connection",
             format!("{each:.0} bytes"),
             "≤ 500 bytes",
             each <= 500.0,
@@ -157,7 +157,7 @@ fn spread(suite: &Suite, nodes: &Nodes) -> anyhow::Result<Line> {
     }
     let report = Report::new("select", 64, suite.duration, &sum);
     Ok(Line::of(
-        "three nodes: point select, strong, 64 connections over all",
+        "three nodes: point select, strong, 64 connections over all nodes",
         &report,
         30_000.0,
         None,
@@ -192,7 +192,7 @@ fn hand_overs(suite: &Suite, nodes: &Nodes) -> anyhow::Result<Line> {
     let longest = report.writes.map_or(f64::MAX, |writes| writes.max_ms);
     let failed = report.error_count();
     Ok(Line::new(
-        &format!("three nodes: {HAND_OVERS} hand-overs beside 8 connections, longest write"),
+        &format!("three nodes: {HAND_OVERS} leader transfers with 8 connections, longest write"),
         format!("{longest:.0} ms, {failed} failed: {}", summary(&report)),
         "≤ 100 ms, none failed",
         report.is_sound() && longest <= 100.0,

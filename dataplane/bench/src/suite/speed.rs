@@ -26,9 +26,9 @@ pub(super) fn one_database(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         began.elapsed().as_secs_f64(),
     );
     lines.push(Line::new(
-        "objects of the log archive meanwhile",
+        "log archive objects during that run",
         format!("{objects} in {seconds:.0} s"),
-        "one a second",
+        "one per second",
         objects <= seconds + 2.0,
     ));
     let insert = run(Workload::Insert, 64)?;
@@ -56,7 +56,7 @@ pub(super) fn one_database(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         Some(("read p99 ≤ 5 ms", read_p99 <= 5.0)),
     ));
     lines.push(bulk(
-        "bulk, 1,000 statements a transaction",
+        "bulk, 1,000 statements per transaction",
         &run(Workload::Bulk(1000), 1)?,
     ));
     lines.push(bulk(
@@ -96,7 +96,11 @@ pub(super) fn many_databases(suite: &Suite) -> anyhow::Result<Vec<Line>> {
         10_000.0,
         None,
     ));
-    lines.push(memory::line("most memory meanwhile", server.peak_memory()?, 500));
+    lines.push(memory::line(
+        "peak memory during those runs",
+        server.peak_memory()?,
+        500,
+    ));
     Ok(lines)
 }
 
@@ -134,7 +138,7 @@ fn insert_alone(suite: &Suite, server: &Child) -> anyhow::Result<Vec<Line>> {
     let near_disk = ("p50 ≤ the disk's + 0.1 ms", p50 <= disk + 0.1);
     let mut lines = vec![Line::of("insert, 1 connection", &report, 3800.0, Some(near_disk))];
     let rows = report.rows.map_or(0, |rows| rows.found).max(1) as f64;
-    let work = "log bytes an insert, 1 connection";
+    let work = "log bytes per insert, 1 connection";
     lines.push(
         match before.and_then(|before| Ok(server.metric(LOG_BYTES)? - before)) {
             Ok(bytes) => Line::new(

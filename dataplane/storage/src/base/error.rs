@@ -50,7 +50,7 @@ pub enum Error {
     },
     /// A merge of the base's tables failed repeatedly.
     #[error(
-        "the tables of {database} cannot be merged: one may be damaged, and the log says what SlateDB found"
+        "the tables of {database} cannot be merged: a table may be damaged; see the SlateDB errors in the log"
     )]
     MergeFails {
         /// The database.
@@ -60,7 +60,7 @@ pub enum Error {
     #[error("checkpoint {} of {}, epoch {}, version {}, is gone", .0.id, .0.database, .0.epoch, .0.version)]
     CheckpointGone(Checkpoint),
     /// A format version that this release does not know.
-    #[error("the base of {database} has {what} of format {format}, which this release does not know")]
+    #[error("the base of {database} has a {what} in format {format}, which this release does not know")]
     Format {
         /// The database.
         database: DatabaseId,
@@ -84,7 +84,7 @@ pub enum Error {
         after: Duration,
     },
     /// The writer failed earlier, so further writes through it would be unreliable.
-    #[error("the writer failed before; open a new one")]
+    #[error("the writer failed earlier; open a new one")]
     Spent,
 }
 
@@ -106,7 +106,7 @@ impl Error {
     pub(super) fn of(database: DatabaseId, epoch: Epoch, error: slatedb::Error) -> Error {
         let what = match Corruption::find(&error) {
             Some(damage) => damage.to_string(),
-            None => "a table or manifest does not pass SlateDB's checks".to_owned(),
+            None => "a table or manifest failed SlateDB's integrity checks".to_owned(),
         };
         match of_slatedb(&error) {
             Kind::Fenced => Error::Fenced { database, epoch },

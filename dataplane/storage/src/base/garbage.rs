@@ -93,7 +93,7 @@ pub(super) async fn merges(
     let (admin, timeout) = (admin(bases, database, epoch), bases.0.options.read_timeout);
     bounded(
         (database, epoch),
-        "reading the merges",
+        "reading the compaction state",
         timeout,
         admin.read_compactions(None),
     )

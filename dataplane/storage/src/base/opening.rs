@@ -193,7 +193,7 @@ fn found(meta: ObjectMeta, range: Range<u64>, content: Bytes) -> GetResult {
 
 fn read_only() -> Error {
     Error::NotSupported {
-        source: "a checkpoint is only read".into(),
+        source: "a checkpoint is read-only".into(),
     }
 }
 

@@ -84,7 +84,7 @@ impl Reader {
         let found = self.scan(format::expiries_after(now_ms), max).await?;
         let decode = |(key, _): &(Bytes, Bytes)| {
             let (own, expires_at_ms) =
-                format::expiry(key).ok_or_else(|| self.corrupt("an expiry's key is malformed"))?;
+                format::expiry(key).ok_or_else(|| self.corrupt("an expiry key is malformed"))?;
             Ok((key.slice_ref(own), expires_at_ms))
         };
         found.iter().map(decode).collect()
@@ -108,11 +108,11 @@ impl Reader {
 
     pub(super) async fn header(&self) -> Result<Header, Error> {
         let value = self.get(Bytes::from_static(format::HEADER_KEY)).await?;
-        let value = value.ok_or_else(|| self.corrupt("it has no header"))?;
+        let value = value.ok_or_else(|| self.corrupt("the header is missing"))?;
         let header =
             format::decode_header(&value).map_err(|damage| self.damaged(damage, "header", "header"))?;
         if header.database != self.at.database {
-            return Err(self.corrupt("its header is another database's"));
+            return Err(self.corrupt("its header belongs to another database"));
         }
         Ok(header)
     }

@@ -91,10 +91,10 @@ fn unseal(path: &Path, mut sealed: Bytes) -> Result<Bytes, Corruption> {
         .ok_or_else(|| damaged("too short"))?;
     let trailer = sealed.split_off(end);
     if &trailer[8..] != MARK {
-        return Err(damaged("no seal"));
+        return Err(damaged("the checksum trailer is missing"));
     }
     if trailer[..8] != sum(path, &sealed).to_be_bytes() {
-        return Err(damaged("checksum"));
+        return Err(damaged("checksum mismatch"));
     }
     Ok(sealed)
 }
@@ -146,7 +146,7 @@ impl ObjectStore for Sealed {
         if options.range.is_some() {
             let damage = Corruption {
                 path: path.clone(),
-                what: "a part of it cannot be checked",
+                what: "a partial read cannot be verified",
             };
             return Err(damage.into_object_store());
         }

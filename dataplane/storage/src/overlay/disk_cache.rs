@@ -320,7 +320,7 @@ impl Ring {
             self.errors_told = errors;
             tracing::warn!(
                 errors,
-                "the disk did not keep pages of the cache; they come from the object store, but the log is on that disk too"
+                "the disk cache failed to write or read back pages; they are read from the object store instead, but check the disk, which also holds the log"
             );
         }
     }

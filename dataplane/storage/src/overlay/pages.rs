@@ -233,7 +233,7 @@ impl Pages {
         }
         let Some(image) = slot.image_after((snapshot.database, no), &before, &deltas) else {
             let version = slot.version;
-            let detail = format!("the change of version {version} does not lead to its checksum");
+            let detail = format!("applying the change of version {version} gives the wrong checksum");
             return Err(corrupt(no, detail));
         };
         self.cache.put(of, no, slot.version, image.clone());
@@ -273,7 +273,10 @@ impl Pages {
             Some(page) => {
                 return Err(corrupt(
                     no,
-                    format!("{} bytes in the object store", page.image.len()),
+                    format!(
+                        "the stored image has the wrong size of {} bytes",
+                        page.image.len()
+                    ),
                 ));
             }
             None => zeros(snapshot),

@@ -86,7 +86,7 @@ pub enum Error {
     },
     /// Objects of an earlier group with the same name remain. A new group would mistake them for its own.
     #[error(
-        "{path} in the object store is of an earlier group of this name: delete it, or choose another name"
+        "{path} in the object store belongs to an earlier group of this name: delete it, or choose another name"
     )]
     Leftover {
         /// One of its objects.
@@ -94,11 +94,11 @@ pub enum Error {
     },
     /// The store silently ignores put-if-absent.
     #[error(
-        "the object store overwrites objects where it is told not to (`If-None-Match: *`); use one that has conditional writes"
+        "the object store ignores `If-None-Match: *` and overwrites objects; use a store that supports conditional writes"
     )]
     Unconditional,
     /// Other writers kept extending the chain of a name first.
-    #[error("the chain {path} changes too fast")]
+    #[error("the chain {path} is being changed by too many concurrent requests; try again")]
     Contended {
         /// The chain.
         path: Path,

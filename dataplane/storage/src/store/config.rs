@@ -224,7 +224,7 @@ impl Config {
             let pem = orion_core::certificates::read_pem(path).map_err(|error| failed(error.into()))?;
             let certificates = Certificate::from_pem_bundle(&pem).map_err(|error| failed(error.into()))?;
             if certificates.is_empty() {
-                return Err(failed("it has no certificate in PEM".into()));
+                return Err(failed("the file contains no PEM certificate".into()));
             }
             for certificate in certificates {
                 options = options.with_root_certificate(certificate);
@@ -393,7 +393,7 @@ fn open_google(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
             ))
         }
         Credentials::Directory(directory) => builder.with_credentials(credentials::google(directory)?),
-        Credentials::Keys { .. } => return Err(config.incomplete("a service account's key (as a file)")),
+        Credentials::Keys { .. } => return Err(config.incomplete("a service account key file")),
     };
     Ok(Arc::new(builder.with_http_connector(Checking).build()?))
 }

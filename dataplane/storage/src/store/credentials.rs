@@ -28,10 +28,10 @@ pub enum CredentialsError {
         source: io::Error,
     },
     /// The file or environment variable of this name is empty or has several lines.
-    #[error("{0} must be one line, and not an empty one")]
+    #[error("{0} must be one line and must not be empty")]
     NoLine(&'static str),
     /// Neither variables nor the machine's identity gave any.
-    #[error("the environment gave no credentials: set {variables}, or `object_store.credentials_dir`")]
+    #[error("found no credentials in the environment: set {variables}, or `object_store.credentials_dir`")]
     NotOffered {
         /// Their names.
         variables: &'static str,
@@ -129,7 +129,9 @@ impl<T> Reloading<T> {
         match fresh {
             Ok(Some(fresh)) => *loaded = fresh,
             Ok(None) => {}
-            Err(error) => tracing::warn!(%error, "object store credentials stay as they were"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot reload the object store credentials; keeping the previous ones")
+            }
         }
         loaded.1.clone()
     }

@@ -106,7 +106,7 @@ impl Directory {
         if found.is_none() || found != expected.e_tag {
             return Err(object_store::Error::Precondition {
                 path: path.to_string(),
-                source: "the object is not the one that was read".into(),
+                source: "the object has changed since it was read".into(),
             });
         }
         let replaced = self.inner.put(path, payload).await;
@@ -131,7 +131,7 @@ impl Directory {
         if !written.await? {
             return Err(object_store::Error::AlreadyExists {
                 path: path.to_string(),
-                source: "the object is there".into(),
+                source: "the object already exists".into(),
             });
         }
         let found = self.inner.head(path).await?;
@@ -160,10 +160,10 @@ fn tidy(root: PathBuf) {
     let tidying = std::thread::Builder::new().name("orion-tidy".into());
     let tidied = tidying.spawn(|| match pieces::delete_abandoned(root) {
         0 => {}
-        files => tracing::info!(files, "deleted what uploads that never ended had left"),
+        files => tracing::info!(files, "deleted the files of abandoned uploads"),
     });
     if let Err(error) = tidied {
-        tracing::warn!(%error, "what uploads that never ended have left stays until the next start");
+        tracing::warn!(%error, "cannot start the cleanup of abandoned uploads; their files stay until the next start");
     }
 }
 

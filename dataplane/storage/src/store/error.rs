@@ -101,8 +101,8 @@ impl Kind {
     pub fn describe(self) -> &'static str {
         match self {
             Kind::NotFound => "not found",
-            Kind::Conflict => "exists already or has changed",
-            Kind::Unavailable => "the object store does not answer, or with an error",
+            Kind::Conflict => "already exists or has changed",
+            Kind::Unavailable => "the object store does not answer or returns an error",
             Kind::Denied => "access denied",
             Kind::Corrupt => "damaged",
             Kind::Unsupported => "not supported by this object store",

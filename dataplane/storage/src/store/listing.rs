@@ -65,7 +65,7 @@ impl<'a> Listing<'a> {
             .find(|meta| !meta.location.prefix_matches(self.prefix))
         {
             return Err(self.unsupported(format!(
-                "a list that has {}, from outside its prefix",
+                "a list that contains {}, which is outside its prefix",
                 other.location
             )));
         }

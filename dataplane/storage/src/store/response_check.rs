@@ -25,12 +25,12 @@ use object_store::client::{
 /// Why a response is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 enum Doubt {
-    #[error("the bucket does not exist; make it, or correct object_store.url")]
+    #[error("the bucket does not exist; create it, or correct object_store.url")]
     NoBucket,
-    #[error("what answered is no object store; check object_store.endpoint, and the proxies on the way")]
+    #[error("the response did not come from an object store; check object_store.endpoint and any proxies")]
     Foreign,
     /// SlateDB would assume that the object exists, not find it, and retry without a pause.
-    #[error("another write of the object is under way")]
+    #[error("another write of the object is in progress")]
     Undecided,
     /// MinIO answers so when a completion is repeated after its reply was lost, and any store does after a
     /// lifecycle rule has aborted the upload. As "not found" it would be taken for a lost object.
