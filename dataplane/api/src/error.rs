@@ -1,7 +1,7 @@
-//! Error codes and kinds: what every boundary of Orion says when something does not work.
+//! Error codes and kinds shared by all of Orion's interfaces.
 //!
-//! A [`Code`] is the name that clients see and programs compare; a [`Kind`] tells the caller what to do
-//! about it. Transports make their status codes from the kind, never from text.
+//! A [`Code`] is the stable name that clients see and compare. A [`Kind`] tells the caller what to do.
+//! Transports derive their status codes from the kind, never from the message.
 
 mod sqlite;
 
@@ -13,37 +13,38 @@ pub use sqlite::SqliteCode;
 /// What a caller can do about an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
-    /// The request is wrong and will be wrong again.
+    /// The request is invalid, and retrying it will not help.
     Invalid,
-    /// No token, or one that does not verify.
+    /// The token is missing or invalid.
     Unauthenticated,
-    /// Known who asks, but not allowed.
+    /// The caller is authenticated but lacks permission.
     Forbidden,
-    /// What was asked for is not there.
+    /// The requested resource does not exist.
     NotFound,
-    /// It contradicts the present state: another key's request, a constraint, a name that is taken.
+    /// The request conflicts with the current state, such as a used idempotency key, a constraint or an
+    /// existing name.
     Conflict,
-    /// Nothing was done; the same request may work at once.
+    /// Nothing was applied. The request can be retried immediately.
     Retry,
-    /// Nothing was done; another node leads.
+    /// Nothing was applied, because another node is the leader.
     NotLeader,
-    /// Nothing was done; the database is being handed over or has another owner.
+    /// Nothing was applied, because the database is being moved or has another owner.
     Fenced,
-    /// Time was up.
+    /// A time limit was exceeded.
     Timeout,
     /// The request or its result is larger than allowed.
     TooLarge,
-    /// A limit of the tenant is reached.
+    /// A tenant's limit was reached.
     Quota,
-    /// The node has more to do than it can; later.
+    /// The node is overloaded. Retry later.
     Overloaded,
-    /// A part that is needed does not answer.
+    /// A required component is unavailable.
     Unavailable,
-    /// Whether it was done is not known. Only an idempotency key makes a retry safe.
+    /// The request may or may not have been applied. A retry is safe only with an idempotency key.
     CommitUnknown,
     /// Data failed its checksum and was not served.
     Corrupt,
-    /// A fault of ours.
+    /// An internal error in Orion.
     Internal,
 }
 
@@ -90,79 +91,80 @@ macro_rules! codes {
 }
 
 codes! {
-    /// SQLite's parser refused the text.
+    /// SQLite could not parse the SQL text.
     SqlParseError = "SQL_PARSE_ERROR", Invalid;
-    /// The text holds no statement.
+    /// The SQL text contains no statement.
     SqlNoStatement = "SQL_NO_STATEMENT", Invalid;
-    /// The text holds several statements where one is allowed.
+    /// The SQL text contains several statements, but the request allows only one.
     SqlManyStatements = "SQL_MANY_STATEMENTS", Invalid;
-    /// An argument is missing, not expected or not representable.
+    /// An argument is missing, unexpected or cannot be represented in SQLite.
     ArgsInvalid = "ARGS_INVALID", Invalid;
-    /// One parameter was given by position and by name.
+    /// A parameter was given both by position and by name.
     ArgsBothPositionalAndNamed = "ARGS_BOTH_POSITIONAL_AND_NAMED", Invalid;
     /// The transaction was open for too long and was rolled back.
     TransactionTimeout = "TRANSACTION_TIMEOUT", Timeout;
-    /// Too many transactions wait for this database.
+    /// Too many transactions are waiting for this database.
     TransactionBusy = "TRANSACTION_BUSY", Retry;
-    /// An operator has blocked reads or writes of this database.
+    /// An administrator has blocked reads or writes on this database.
     Blocked = "BLOCKED", Forbidden;
-    /// The result is larger than the limit.
+    /// The result exceeds the size limit.
     ResponseTooLarge = "RESPONSE_TOO_LARGE", TooLarge;
-    /// The request does not follow the protocol: not JSON, a wrong type, a bad or stale baton.
+    /// The request violates the Hrana protocol: invalid JSON, a wrong type, or an invalid or stale baton.
     HranaProtoError = "HRANA_PROTO_ERROR", Invalid;
-    /// The stream is closed, after a time-out or by the client.
+    /// The stream timed out or was closed by the client.
     StreamExpired = "STREAM_EXPIRED", Invalid;
-    /// No token where one is needed.
+    /// The request requires a token but has none.
     AuthMissing = "AUTH_MISSING", Unauthenticated;
-    /// A token that does not verify, or is over.
+    /// The token is invalid or has expired.
     AuthInvalid = "AUTH_INVALID", Unauthenticated;
-    /// A good token without the right that this needs.
+    /// The token is valid but lacks the required permission.
     AuthForbidden = "AUTH_FORBIDDEN", Forbidden;
-    /// No database has this name.
+    /// No database with this name exists.
     DatabaseNotFound = "DATABASE_NOT_FOUND", NotFound;
-    /// The request names no database, and none is the default.
+    /// The request does not specify a database, and there is no default database.
     NamespaceNotFound = "NAMESPACE_NOT_FOUND", NotFound;
-    /// A database of this name exists.
+    /// A database with this name already exists.
     DatabaseExists = "DATABASE_EXISTS", Conflict;
-    /// There is no such path or object.
+    /// The path or resource does not exist.
     NotFound = "NOT_FOUND", NotFound;
-    /// The path exists, but not for this method.
+    /// The path does not support this HTTP method.
     MethodNotAllowed = "METHOD_NOT_ALLOWED", Invalid;
-    /// A header, parameter or field has a value that cannot be used.
+    /// A header, parameter or field has an invalid value.
     InvalidRequest = "INVALID_REQUEST", Invalid;
-    /// The body is larger than the limit.
+    /// The request body exceeds the size limit.
     RequestTooLarge = "REQUEST_TOO_LARGE", TooLarge;
-    /// The body did not arrive in time.
+    /// The request body did not arrive in time.
     RequestTimeout = "REQUEST_TIMEOUT", Timeout;
-    /// The key was used for another request.
+    /// The idempotency key was already used for a different request.
     IdempotencyConflict = "ORION_IDEMPOTENCY_CONFLICT", Conflict;
-    /// The group's members cannot be changed so, or not now; nothing was done.
+    /// The membership change is not allowed, or not possible at the moment. Nothing was applied.
     MembershipConflict = "ORION_MEMBERSHIP_CONFLICT", Conflict;
-    /// The group still writes a format that does not know this; nothing was done.
+    /// The group's format level is too low for this feature. Nothing was applied.
     FormatPending = "ORION_FORMAT_PENDING", Conflict;
-    /// The object cannot be changed so now: it is being deleted, others refer to it, or somebody else changed it meanwhile.
+    /// The resource cannot be changed now: it is being deleted, other resources refer to it, or it was
+    /// modified concurrently.
     ObjectConflict = "ORION_OBJECT_CONFLICT", Conflict;
-    /// The move cannot be started, cancelled or repaired as requested; nothing was done.
+    /// The move cannot be started, cancelled or repaired as requested. Nothing was applied.
     MoveRefused = "ORION_MOVE_REFUSED", Conflict;
-    /// The database has moved to a group of other servers; nothing was done.
+    /// The database has moved to a group on other servers. Nothing was applied.
     Moved = "ORION_MOVED", Conflict;
-    /// Whether the write was committed is not known.
+    /// The write may or may not have been committed. A retry is safe only with an idempotency key.
     CommitUnknown = "ORION_COMMIT_UNKNOWN", CommitUnknown;
-    /// The database is being moved or has another owner; nothing was done.
+    /// The database is being moved or has another owner. Nothing was applied.
     Fenced = "ORION_FENCED", Fenced;
-    /// Another node leads the group; nothing was done.
+    /// Another node is the leader of the group. Nothing was applied.
     NotLeader = "ORION_NOT_LEADER", NotLeader;
-    /// This copy cannot prove to be as new as was asked for.
+    /// This replica cannot confirm that its data is as fresh as the request requires.
     StaleRead = "ORION_STALE_READ", Unavailable;
-    /// A limit of this database is reached.
+    /// A limit of this database was reached.
     Quota = "ORION_QUOTA", Quota;
-    /// The node has too much to do.
+    /// The node is overloaded. Retry later.
     Overloaded = "ORION_OVERLOADED", Overloaded;
-    /// A part that this needs does not answer.
+    /// A required component, such as the leader or the object store, is unavailable.
     Unavailable = "ORION_UNAVAILABLE", Unavailable;
-    /// Data failed its checksum; it is not served.
+    /// Data failed checksum verification and was not served.
     Corrupt = "ORION_CORRUPT", Corrupt;
-    /// A fault of the server.
+    /// An internal server error occurred.
     Internal = "ORION_INTERNAL", Internal;
 }
 
@@ -178,16 +180,16 @@ impl From<SqliteCode> for Code {
     }
 }
 
-/// Body of an HTTP reply that is an error. `message` repeats `error`: Hrana's clients show the one,
-/// sqld's and people's scripts read the other.
+/// Body of an HTTP error response. `error` and `message` have the same text, because Hrana clients read
+/// `message` while sqld clients and scripts read `error`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ErrorBody {
-    /// What is wrong, for people.
+    /// Human-readable description of the error.
     pub error: String,
-    /// The same.
+    /// The same text as `error`.
     #[serde(default)]
     pub message: String,
-    /// [`Code::as_str`].
+    /// Machine-readable error code, such as `DATABASE_NOT_FOUND`.
     #[serde(default)]
     pub code: String,
 }

@@ -1,11 +1,13 @@
-//! How `orion server` ends where a start is not possible: numbers by which whoever starts it knows what to mend. They are
-//! those of BSD's `sysexits.h` where that has one; any other failure is 1.
+//! Exit codes of `orion server` for startup failures, which tell a supervisor what needs fixing.
+//!
+//! They follow BSD's `sysexits.h` where it has a matching code. Any other failure exits with 1.
 
-/// The object store does not answer.
+/// The object store is unreachable.
 pub const OBJECT_STORE_UNAVAILABLE: u8 = 69;
 
-/// The group of this name in the object store is another one's or missing, or this data directory's life of it is over.
+/// The group in the object store is missing or belongs to other nodes, or this data directory belongs to an
+/// earlier incarnation of it.
 pub const GROUP_ELSEWHERE: u8 = 73;
 
-/// The object store refuses the credentials, or there are none.
+/// The credentials for the object store are missing or rejected.
 pub const OBJECT_STORE_DENIED: u8 = 77;

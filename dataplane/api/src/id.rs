@@ -1,17 +1,19 @@
-//! Ids and counters as types of their own, so that a version is never taken for an epoch.
+//! Newtypes for ids, names and counters, so that the compiler rejects mix-ups such as a version used as an
+//! epoch.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 use uuid::Uuid;
 
-/// A database for ever: never changes, never used again, whatever name or group it has.
+/// The permanent id of a database. It is independent of the name and group, and is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct DatabaseId(Uuid);
 
 impl DatabaseId {
-    /// Prefix of idempotency keys that create a database for a tenant: the Kubernetes namespace that its name begins with.
+    /// Prefix of idempotency keys that create a database for a tenant: the Kubernetes namespace that its name
+    /// begins with.
     pub const TENANT_KEY_PREFIX: &str = "orion-db.dev/tenant/";
 
     /// A new random id.
@@ -33,8 +35,8 @@ impl DatabaseId {
         DatabaseId(builder.into_uuid())
     }
 
-    /// Whether the database was created for a tenant. Such ids are UUIDs of version 8 and all others of version 4, so the
-    /// mark survives whatever the id survives, a recovery included.
+    /// Whether the database was created for a tenant. Such ids are UUIDs of version 8 and all others of
+    /// version 4, so the mark survives whatever the id survives, a recovery included.
     pub fn is_for_tenant(&self) -> bool {
         self.0.get_version() == Some(uuid::Version::Custom)
     }
@@ -87,7 +89,7 @@ macro_rules! counter {
 }
 
 counter! {
-    /// A database's ownership counter: one more each time another group becomes its owner.
+    /// A database's ownership counter. It increases by one each time another group becomes the owner.
     Epoch
 }
 counter! {
@@ -99,12 +101,14 @@ counter! {
     LogIndex
 }
 
-/// One disk's member of groups; random, never used again after the disk is lost.
-/// In text, JSON included, 16 hexadecimal digits: not every reader of JSON keeps 64 bits of a number.
+/// The id of a node. It is random, tied to the node's disk, and never reused after the disk is lost.
+///
+/// Text and JSON represent it as 16 hexadecimal digits, because some JSON parsers lose precision on 64-bit
+/// numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u64);
 
-/// A text that is no node id.
+/// The text is not a valid node id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is no node id: it has 16 hexadecimal digits")]
 pub struct InvalidNodeId(String);
@@ -138,7 +142,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// A name that is not one.
+/// The text is not a valid database or group name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{what} name {name:?} must be 1 to {max} of a-z, 0-9, '-', '_' and '.', and begin with a letter or digit"
@@ -216,12 +220,13 @@ macro_rules! name {
 }
 
 name! {
-    /// What people call a database. Unique within one object-store root; may be given to another id later.
+    /// The name of a database. It is unique within one object-store root, and may later be reused for another
+    /// id.
     DatabaseName, "database", 128
 }
 
 impl DatabaseName {
-    /// The database of the operator views. No text parses to it, so that nobody creates or drops it.
+    /// The database of the operator views. No text parses to this name, so it cannot be created or dropped.
     pub fn of_views() -> DatabaseName {
         DatabaseName("_orion".to_owned())
     }

@@ -1,5 +1,7 @@
-//! What Orion's data plane says over the wire: ids, Hrana's JSON types, the admin API's types, error
-//! codes, and a typed client. No server logic; the operator, the CLI and tests use it too.
+//! The wire types of Orion's data plane: ids, Hrana JSON, admin API types and error codes, plus a typed
+//! client.
+//!
+//! The crate contains no server logic, so the operator, the CLI and tests can use it too.
 
 pub mod admin;
 pub mod client;

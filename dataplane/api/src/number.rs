@@ -1,4 +1,4 @@
-//! Whole numbers in JSON whose errors say what is expected in a reader's words.
+//! Deserializes JSON integers with error messages that state the allowed range instead of a Rust type name.
 
 use serde::Deserializer;
 use serde::de::{Error, Unexpected, Visitor};
@@ -7,7 +7,7 @@ use std::marker::PhantomData;
 
 /// A type of whole numbers.
 pub(crate) trait Whole: TryFrom<i128> {
-    /// Its range, for people.
+    /// The range as it appears in error messages.
     const RANGE: &'static str;
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn optional<'de, D: Deserializer<'de>, T: Whole>(deserializer: D) -> 
     deserializer.deserialize_option(Optional(PhantomData))
 }
 
-/// A field that is there, be it `null`.
+/// Wraps a present field in `Some`, so that `null` can be distinguished from an absent field.
 pub(crate) fn wished<'de, D: Deserializer<'de>, T: Whole>(
     deserializer: D,
 ) -> Result<Option<Option<T>>, D::Error> {

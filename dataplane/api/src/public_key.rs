@@ -1,4 +1,4 @@
-//! Ed25519 public keys, in the forms in which people and manifests keep them.
+//! Parses and formats Ed25519 public keys as PEM or URL-safe base64.
 
 use crate::pem;
 use base64::Engine;
@@ -11,8 +11,8 @@ const SPKI_PREFIX: [u8; 12] = [
 ];
 const LABEL: &str = "PUBLIC KEY";
 
-/// The y of the curve's eight points of small order, as keys have it (RFC 8032, section 5.1.2): 0, 1, -1, those of order 8, and 0 and 1
-/// once more, not reduced. The first is what people write for "no key yet".
+/// Encoded y coordinates of the curve's eight small-order points (RFC 8032, section 5.1.2): 0, 1, -1, those
+/// of order 8, and the unreduced forms of 0 and 1. The first is a common placeholder for "no key yet".
 const SMALL_ORDER: [&str; 7] = [
     "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA",
     "AQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA",
@@ -23,7 +23,7 @@ const SMALL_ORDER: [&str; 7] = [
     "7v_______________________________________38",
 ];
 
-/// A text that is no public key.
+/// The text is not a valid public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "not an Ed25519 public key: neither PEM nor url-safe base64 of 32 bytes, or a point of small order, for which anybody can sign"

@@ -40,8 +40,8 @@ pub fn encoding_of(head: &[u8]) -> Result<&'static Encoding, TextError> {
 
 /// Whether the lines of a text that begins so end with a lone CR.
 ///
-/// A script may also have a CR inside a string, which must stay. So the first line must end that way, and most
-/// of the others.
+/// A script may also have a CR inside a string, which must stay. So the first line must end that way, and
+/// most of the others.
 pub fn has_cr_line_ends(head: &[u8]) -> bool {
     let is_lone = |at: usize| head[at] == b'\r' && head.get(at + 1) != Some(&b'\n');
     let first = head.iter().position(|byte| b"\r\n".contains(byte));

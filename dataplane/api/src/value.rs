@@ -1,4 +1,4 @@
-//! A value of SQLite, as it goes in and out of statements.
+//! The SQLite value type used for statement arguments and results.
 
 use bytes::Bytes;
 

@@ -1,5 +1,5 @@
-//! The JSON of Hrana as it goes over the wire: what clients send is understood, what they get is exactly
-//! this, and nothing that anybody sends is more than an error.
+//! Tests of the Hrana wire format: real clients' requests parse, responses have an exact form, and malformed
+//! input causes an error instead of a panic.
 
 use bytes::Bytes;
 use orion_api::Value;

@@ -1,4 +1,4 @@
-//! Databases: the object, its limits, and what creating and listing take.
+//! Admin API types for databases: the resource, its limits, and the requests that create, change and list it.
 
 use super::{OperationId, TokenKeys};
 use crate::hrana::ReadPolicy;
@@ -6,106 +6,109 @@ use crate::{DatabaseId, DatabaseName, Epoch, GroupName, NodeId, Version};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-/// Longest idempotency key, here and in the header of SQL requests.
+/// Maximum length of an idempotency key, both here and in the header of SQL requests.
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 512;
 
-/// The format level that a group writes before its databases can have policies of their own.
+/// The format level that a group needs before its databases can have their own policies.
 pub const POLICY_FORMAT: u32 = 3;
 
-/// A database as the node knows it.
+/// A database, as seen by the node that served the request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Database {
-    /// Never changes, never used again.
+    /// Unique id. It never changes and is never reused.
     #[schema(value_type = String, format = "uuid", example = "67e55044-10b1-426f-9247-bb680e5fe0c8")]
     pub id: DatabaseId,
-    /// May be given to another database once this one is dropped.
+    /// Name of the database. Another database may reuse it after this one is dropped.
     #[schema(value_type = String, example = "appdb")]
     pub name: DatabaseName,
-    /// What can be done with it.
+    /// Lifecycle state.
     pub state: DatabaseState,
-    /// The group that owns it.
+    /// The replication group that owns the database.
     #[schema(value_type = String, example = "default")]
     pub group: GroupName,
-    /// Ownership counter: one more each time another group becomes the owner.
+    /// Ownership counter. It increases by one each time another group becomes the owner.
     #[schema(value_type = u64)]
     pub epoch: Epoch,
-    /// Entries applied in this epoch's line.
+    /// Number of log entries applied to the database. Meaningful only together with `epoch`.
     #[schema(value_type = u64)]
     pub version: Version,
-    /// Size as SQLite sees it: pages times page size.
+    /// Logical size in bytes: page count times page size.
     pub size_bytes: u64,
-    /// Unix time in milliseconds.
+    /// Creation time, as Unix time in milliseconds.
     pub created_at_ms: u64,
-    /// When it was dropped; its data is purged after the retention that begins then.
+    /// When the database was dropped, as Unix time in milliseconds. The retention period starts then, and the
+    /// data is purged when it ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted_at_ms: Option<u64>,
-    /// When its pages were deleted from the object store. The log archive has a retention of its own.
+    /// When the pages were deleted from the object store, as Unix time in milliseconds. The log archive has a
+    /// separate retention period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purged_at_ms: Option<u64>,
-    /// The limits in force.
+    /// The effective limits.
     #[serde(default)]
     pub limits: Limits,
-    /// Whose signature counts under its tokens; absent where that is the group's.
+    /// The keys that verify tokens for this database. Absent if it uses the group's keys.
     #[serde(default, skip_serializing_if = "TokenKeys::are_the_groups")]
     pub token_keys: TokenKeys,
-    /// How fresh reads are that do not say it themselves.
+    /// Read policy for requests that do not specify one. Absent means `strong`.
     #[serde(default, skip_serializing_if = "ReadPolicy::is_strong")]
     pub read_policy: ReadPolicy,
-    /// How long its objects stay in the object store after it is dropped.
+    /// How long the database's objects stay in the object store after it is dropped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropped_retention_ms: Option<u64>,
-    /// URL that clients of libSQL take as it stands.
+    /// Connection URL for libSQL clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "http://127.0.0.1:8091/appdb/")]
     pub endpoint: Option<String>,
-    /// The move of this database that is running, if there is one.
+    /// Id of the running move of this database, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, format = "uuid")]
     pub operation: Option<OperationId>,
 }
 
-/// A database's pages on one node, in one number. Members that are at the same epoch and version have the same one.
+/// A checksum of one node's copy of a database. Members at the same epoch and version have the same checksum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DatabaseChecksum {
-    /// Whose pages.
+    /// Id of the database.
     #[schema(value_type = String, format = "uuid", example = "67e55044-10b1-426f-9247-bb680e5fe0c8")]
     pub id: DatabaseId,
     /// The node whose copy was read.
     #[schema(value_type = String, example = "00000000000000a1")]
     pub node: NodeId,
-    /// The version counts in this epoch.
+    /// The epoch that `version` belongs to.
     #[schema(value_type = u64)]
     pub epoch: Epoch,
-    /// The version whose pages these are.
+    /// The version that the checksum covers.
     #[schema(value_type = u64)]
     pub version: Version,
-    /// Pages in the database.
+    /// Number of pages in the database.
     pub page_count: u32,
-    /// 16 hexadecimal digits over all pages, each of which passed its own checksum.
+    /// Checksum of all pages, as 16 hexadecimal digits. Each page was also verified against its own checksum.
     #[schema(example = "2d06800538d394c2")]
     pub checksum: String,
-    /// 32 hexadecimal digits over the history: where they differ at the same epoch and version, histories forked.
+    /// Hash of the commit history, as 32 hexadecimal digits. Different values at the same epoch and version
+    /// mean that the histories have diverged.
     #[schema(example = "00000000000000000000000000000000")]
     pub chain: String,
 }
 
-/// What can be done with a database.
+/// Lifecycle state of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum DatabaseState {
-    /// Its name and owner are written down; it does not serve yet.
+    /// The name and owner are recorded, but the database does not serve requests yet.
     Creating,
-    /// Serves reads and writes.
+    /// The database serves reads and writes.
     Active,
-    /// A move is handing it over, and requests wait until the move ends.
+    /// A move is transferring the database. Requests wait until the move ends.
     Fenced,
-    /// It has moved to a group of other servers, which `group` names. SQL requests are forwarded there.
+    /// The database has moved to the group in `group`, on other servers. SQL requests are forwarded there.
     Released,
-    /// Dropped: a tombstone, until a week after its objects are purged.
+    /// The database was dropped. Its tombstone remains until a week after its objects are purged.
     Dropped,
-    /// The leader cannot add to what the object store has of it, which is damaged or gone. Sound pages are served;
-    /// writes are refused. Other members do not know.
+    /// The database's data in the object store is damaged or missing, so the leader cannot add to it. Intact
+    /// pages are still served, and writes are rejected. Only the leader reports this state.
     Corrupt,
 }
 
@@ -123,41 +126,41 @@ impl DatabaseState {
     }
 }
 
-/// Limits of one database. What is absent is the node's default when creating; in a [`Database`] all that the
-/// node enforces are present.
+/// Resource limits of a database. On creation, an omitted limit takes the node's default. Responses include
+/// every limit that the node enforces.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "limits, an object of numbers")]
 pub struct Limits {
-    /// Pages times page size; writes beyond it fail with `SQLITE_FULL`.
+    /// Maximum database size (page count times page size). Writes beyond it fail with `SQLITE_FULL`.
     #[serde(
         default,
         deserialize_with = "crate::number::optional",
         skip_serializing_if = "Option::is_none"
     )]
     pub size_bytes: Option<u64>,
-    /// Changed pages of one transaction.
+    /// Maximum total size of the pages that one transaction changes.
     #[serde(
         default,
         deserialize_with = "crate::number::optional",
         skip_serializing_if = "Option::is_none"
     )]
     pub transaction_bytes: Option<u64>,
-    /// Time of one request's statements.
+    /// Maximum execution time of the statements of one request.
     #[serde(
         default,
         deserialize_with = "crate::number::optional",
         skip_serializing_if = "Option::is_none"
     )]
     pub statement_time_ms: Option<u64>,
-    /// Result of one request.
+    /// Maximum size of the result of one request.
     #[serde(
         default,
         deserialize_with = "crate::number::optional",
         skip_serializing_if = "Option::is_none"
     )]
     pub result_bytes: Option<u64>,
-    /// Open streams.
+    /// Maximum number of open streams.
     #[serde(
         default,
         deserialize_with = "crate::number::optional",
@@ -166,12 +169,12 @@ pub struct Limits {
     pub streams: Option<u64>,
 }
 
-/// A wish to change limits. Absent: as it was. `null`: the node's default.
+/// A change to limits. An omitted field keeps its value, and `null` restores the node's default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "limits, an object of numbers")]
 pub struct LimitsChange {
-    /// Pages times page size.
+    /// Maximum database size (page count times page size).
     #[serde(
         default,
         deserialize_with = "crate::number::wished",
@@ -179,7 +182,7 @@ pub struct LimitsChange {
     )]
     #[schema(value_type = Option<u64>)]
     pub size_bytes: Option<Option<u64>>,
-    /// Changed pages of one transaction.
+    /// Maximum total size of the pages that one transaction changes.
     #[serde(
         default,
         deserialize_with = "crate::number::wished",
@@ -187,7 +190,7 @@ pub struct LimitsChange {
     )]
     #[schema(value_type = Option<u64>)]
     pub transaction_bytes: Option<Option<u64>>,
-    /// Time of one request's statements.
+    /// Maximum execution time of the statements of one request.
     #[serde(
         default,
         deserialize_with = "crate::number::wished",
@@ -195,7 +198,7 @@ pub struct LimitsChange {
     )]
     #[schema(value_type = Option<u64>)]
     pub statement_time_ms: Option<Option<u64>>,
-    /// Result of one request.
+    /// Maximum size of the result of one request.
     #[serde(
         default,
         deserialize_with = "crate::number::wished",
@@ -203,7 +206,7 @@ pub struct LimitsChange {
     )]
     #[schema(value_type = Option<u64>)]
     pub result_bytes: Option<Option<u64>>,
-    /// Open streams.
+    /// Maximum number of open streams.
     #[serde(
         default,
         deserialize_with = "crate::number::wished",
@@ -214,7 +217,7 @@ pub struct LimitsChange {
 }
 
 impl LimitsChange {
-    /// The limits after the change of `before`.
+    /// Returns `before` with this change applied.
     pub fn of(&self, before: &Limits) -> Limits {
         Limits {
             size_bytes: self.size_bytes.unwrap_or(before.size_bytes),
@@ -226,21 +229,25 @@ impl LimitsChange {
     }
 }
 
-/// Body of `PATCH /databases/{name}`. What is absent stays as it is.
+/// Body of `PATCH /databases/{name}`. Omitted fields keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "an object with limits, policies or token_keys")]
 pub struct ChangeDatabase {
-    /// In force at once. Streams that are open stay, and keep the `transaction_bytes` that they began with.
+    /// Changes to the limits, effective immediately. Open streams stay open and keep the `transaction_bytes`
+    /// that they started with.
     #[serde(default)]
     pub limits: LimitsChange,
-    /// Takes the place of what was, as a whole. Tokens that others signed are refused from when a member has applied it.
+    /// Replaces all token keys of the database. Each member rejects tokens signed with other keys as soon as
+    /// it has applied the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_keys: Option<TokenKeys>,
-    /// How fresh reads are that do not say it themselves: `session` without a token as `local`, `bounded_staleness` at most 10 s old.
+    /// Read policy for requests that do not specify one. `session` without a session token behaves like
+    /// `local`, and `bounded_staleness` allows data up to 10 s old.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_policy: Option<ReadPolicy>,
-    /// How long its objects stay in the object store after it is dropped. `null`: the node's default.
+    /// How long the database's objects stay in the object store after it is dropped. `null` restores the
+    /// node's default.
     #[serde(
         default,
         deserialize_with = "crate::number::wished",
@@ -250,29 +257,31 @@ pub struct ChangeDatabase {
     pub dropped_retention_ms: Option<Option<u64>>,
 }
 
-/// Body of `POST /databases`. Creating what exists with the same wishes answers with it as it is.
+/// Body of `POST /databases`. If the database already exists with the same settings, the request returns it
+/// unchanged.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "an object with a name")]
 pub struct CreateDatabase {
-    /// 1 to 128 of `a-z`, `0-9`, `-`, `_` and `.`, beginning with a letter or digit.
+    /// Name of the database: 1 to 128 characters from `a-z`, `0-9`, `-`, `_` and `.`, starting with a letter
+    /// or digit.
     #[schema(value_type = String, example = "appdb")]
     pub name: DatabaseName,
-    /// Makes a retry safe also after the database was dropped: the same key never creates twice.
+    /// Makes retries safe even after the database was dropped: the same key never creates a database twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 512)]
     pub idempotency_key: Option<String>,
     /// Limits that differ from the defaults.
     #[serde(default)]
     pub limits: Limits,
-    /// The group to own it; absent for the node's choice.
+    /// The group that will own the database. If omitted, the node chooses one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub group: Option<GroupName>,
 }
 
 impl CreateDatabase {
-    /// With this name and all defaults.
+    /// A request with this name and default settings.
     pub fn named(name: DatabaseName) -> CreateDatabase {
         CreateDatabase {
             name,
@@ -291,10 +300,10 @@ pub struct ListDatabases {
     /// Also list databases that have moved to other servers, and dropped ones until a week after their purge.
     #[serde(default)]
     pub include_deleted: bool,
-    /// Only those after this one: the `next` of the page before, or a name.
+    /// Return only databases after this position: the `next` value of the previous page, or a name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
-    /// At most so many; the server may give fewer.
+    /// Maximum number of databases to return. The server may return fewer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
 }
@@ -304,18 +313,19 @@ pub struct ListDatabases {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct Precondition {
-    /// Only the database of this id, and not another one that has its name by now. With it the request may be repeated.
+    /// Apply the request only to the database with this id, not to a newer one that has reused the name. This
+    /// makes the request safe to retry.
     #[serde(default)]
     #[param(value_type = Option<String>, format = "uuid")]
     pub id: Option<DatabaseId>,
 }
 
-/// Answer of `GET /databases`, by name.
+/// Response of `GET /databases`, sorted by name.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct DatabaseList {
-    /// One page.
+    /// The databases on this page.
     pub databases: Vec<Database>,
-    /// The `after` of the next page; absent on the last one.
+    /// The value to pass as `after` for the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
 }

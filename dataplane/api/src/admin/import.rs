@@ -6,7 +6,7 @@ use crate::{DatabaseId, GroupName};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-/// The format level that a group writes before it takes imports.
+/// The format level that a group needs before it accepts imports.
 pub const IMPORT_FORMAT: u32 = 5;
 
 /// The size of every part but the last. Proxies accept a body of this size by default.
@@ -19,7 +19,7 @@ pub const IMPORT_PART_BYTES: u64 = 1 << 20;
 pub struct StartImport {
     /// The database to create. It cannot have an idempotency key.
     pub database: CreateDatabase,
-    /// The size of the file.
+    /// Size of the file in bytes.
     pub file_bytes: u64,
 }
 
@@ -28,36 +28,36 @@ pub struct StartImport {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ImportPart {
-    /// Where the part begins in the file: a multiple of 1,048,576.
+    /// Byte offset of the part in the file. Must be a multiple of 1,048,576.
     pub offset: u64,
 }
 
-/// An import. Only the leader that started it knows it.
+/// An import of an SQLite file. Only the leader that started the import knows about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Import {
     /// Identifies the import, and becomes the id of the database.
     #[schema(value_type = String, format = "uuid")]
     pub id: DatabaseId,
-    /// The group that gets the database.
+    /// The group that will own the database.
     #[schema(value_type = String, example = "default")]
     pub group: GroupName,
-    /// How far it is.
+    /// The current phase.
     pub phase: ImportPhase,
-    /// The size of the file.
+    /// Size of the file in bytes.
     pub file_bytes: u64,
-    /// The bytes that have been uploaded or stored in the present phase.
+    /// Bytes uploaded or stored so far in the current phase.
     pub done_bytes: u64,
-    /// Why it failed.
+    /// The error, if the import failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
 }
 
-/// The phases of an import, in their order.
+/// The phases of an import, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum ImportPhase {
-    /// Parts are missing. The import fails if none arrives for two minutes.
+    /// The server is waiting for parts. The import fails if no part arrives for two minutes.
     Uploading,
     /// The server checks the structure of the file.
     Checking,
@@ -70,7 +70,7 @@ pub enum ImportPhase {
 }
 
 impl ImportPhase {
-    /// Whether nothing follows.
+    /// Whether this is a final phase.
     pub fn has_ended(self) -> bool {
         matches!(self, ImportPhase::Completed | ImportPhase::Failed)
     }

@@ -1,93 +1,93 @@
-//! Metrics as JSON: the few numbers that people and the operator ask for, of one node. Everything is in
-//! `/metrics` for Prometheus.
+//! A JSON summary of one node's metrics, for people and the operator. The full set is at `/metrics`, in
+//! Prometheus format.
 
 use crate::{GroupName, LogIndex};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
-/// Answer of `GET /metrics` below the admin root.
+/// Response of `GET /metrics` in the admin API.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Metrics {
-    /// One for each group with a member here.
+    /// One item for each group that has a member on this node.
     pub raft: Vec<RaftMetrics>,
-    /// What lies on this node.
+    /// Storage usage on this node.
     pub storage: StorageMetrics,
-    /// What was asked of the object store.
+    /// Object store traffic.
     pub blob: BlobMetrics,
-    /// Moves and the like.
+    /// Placement operations, such as moves.
     pub placement: PlacementMetrics,
-    /// Idempotency keys.
+    /// Usage of idempotency keys.
     pub idempotency: IdempotencyMetrics,
 }
 
-/// A group's log.
+/// Raft metrics of one group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct RaftMetrics {
-    /// Which group.
+    /// Name of the group.
     #[schema(value_type = String)]
     pub group: GroupName,
-    /// Raft's term.
+    /// The current Raft term.
     pub term: u64,
-    /// Whether this node leads it.
+    /// Whether this node is the group's leader.
     pub is_leader: bool,
-    /// Newest entry applied here.
+    /// Index of the last entry applied on this node.
     #[schema(value_type = u64)]
     pub applied_index: LogIndex,
-    /// Entries that are committed and not applied here.
+    /// Number of committed entries that this node has not applied yet.
     pub apply_lag: u64,
-    /// Entries proposed here since the start.
+    /// Entries proposed by this node since it started.
     pub entries_total: u64,
-    /// Transactions in them.
+    /// Transactions contained in those entries.
     pub transactions_total: u64,
 }
 
-/// What lies on a node.
+/// Storage usage of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StorageMetrics {
-    /// In the catalog, without tombstones.
+    /// Number of databases in the catalog, excluding tombstones.
     pub databases: u64,
-    /// With something in memory.
+    /// Number of databases that have state in memory.
     pub open_databases: u64,
-    /// Pages that are committed and not yet materialized.
+    /// Number of committed pages that are not yet materialized to the object store.
     pub overlay_pages: u64,
-    /// Their bytes.
+    /// Size of those pages in bytes.
     pub overlay_bytes: u64,
-    /// Age of the oldest commit that is not materialized.
+    /// Age of the oldest commit that is not yet materialized.
     pub unmaterialized_age_ms: u64,
-    /// Pages in memory.
+    /// Size of the in-memory page cache.
     pub page_cache_bytes: u64,
-    /// The log on disk.
+    /// Size of the Raft log on disk.
     pub log_bytes: u64,
 }
 
-/// What was asked of the object store since the start.
+/// Object store traffic since the node started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct BlobMetrics {
     /// Requests by kind.
     pub requests_total: BTreeMap<String, u64>,
     /// Errors by kind of request.
     pub errors_total: BTreeMap<String, u64>,
-    /// Bytes that were fetched.
+    /// Bytes downloaded.
     pub read_bytes_total: u64,
-    /// Bytes that were stored.
+    /// Bytes uploaded.
     pub written_bytes_total: u64,
 }
 
-/// Operations of placement by phase.
+/// Placement operations by phase.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PlacementMetrics {
-    /// How many are in each phase.
+    /// Number of operations in each phase.
     pub operations: BTreeMap<String, u64>,
 }
 
 /// Idempotency keys of this node's databases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct IdempotencyMetrics {
-    /// Keys that are kept.
+    /// Number of stored keys.
     pub records: u64,
-    /// Replies that came from a record, since the start.
+    /// Responses replayed from a stored record since the node started.
     pub reused_total: u64,
-    /// Keys that came again with another request, since the start.
+    /// Requests that reused a key with different content since the node started.
     pub conflicts_total: u64,
 }

@@ -1,6 +1,8 @@
-//! The admin API's types: what `/_orion/v1/…` takes and gives, in JSON. The server, the typed client, the CLI
-//! and the operator share them; the OpenAPI document is made from them. Everything that changes state is
-//! idempotent and answers with the object. Fields are only ever added; readers ignore what they do not know.
+//! JSON request and response types of the admin API (`/_orion/v1/…`).
+//!
+//! The server, the typed client, the CLI and the operator share these types, and the OpenAPI document is
+//! generated from them. Every request that changes state is idempotent and returns the resource. Fields are
+//! only ever added, and readers ignore unknown fields.
 
 mod database;
 mod deprecated;
@@ -35,5 +37,5 @@ pub use topology::{
     Problem, ProblemKind, RaftState, Role,
 };
 
-/// Path that all routes begin with.
+/// The path prefix of all admin routes.
 pub const ROOT: &str = "/_orion/v1";

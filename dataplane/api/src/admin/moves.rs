@@ -18,7 +18,7 @@ pub type OperationId = uuid::Uuid;
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "an object with a target_group")]
 pub struct StartMove {
-    /// The group that is to own the database.
+    /// The group that will own the database.
     #[schema(value_type = String, example = "eu")]
     pub target_group: GroupName,
     /// Moves only the database with this id, and not another one that has taken its name.
@@ -54,12 +54,12 @@ impl StartMove {
     }
 }
 
-/// What a move would do, or why it cannot work.
+/// The result of a dry run: what a move would do, or why it cannot start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MovePlan {
-    /// The database and its present group, as the target needs to know them.
+    /// The description of the database and its current group that is sent to the target.
     pub arrival: Arrival,
-    /// The group that is to own the database.
+    /// The group that will own the database.
     #[schema(value_type = String, example = "eu")]
     pub target_group: GroupName,
     /// The size of the database. A move within one object-store root copies none of it.
@@ -81,13 +81,13 @@ pub struct Arrival {
     /// The id of the database.
     #[schema(value_type = String, format = "uuid")]
     pub database_id: DatabaseId,
-    /// Its name.
+    /// The name of the database.
     #[schema(value_type = String, example = "appdb")]
     pub database: DatabaseName,
-    /// The group that owns it now.
+    /// The group that currently owns the database.
     #[schema(value_type = String, example = "default")]
     pub source_group: GroupName,
-    /// Its epoch in that group.
+    /// The epoch of the database in that group.
     #[schema(value_type = u64)]
     pub source_epoch: Epoch,
     /// Whether the source requires tokens.
@@ -98,10 +98,10 @@ pub struct Arrival {
     pub timeout_ms: u64,
 }
 
-/// Answer of `POST /groups/{name}/arrivals/check`.
+/// Response of `POST /groups/{name}/arrivals/check`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ArrivalCheck {
-    /// Why the group cannot take the database. Empty if it can.
+    /// Why the group cannot accept the database. Empty if it can.
     #[serde(default)]
     pub refusals: Vec<Refusal>,
 }
@@ -109,9 +109,9 @@ pub struct ArrivalCheck {
 /// One reason why a move cannot start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Refusal {
-    /// The reason, for programs.
+    /// Machine-readable reason.
     pub reason: RefusalReason,
-    /// The reason, for people.
+    /// Human-readable explanation.
     pub message: String,
 }
 
@@ -136,11 +136,11 @@ impl Refusal {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum RefusalReason {
-    /// The target group does not exist, or has ended.
+    /// The target group does not exist or was deleted.
     NoSuchGroup,
     /// The database is in the target group already.
     AlreadyThere,
-    /// The target has as many databases as it may.
+    /// The target group has reached its maximum number of databases.
     NoRoom,
     /// The target is being drained, or accepts no moves.
     NotSchedulable,
@@ -148,13 +148,13 @@ pub enum RefusalReason {
     OtherRoot,
     /// Only one of the groups requires tokens, or only one serves TLS.
     OtherAuth,
-    /// One of the groups writes a format level below [`MOVE_FORMAT`].
+    /// One of the groups is at a format level below 5, which moves require.
     FormatPending,
     /// Another move of the database is running.
     MoveRunning,
     /// The database's objects in the object store are damaged.
     Corrupt,
-    /// A reason that only a newer release knows.
+    /// A reason added in a newer release.
     #[serde(other)]
     Other,
 }
@@ -162,7 +162,7 @@ pub enum RefusalReason {
 /// One move, as one of its two groups has recorded it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Operation {
-    /// Its id.
+    /// The id of the move.
     #[schema(value_type = String, format = "uuid")]
     pub id: OperationId,
     /// The name of the database.
@@ -174,10 +174,10 @@ pub struct Operation {
     /// The group that the database leaves.
     #[schema(value_type = String, example = "default")]
     pub source_group: GroupName,
-    /// The group that is to own it.
+    /// The group that will own the database.
     #[schema(value_type = String, example = "eu")]
     pub target_group: GroupName,
-    /// The group whose record this is. Only the source's record has every phase and the pause.
+    /// The group that holds this record. Only the source's record includes every phase and `pause_ms`.
     #[schema(value_type = String, example = "default")]
     pub recorded_by: GroupName,
     /// The epoch of the database before the move.
@@ -185,7 +185,7 @@ pub struct Operation {
     pub source_epoch: Epoch,
     /// Whether the move is running, and otherwise how it ended.
     pub status: OperationStatus,
-    /// How far it is. A cancelled move has the phase `failed`.
+    /// The current phase. A cancelled move has the phase `failed`.
     pub phase: MovePhase,
     /// The last version that the source committed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -194,14 +194,14 @@ pub struct Operation {
     /// Milliseconds from the fence to the end of the move, during which writes waited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause_ms: Option<u64>,
-    /// One, plus the number of errors after which a step was tried again.
+    /// Number of attempts: one, plus the number of retries after errors.
     pub attempts: u32,
     /// Why the move failed or was cancelled, or the last error of a running move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// When it started, as Unix time in milliseconds.
+    /// When the move started, as Unix time in milliseconds.
     pub created_at_ms: u64,
-    /// When the record last changed.
+    /// When the record last changed, as Unix time in milliseconds.
     pub updated_at_ms: u64,
     /// The phases so far, oldest first.
     #[serde(default)]
@@ -218,7 +218,7 @@ pub enum OperationStatus {
     Completed,
     /// The move was cancelled, and the source still owns the database.
     Cancelled,
-    /// The move was given up, and the source still owns the database.
+    /// The move failed, and the source still owns the database.
     Failed,
 }
 
@@ -234,7 +234,7 @@ impl OperationStatus {
     }
 }
 
-/// How far a move is. A move within one object-store root skips `cloning` and `catching_up`.
+/// The phase of a move. A move within one object-store root skips `cloning` and `catching_up`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MovePhase {
@@ -285,11 +285,11 @@ impl MovePhase {
 pub struct PhaseChange {
     /// The phase.
     pub phase: MovePhase,
-    /// When it started, as Unix time in milliseconds.
+    /// When the phase started, as Unix time in milliseconds.
     pub at_ms: u64,
 }
 
-/// Answer of `GET /databases/{name}/operations` and `POST /reconcile`.
+/// Response of `GET /databases/{name}/operations` and `POST /reconcile`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct OperationList {
     /// The moves, oldest first.
@@ -300,7 +300,7 @@ pub struct OperationList {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CancelOperation {
-    /// Why, for the record of the move.
+    /// The reason for cancelling, which is stored in the record of the move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
@@ -312,7 +312,7 @@ pub struct RepairOperation {
     /// The request is refused unless the move is in this phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<MovePhase>,
-    /// Why, for the server's log.
+    /// The reason for the repair, which is written to the server's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }

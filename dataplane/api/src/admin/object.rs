@@ -1,35 +1,36 @@
-//! Objects of manifests, as a server without a cluster keeps them: `ReplicationGroup` and `Database`, with spec and status.
+//! `ReplicationGroup` and `Database` resources, with spec and status, as a server stores them when it runs
+//! without Kubernetes.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-/// What applying a manifest came to.
+/// The result of applying a manifest.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AppliedObject {
-    /// What it changed.
+    /// Whether the resource was created, updated or left unchanged.
     pub outcome: Outcome,
-    /// The object as it is now, with defaults and status.
+    /// The current resource, including defaults and status.
     #[schema(value_type = Object)]
     pub object: Value,
 }
 
-/// What a manifest changed.
+/// The effect of applying a manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// There was no such object.
+    /// The resource did not exist and was created.
     Created,
-    /// There was one, and it was another.
+    /// The resource existed and was updated.
     Configured,
-    /// It was so.
+    /// The resource already matched the manifest.
     Unchanged,
 }
 
-/// Objects of a kind, by name.
+/// The resources of one kind, sorted by name.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ObjectList {
-    /// All of them.
+    /// The resources.
     #[schema(value_type = Vec<Object>)]
     pub items: Vec<Value>,
 }

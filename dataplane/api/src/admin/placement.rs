@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 /// The largest value of [`GroupPlacement::concurrent_moves`].
 pub const CONCURRENT_MOVES_MAX: u32 = 64;
 
-/// How databases come to a group and leave it, and which member should lead.
+/// Placement settings of a group: how databases move in and out, and which member is the preferred leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct GroupPlacement {
@@ -17,7 +17,7 @@ pub struct GroupPlacement {
     pub mode: PlacementMode,
     /// Whether databases may move into the group.
     pub accepts_moves: bool,
-    /// Whether the group is being emptied. It then takes no new databases.
+    /// Whether the group is being drained. A draining group accepts no new databases.
     pub drain: bool,
     /// The groups that a drain moves databases to, in order of preference. The group's leader moves databases
     /// only to groups that its own node is a member of.
@@ -25,7 +25,7 @@ pub struct GroupPlacement {
     pub standby_targets: Vec<GroupName>,
     /// How many databases leave the group at a time. Further moves wait in the phase `planned`.
     pub concurrent_moves: u32,
-    /// Priorities by node id. The caught-up voter with the lowest priority leads.
+    /// Leader priorities by node id. The caught-up voter with the lowest value becomes the leader.
     #[schema(value_type = std::collections::BTreeMap<String, u32>)]
     pub priorities: BTreeMap<NodeId, u32>,
 }
@@ -69,12 +69,12 @@ pub struct DrainStatus {
     pub remaining: u64,
     /// How many of them are moving now.
     pub moving: u64,
-    /// Why the drain makes no progress, if it does not.
+    /// Why the drain is blocked. Absent while it makes progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<String>,
 }
 
-/// The layout that a group is meant to have.
+/// The intended geographic layout of a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PlacementMode {
@@ -88,7 +88,7 @@ pub enum PlacementMode {
     FollowTheTenant,
     /// The voters are in the home region, and every region has a read replica.
     ReadGlobalWriteHome,
-    /// The members are whatever their roles say.
+    /// No layout is prescribed. Each member has the role that it was given.
     #[default]
     Manual,
 }
@@ -122,10 +122,10 @@ impl PlacementMode {
 #[serde(deny_unknown_fields)]
 #[serde(expecting = "an object with a name")]
 pub struct CreateGroup {
-    /// Its name, which must be unique in the object-store root.
+    /// Name of the group. It must be unique in the object-store root.
     #[schema(value_type = String, example = "eu")]
     pub name: GroupName,
-    /// The layout that it is meant to have.
+    /// The intended layout of the group.
     #[serde(default)]
     pub mode: PlacementMode,
     /// Roles by node id; the other nodes become read replicas. If it is empty, each node has the role that
@@ -143,15 +143,16 @@ pub struct CreateGroup {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberSettings {
-    /// Its role.
+    /// The role of the member.
     #[serde(default)]
     pub role: Role,
-    /// The caught-up voter with the lowest priority leads. Voters without one come last.
+    /// Leader priority. The caught-up voter with the lowest value becomes the leader. Voters without a
+    /// priority come last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
 }
 
-/// Where a node runs, as its configuration says.
+/// The configured location of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Topology {
     /// The cloud, such as `aws`.
@@ -166,7 +167,7 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// Whether the configuration says nothing.
+    /// Whether no location is configured.
     pub fn is_empty(&self) -> bool {
         *self == Topology::default()
     }

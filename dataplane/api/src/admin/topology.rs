@@ -9,191 +9,196 @@ use utoipa::ToSchema;
 /// A replication group as one of its members sees it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Group {
-    /// Its name.
+    /// Name of the group.
     #[schema(value_type = String, example = "default")]
     pub name: GroupName,
-    /// Life of its log: a recovery begins a new one.
+    /// Generation of the group's log. Each recovery starts a new incarnation.
     pub incarnation: u64,
-    /// This member's own id. Absent: an older release.
+    /// Node id of the reporting member. Older releases omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub node: Option<NodeId>,
-    /// What this member is in it now.
+    /// The Raft state of this member.
     pub state: RaftState,
-    /// Raft's term.
+    /// The current Raft term.
     pub term: u64,
-    /// The leader, if one is known here.
+    /// Node id of the leader, if this member knows it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub leader: Option<NodeId>,
     /// All members.
     pub members: Vec<Member>,
-    /// Whether a change of who votes is half-way: until it is through, a majority of the old voters must agree to everything too.
+    /// Whether a change of voters is in progress (joint consensus). Until it completes, every decision also
+    /// needs a majority of the old voters.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub changes_voters: bool,
-    /// Newest entry in this member's log.
+    /// Index of the last entry in this member's log.
     #[schema(value_type = u64)]
     pub last_log_index: LogIndex,
-    /// Newest entry that a quorum has.
+    /// Index of the last committed entry.
     #[schema(value_type = u64)]
     pub committed_index: LogIndex,
-    /// Newest entry applied here.
+    /// Index of the last entry that this member has applied.
     #[schema(value_type = u64)]
     pub applied_index: LogIndex,
-    /// The local snapshot holds all up to this one.
+    /// Index of the last entry covered by the local snapshot.
     #[schema(value_type = u64)]
     pub snapshot_index: LogIndex,
-    /// The log holds nothing up to this one.
+    /// Index of the last entry purged from the log.
     #[schema(value_type = u64)]
     pub purged_index: LogIndex,
-    /// Formats up to this level are written: an older release that reads less cannot be started again.
+    /// The highest format level that the group writes. A release that does not support this level can no
+    /// longer be started.
     pub format_level: u32,
-    /// Databases that it owns.
+    /// Number of databases that the group owns.
     pub databases: u64,
-    /// What keeps this member from doing its part; nothing where all is well.
+    /// Problems that prevent this member from working normally. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub troubles: Vec<Problem>,
-    /// Public keys (Ed25519, url-safe base64) with which this member checks tokens now; absent where nobody needs a token.
+    /// The public keys (Ed25519, URL-safe base64) that this member currently uses to verify tokens. Absent if
+    /// tokens are not required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_keys: Option<Vec<String>>,
-    /// The group was ended, and nothing of it is left in the object store, as far as this member knows.
+    /// Whether the group was deleted and, as far as this member knows, none of its data remains in the object
+    /// store.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ended: bool,
-    /// Its placement settings. A release without moves does not report them.
+    /// The group's placement settings. Releases that do not support moves omit them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<GroupPlacement>,
-    /// The progress of its drain, while `placement.drain` is set.
+    /// Progress of the drain. Present while `placement.drain` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<DrainStatus>,
 }
 
-/// The format level that a group writes before it can end.
+/// The format level that a group needs before it can be deleted.
 pub const END_FORMAT: u32 = 3;
 
-/// Something that a person, or the operator, has to mend.
+/// A problem that an administrator or the operator must fix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Trouble)]
 pub struct Problem {
-    /// For programs.
+    /// Machine-readable category.
     pub kind: ProblemKind,
-    /// For people.
+    /// Human-readable description.
     pub message: String,
 }
 
-/// What is wrong.
+/// The category of a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = TroubleKind)]
 pub enum ProblemKind {
-    /// The object store does not answer.
+    /// The object store is unreachable.
     ObjectStoreUnavailable,
-    /// The object store refuses the credentials.
+    /// The object store rejects the credentials.
     ObjectStoreDenied,
-    /// The disk has no room for the log, or for the local snapshot that makes it shorter.
+    /// The disk has no space for the log, or for the local snapshot that allows the log to be purged.
     DiskFull,
-    /// A write of the log neither ends nor fails.
+    /// A write to the log has neither completed nor failed.
     DiskHangs,
-    /// The group of this name in the object store was begun by a node that nobody here knows.
+    /// The object store holds a group with this name that was created by an unknown node.
     GroupElsewhere,
-    /// This node is not in its group yet.
+    /// This node has not joined its group yet.
     NotInGroup,
-    /// What a newer release knows.
+    /// A problem added in a newer release.
     #[serde(other)]
     Other,
 }
 
-/// What a member is at the moment.
+/// The current Raft state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RaftState {
-    /// Takes writes.
+    /// The member is the leader and accepts writes.
     Leader,
-    /// Follows a leader.
+    /// The member replicates the leader's log.
     Follower,
-    /// Asks for votes.
+    /// The member is requesting votes in an election.
     Candidate,
-    /// Has no vote.
+    /// The member replicates the log but does not vote.
     Learner,
-    /// Stopped, after a fault.
+    /// The member has stopped after a failure.
     Stopped,
 }
 
-/// A node in a group.
+/// A member of a replication group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Member {
-    /// Which node.
+    /// Id of the node.
     #[schema(value_type = String, example = "96f67897ef193d31")]
     pub node: NodeId,
-    /// What it is there for.
+    /// The assigned role.
     pub role: Role,
-    /// Whether it votes. A voter that has not caught up does not yet.
+    /// Whether the member currently votes. A new voter does not vote until it has caught up.
     pub votes: bool,
-    /// Where peers reach it; absent where there are none.
+    /// The address at which peers reach the member. Absent if it has no peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// The newest format level that its release reads.
+    /// The highest format level that the member's release can read.
     pub format_level: u32,
-    /// Newest entry that it has; known to the leader only, and not of itself.
+    /// Index of the last entry replicated to the member. Only the leader reports it, and only for other
+    /// members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u64>)]
     pub matched_index: Option<LogIndex>,
-    /// Whether it answered the leader within the last 3 s; known to the leader only.
+    /// Whether the member responded to the leader within the last 3 s. Only the leader reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reachable: Option<bool>,
 }
 
-/// What a member is there for.
+/// The role of a member in its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Counts for the quorum.
+    /// Votes in elections and counts toward the quorum.
     #[default]
     Voter,
-    /// Gets the log.
+    /// Replicates the log without voting.
     Learner,
     /// A learner that serves reads.
     ReadReplica,
 }
 
-/// Answer of `GET /groups`.
+/// Response of `GET /groups`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct GroupList {
-    /// Groups with a member on this node, by name.
+    /// The groups that have a member on this node, sorted by name.
     pub groups: Vec<Group>,
 }
 
 /// One `orion server` process.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Node {
-    /// Random, belongs to its disk.
+    /// Random id, tied to the node's data directory.
     #[schema(value_type = String, example = "96f67897ef193d31")]
     pub id: NodeId,
-    /// Release that it runs.
+    /// The Orion version that the node runs.
     pub version: String,
-    /// URL of its SQL side.
+    /// URL of the node's SQL endpoint.
     pub url: String,
-    /// Unix time in milliseconds.
+    /// Start time of the process, as Unix time in milliseconds.
     pub started_at_ms: u64,
-    /// Groups that it is a member of.
+    /// The groups that the node is a member of.
     #[schema(value_type = Vec<String>)]
     pub groups: Vec<GroupName>,
-    /// Where it runs.
+    /// The location of the node.
     #[serde(default, skip_serializing_if = "Topology::is_empty")]
     pub topology: Topology,
 }
 
-/// Answer of `GET /nodes`.
+/// Response of `GET /nodes`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct NodeList {
-    /// Nodes known here, by id.
+    /// The known nodes, sorted by id.
     pub nodes: Vec<Node>,
 }
 
-/// Body of `PUT /groups/{name}/members`: what members are to be. Those that are not named stay what they are.
+/// Body of `PUT /groups/{name}/members`. Members that are not listed keep their roles.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeMembers {
-    /// Roles by node id. All changes are made at once, by one joint change of the membership.
+    /// New roles by node id. All changes are applied together, in one joint-consensus membership change.
     #[schema(value_type = std::collections::BTreeMap<String, Role>)]
     pub roles: BTreeMap<NodeId, Role>,
 }
@@ -202,7 +207,7 @@ pub struct ChangeMembers {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeFormatLevel {
-    /// The level; all members must read it. It is never lowered.
+    /// The new format level. Every member must support it, and it can never be lowered.
     pub level: u32,
 }
 
@@ -210,7 +215,7 @@ pub struct ChangeFormatLevel {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeLeader {
-    /// Who is to lead.
+    /// Id of the node that should become the leader.
     #[schema(value_type = String, example = "96f67897ef193d31")]
     pub node: NodeId,
 }

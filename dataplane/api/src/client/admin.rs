@@ -39,13 +39,13 @@ impl Client {
         }
     }
 
-    /// Creates a database, or answers with it if it is there with the same wishes.
-    pub async fn create_database(&self, wish: &CreateDatabase) -> Result<Database, Error> {
+    /// Creates a database, or returns it if it already exists with the same settings.
+    pub async fn create_database(&self, request: &CreateDatabase) -> Result<Database, Error> {
         self.json(
             Method::POST,
             self.admin_url("/databases"),
             HeaderMap::new(),
-            Some(wish),
+            Some(request),
         )
         .await
     }
@@ -55,12 +55,13 @@ impl Client {
         self.get(&format!("/databases/{name}")).await
     }
 
-    /// The checksum of the pages that the asked node itself has. It reads all of them.
+    /// Returns the checksum of the contacted node's own copy. The node reads every page.
     pub async fn checksum(&self, name: &DatabaseName) -> Result<DatabaseChecksum, Error> {
         self.get(&format!("/databases/{name}/checksum")).await
     }
 
-    /// Gives the database as a file of SQLite's, piece by piece, to `take`: all of one version. Without an error it is whole.
+    /// Streams one version of the database to `take` as an SQLite file. The file is complete if no error is
+    /// returned.
     pub async fn copy_database(
         &self,
         name: &DatabaseName,
@@ -70,7 +71,7 @@ impl Client {
         self.download(url, take).await
     }
 
-    /// Changes a database's limits and answers with it.
+    /// Changes a database's settings and returns the database.
     pub async fn change_database(
         &self,
         name: &DatabaseName,
@@ -81,7 +82,7 @@ impl Client {
             .await
     }
 
-    /// The same of the one with this id only.
+    /// Like [`Client::change_database`], but only if the database has this id.
     pub async fn change_database_by_id(
         &self,
         name: &DatabaseName,
@@ -93,21 +94,22 @@ impl Client {
             .await
     }
 
-    /// Drops the database that has this name, and answers with its tombstone. Repeated, it may drop the next one of that name.
+    /// Drops the database with this name and returns its tombstone. A retry may drop a newer database that
+    /// has reused the name.
     pub async fn drop_database(&self, name: &DatabaseName) -> Result<Database, Error> {
         let url = self.admin_url(&format!("/databases/{name}"));
         self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
             .await
     }
 
-    /// The same of the one with this id only. It may be repeated.
+    /// Like [`Client::drop_database`], but only if the database has this id. Safe to retry.
     pub async fn drop_database_by_id(&self, name: &DatabaseName, id: DatabaseId) -> Result<Database, Error> {
         let url = self.admin_url(&format!("/databases/{name}?id={id}"));
         self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
             .await
     }
 
-    /// Applies a manifest: `object` is the whole of it. `kind` is its kind's name in paths, such as `databases`.
+    /// Applies the complete manifest `object`. `kind` is the path segment of its kind, such as `databases`.
     pub async fn apply_object(&self, kind: &str, name: &str, object: &Value) -> Result<AppliedObject, Error> {
         let url = self.admin_url(&object_path(kind, name));
         self.json(Method::PUT, url, HeaderMap::new(), Some(object)).await
@@ -123,7 +125,7 @@ impl Client {
         self.get(&object_path(kind, name)).await
     }
 
-    /// Deletes an object; answers with what is left of it until it is gone.
+    /// Deletes an object and returns its state while the deletion is in progress.
     pub async fn delete_object(&self, kind: &str, name: &str) -> Result<Value, Error> {
         let url = self.admin_url(&object_path(kind, name));
         self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
@@ -140,27 +142,28 @@ impl Client {
         self.get(&format!("/groups/{name}")).await
     }
 
-    /// Changes what members of a group are; answers with it.
+    /// Changes the roles of members and returns the group.
     pub async fn change_members(&self, name: &GroupName, change: &ChangeMembers) -> Result<Group, Error> {
         let url = self.admin_url(&format!("/groups/{name}/members"));
         self.json(Method::PUT, url, HeaderMap::new(), Some(change)).await
     }
 
-    /// Goes on ending a group that holds no databases: to be repeated until the answer says `ended`.
+    /// Advances the deletion of a group that has no databases. Repeat the call until the result has `ended`
+    /// set.
     pub async fn end_group(&self, name: &GroupName) -> Result<Group, Error> {
         let url = self.admin_url(&format!("/groups/{name}"));
         self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
             .await
     }
 
-    /// Removes a member from a group, for good; answers with it.
+    /// Permanently removes a member and returns the group.
     pub async fn remove_member(&self, name: &GroupName, member: NodeId) -> Result<Group, Error> {
         let url = self.admin_url(&format!("/groups/{name}/members/{member}"));
         self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
             .await
     }
 
-    /// Raises a group's format level; answers with it.
+    /// Raises the format level and returns the group.
     pub async fn change_format_level(&self, name: &GroupName, level: u32) -> Result<Group, Error> {
         let url = self.admin_url(&format!("/groups/{name}/format-level"));
         self.json(
@@ -172,24 +175,24 @@ impl Client {
         .await
     }
 
-    /// Lets a member lead its group; answers with it.
+    /// Transfers leadership to `node` and returns the group.
     pub async fn change_leader(&self, name: &GroupName, node: NodeId) -> Result<Group, Error> {
         let url = self.admin_url(&format!("/groups/{name}/leader"));
         self.json(Method::PUT, url, HeaderMap::new(), Some(&ChangeLeader { node }))
             .await
     }
 
-    /// Nodes.
+    /// Lists the known nodes.
     pub async fn list_nodes(&self) -> Result<NodeList, Error> {
         self.get("/nodes").await
     }
 
-    /// The node's numbers.
+    /// Returns the node's metrics.
     pub async fn metrics(&self) -> Result<Metrics, Error> {
         self.get("/metrics").await
     }
 
-    /// The same, for a URL whose whole path is the one at which a proxy has the server: it names no database.
+    /// Treats the whole URL path as a proxy prefix, so that the client selects no database.
     pub fn of_server(self) -> Client {
         Client {
             root: self.root + &self.database,
@@ -198,11 +201,14 @@ impl Client {
         }
     }
 
-    /// The same, that knows whether the end of its URL is a database, or the path at which a proxy has the server. One request if there is a path.
+    /// Determines whether the last segment of the URL is a database name or part of a proxy prefix. Sends one
+    /// request if the URL has a path.
     ///
-    /// INVARIANT: only a server's own answer makes it a database: else `http://proxy/staging/` would have those of `http://proxy/` dropped. Tested by
-    /// `behind_a_proxy_commands_reach_the_server_of_their_path`.
-    /// LIMIT: a path that the proxy has no route for, and gives to the server at `/`, is taken for a database of that one.
+    /// INVARIANT: the segment counts as a database only if an Orion server's own response shows that it is
+    /// one. Otherwise a command for `http://proxy/staging/` could drop databases of `http://proxy/`.
+    /// Tested by `behind_a_proxy_commands_reach_the_server_of_their_path`.
+    /// LIMIT: if the proxy has no route for the path and falls back to the server at `/`, the path is treated
+    /// as a database of that server.
     pub async fn located(self) -> Result<Client, Error> {
         if self.database.is_empty() {
             return Ok(self);
@@ -232,10 +238,9 @@ impl Client {
     }
 }
 
-/// Apart, because what writes parameters cannot be held by a call that goes from thread to thread.
-/// Names come from people here, and may hold anything.
+/// Builds the path of an object. The names are user input, so they are percent-encoded.
 fn object_path(kind: &str, name: &str) -> String {
-    // Of forms, where a space is a plus; in a path it is none.
+    // Form encoding writes a space as `+`, which is a literal plus in a path.
     let encoded = |text: &str| {
         let text: String = form_urlencoded::byte_serialize(text.as_bytes()).collect();
         text.replace('+', "%20")

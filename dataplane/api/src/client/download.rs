@@ -1,7 +1,8 @@
-//! Files behind URLs that somebody else names.
+//! Downloads files from user-supplied URLs.
 //!
-//! INVARIANT: only those below URLs that are allowed are read. A server reaches what many of those who may name a URL to it do not, and would
-//! show it to them. Tested by `only_what_lies_below_an_allowed_url_is_read`.
+//! INVARIANT: only URLs under an allowed prefix are fetched. A server can reach hosts that its users cannot,
+//! and must not expose their content (server-side request forgery). Tested by
+//! `only_what_lies_below_an_allowed_url_is_read`.
 
 use super::{Client, Error};
 use bytes::Bytes;
@@ -10,13 +11,13 @@ use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use url::{Position, Url};
 
-/// A script becomes a request, and a node takes none of more than 32 MiB.
+/// A downloaded script is sent as one request, and a node accepts requests of at most 32 MiB.
 const FILE_BYTES_MAX: usize = 16 << 20;
 
-/// Longer than that a healthy server takes for it.
+/// Timeout for a download, longer than a healthy server needs.
 const DOWNLOAD: Duration = Duration::from_secs(30);
 
-/// Where files may be read, and whose turn it is.
+/// The allowed URL prefixes, and a lock that permits one download at a time.
 #[derive(Debug, Default)]
 pub struct Downloads {
     allowed: Vec<Url>,
@@ -24,7 +25,7 @@ pub struct Downloads {
 }
 
 impl From<Vec<Url>> for Downloads {
-    /// They may lie below these.
+    /// Allows downloads under these prefixes.
     fn from(allowed: Vec<Url>) -> Downloads {
         Downloads {
             allowed,
@@ -34,12 +35,13 @@ impl From<Vec<Url>> for Downloads {
 }
 
 impl Downloads {
-    /// To be held for as long as a file is in memory: there is room for one. None: it is another's turn.
+    /// Takes the download lock, or returns `None` if it is held. Hold it while the file is in memory, so that
+    /// only one file is in memory at a time.
     pub fn turn(&self) -> Option<MutexGuard<'_, ()>> {
         self.turn.try_lock().ok()
     }
 
-    /// What lies there.
+    /// Downloads the file at `url`.
     pub async fn read(&self, url: &str) -> Result<Vec<u8>, DownloadError> {
         let wanted = Url::parse(url).map_err(DownloadError::Url)?;
         if !self.allowed.iter().any(|allowed| is_below(&wanted, allowed)) {
@@ -62,33 +64,34 @@ impl Downloads {
     }
 }
 
-/// Why a file was not read. Nothing of what its server said beside the status: it may be one that was not meant to be asked.
+/// Why a download failed. Only the status of the response is included, because the remote server may be one
+/// that the user must not read from.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DownloadError {
-    /// It does not lie below a URL that is allowed.
+    /// The URL is not under an allowed prefix.
     #[error("nothing is read from there")]
     NotAllowed,
-    /// It has no place.
+    /// The URL cannot be parsed.
     #[error("this is no URL: {0}")]
     Url(url::ParseError),
-    /// Its server said so.
+    /// The remote server returned an error status.
     #[error("its server answers {0}")]
     Refused(StatusCode),
     /// It is not UTF-8.
     #[error("what lies there is not UTF-8")]
     NoText,
-    /// No answer came, or too much.
+    /// The download failed, timed out or exceeded the size limit.
     #[error("nobody answers within {} s, or with more than {} MiB", DOWNLOAD.as_secs(), FILE_BYTES_MAX >> 20)]
     Lost,
 }
 
-/// Both are normal: without `..`, also where that was written in percents.
+/// Both URLs are normalized: they have no `..` segments, even percent-encoded ones.
 fn is_below(wanted: &Url, allowed: &Url) -> bool {
     let folder = allowed.path().trim_end_matches('/');
     let rest = wanted.path().strip_prefix(folder);
     let is_plain = wanted.username().is_empty() && wanted.password().is_none();
-    // What some servers take for `/` or `..` when they decode it once more, or leave parameters out.
+    // Some servers read these as `/` or `..` after decoding twice or stripping path parameters.
     let path = wanted.path().to_ascii_lowercase().replace("%2e", ".");
     let hides_parent = ["%2f", "%5c", "%25", "/.."]
         .iter()

@@ -1,4 +1,4 @@
-//! What can go wrong between a client and a server, and what the caller can do about it.
+//! Client errors, and their classification into [`Kind`]s that tell the caller what to do.
 
 use http::StatusCode;
 
@@ -7,42 +7,42 @@ use crate::{Code, Kind, hrana};
 
 type Source = Box<dyn std::error::Error + Send + Sync>;
 
-/// Why a call gave no answer, or one that is an error.
+/// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The URL cannot be used.
     #[error("the URL {url:?} cannot be used: {reason}")]
     Url {
-        /// As it was given.
+        /// The URL as it was given.
         url: String,
-        /// Why not.
+        /// Why the URL is invalid.
         reason: String,
     },
-    /// Nobody answers there; nothing was sent.
+    /// The connection could not be established. Nothing was sent.
     #[error("cannot connect to {server}")]
     Connect {
         /// `http://host:port`.
         server: String,
-        /// What the system said.
+        /// The underlying error.
         source: Source,
     },
-    /// The connection was lost after the request was sent: it may have been done.
+    /// The connection was lost after the request was sent. The request may have been applied.
     #[error("no reply from {server}")]
     Lost {
         /// `http://host:port`.
         server: String,
-        /// What happened.
+        /// The underlying error.
         source: Source,
     },
-    /// The server answered that it did not do it.
+    /// The server returned an error response.
     #[error("{message}{}", shown(.code, .status))]
     Refused {
         /// HTTP's status.
         status: StatusCode,
         /// The machine-readable code, if there was one.
         code: Option<String>,
-        /// For people.
+        /// Human-readable description.
         message: String,
     },
     /// A statement, or another request of a pipeline, failed.
@@ -51,10 +51,10 @@ pub enum Error {
     /// An earlier error has ended the stream; nothing was sent.
     #[error("the stream was lost with an earlier error, and its transaction with it; begin anew")]
     StreamLost,
-    /// What came could not be written where it belongs.
+    /// The response could not be written to its destination.
     #[error("what the server sends cannot be written")]
     Write(#[source] std::io::Error),
-    /// The reply is not what this protocol says.
+    /// The response violates the protocol.
     #[error("the server does not speak this protocol: {0}")]
     Protocol(String),
 }
@@ -66,7 +66,8 @@ fn shown(code: &Option<String>, status: &StatusCode) -> String {
     }
 }
 
-/// The first cause of this type, also within errors of I/O, which skip what they hold.
+/// Finds the first error of type `E` in the source chain. Also checks errors wrapped in `io::Error`, whose
+/// `source` skips them.
 pub fn cause<'e, E: std::error::Error + 'static>(
     error: &'e (dyn std::error::Error + 'static),
 ) -> Option<&'e E> {
@@ -125,12 +126,12 @@ impl Error {
         }
     }
 
-    /// Why the server's certificate was not believed, or TLS failed in another way.
+    /// The TLS error behind this error, if any, such as an untrusted certificate.
     pub fn of_tls(&self) -> Option<&rustls::Error> {
         cause(self)
     }
 
-    /// What came back was no HTTP: the port may be one of TLS.
+    /// Whether the response was not HTTP, which suggests that the port expects TLS.
     pub fn is_no_http(&self) -> bool {
         cause(self).is_some_and(hyper::Error::is_parse)
     }
@@ -150,7 +151,7 @@ impl Error {
     }
 }
 
-/// For replies without a code of ours: from a proxy, or another server.
+/// Classifies responses without an Orion error code, such as those of a proxy.
 fn kind_of(status: StatusCode) -> Kind {
     match status {
         StatusCode::UNAUTHORIZED => Kind::Unauthenticated,

@@ -1,6 +1,7 @@
-//! The typed client: the admin API and Hrana pipelines over HTTP/1.1, for the CLI, the operator and tests. It
-//! sends each request once: whether a retry is safe is for the caller to know, and [`Error::kind`] helps.
-//! `https://` is believed by the platform's roots, and by those that [`Trust`] adds.
+//! A typed HTTP/1.1 client for the admin API and Hrana pipelines, used by the CLI, the operator and tests.
+//!
+//! [`Client`] never retries. The caller decides whether a retry is safe, with the help of [`Error::kind`].
+//! HTTPS certificates are verified against the platform's roots and any that [`Trust`] adds.
 
 mod admin;
 mod download;
@@ -33,22 +34,23 @@ pub use sql::SqlOptions;
 pub use stream::Stream;
 pub use trust::Trust;
 
-/// Connecting takes longer than this only if nobody is there.
+/// A server that does not accept a connection within this time counts as unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// A connection whose other side has said nothing for so long is probed. A machine that is gone says nothing, and TCP by its
-/// defaults waits for it for many minutes.
+/// Idle time before TCP keepalive probes start. With the defaults, TCP takes many minutes to detect a dead
+/// host.
 const SILENCE: Duration = Duration::from_secs(4);
 /// Time between two probes.
 const PROBE: Duration = Duration::from_secs(1);
-/// So many without an answer, and the connection is lost.
+/// Number of unanswered probes after which the connection is closed.
 const PROBES: u32 = 4;
-/// How long bytes may stay without an acknowledgement, or wait because the other side reads nothing (RFC 5482, tcp(7)). Longer
-/// than a server lets a body wait for room before it says that it has none. Probes are not sent meanwhile.
+/// The TCP user timeout: how long data may stay unacknowledged, or unsent because the peer does not read (RFC
+/// 5482, tcp(7)). Keepalive probes are not sent in that state. It exceeds the time for which a server lets a
+/// request body wait for memory.
 #[cfg(target_os = "linux")]
 const GONE: Duration = Duration::from_secs(15);
 /// Longer than any limit of the server on the time of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
-/// The server's largest reply is smaller; more is not from it.
+/// Exceeds the largest response that an Orion server sends.
 const REPLY_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// A server, and one of its databases. Cheap to clone; clones share connections.
@@ -60,19 +62,20 @@ pub struct Client {
     /// Empty for the default database, else `/name`.
     database: String,
     authorization: Option<HeaderValue>,
-    /// How long a reply is waited for.
+    /// Timeout for a response.
     patience: Duration,
     reply_bytes_max: usize,
 }
 
 impl Client {
-    /// For a URL as Orion prints it: `http://host:port`, or with a database `http://host:port/appdb/`. A certificate is
-    /// believed by the platform's roots. Behind a proxy a path may come before the database; see [`Client::located`].
+    /// Creates a client for `http://host:port`, or `http://host:port/appdb/` to select a database. It trusts
+    /// the platform's root certificates. Behind a proxy, a path prefix may precede the database; see
+    /// [`Client::located`].
     pub fn new(url: &str, token: Option<&str>) -> Result<Client, Error> {
         Client::trusting(url, token, &Trust::default())
     }
 
-    /// The same, with more roots that are believed.
+    /// Like [`Client::new`], but verifies certificates with `trust`.
     pub fn trusting(url: &str, token: Option<&str>, trust: &Trust) -> Result<Client, Error> {
         let invalid = |reason: String| Error::Url {
             url: url.to_owned(),
@@ -101,13 +104,13 @@ impl Client {
         })
     }
 
-    /// The same, that waits no longer than this for a reply. The default is longer than any limit of the server's, which is
-    /// far too long for who asks many servers in turn: one whose machine is gone says nothing at all.
+    /// Sets the response timeout. The default exceeds every server-side limit, which is too long for a caller
+    /// that tries several servers in sequence, because a dead host never responds.
     pub fn within(self, patience: Duration) -> Client {
         Client { patience, ..self }
     }
 
-    /// The same, that takes no larger reply: one is [`Error::Lost`].
+    /// Sets the maximum response size. A larger response fails with [`Error::Lost`].
     pub fn taking(self, reply_bytes_max: usize) -> Client {
         Client {
             reply_bytes_max,
@@ -115,7 +118,8 @@ impl Client {
         }
     }
 
-    /// The same server, another database. The name is not a [`crate::DatabaseName`], because `_orion` is none.
+    /// Returns a client for another database on the same server. The name is a string because `_orion` is not
+    /// a valid [`crate::DatabaseName`].
     pub fn with_database(&self, name: &str) -> Client {
         Client {
             database: format!("/{name}"),
@@ -123,7 +127,7 @@ impl Client {
         }
     }
 
-    /// `http://host:port`, and the path at which a proxy has the server.
+    /// `http://host:port`, followed by the proxy prefix if there is one.
     pub fn root(&self) -> &str {
         &self.root
     }
@@ -181,7 +185,7 @@ impl Client {
         self.in_time(exchange).await
     }
 
-    /// Gives a body piece by piece, however large it is, to `take`. Each piece has as much time as a reply.
+    /// Streams a response body of any size to `take`. The timeout applies to each chunk.
     async fn download(
         &self,
         url: String,
@@ -237,7 +241,7 @@ impl Client {
         Ok(request)
     }
 
-    /// Up to the head of the reply.
+    /// Sends the request and waits for the response headers.
     async fn begin(&self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Error> {
         let reply = self.http.request(request).await;
         reply.map_err(|error| match error.is_connect() {
@@ -309,7 +313,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_server_that_says_nothing_is_given_up_in_time() {
-        // Connections are taken by the system and never answered, as by a machine that is gone behind them.
+        // The kernel accepts connections, but no response ever comes, as with a dead host.
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("it has an address");
         let client = Client::new(&format!("http://{address}"), None).expect("a URL");

@@ -10,7 +10,7 @@ use http::{HeaderMap, Method};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// What came of [`Client::start_move`].
+/// The result of [`Client::start_move`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Started {
     /// The source has recorded the move, now or at an earlier call.
@@ -70,7 +70,7 @@ impl Client {
             && matches!(error.kind(), Kind::Conflict | Kind::NotFound | Kind::Forbidden)
         {
             let reason = Some(error.to_string());
-            // If this fails too, the target frees the room at the move's timeout.
+            // If this fails too, the target releases its reservation when the move times out.
             let _ = target
                 .cancel_operation(name, operation, &CancelOperation { reason })
                 .await;
@@ -92,7 +92,8 @@ impl Client {
         self.get(&path_of(name, operation)).await
     }
 
-    /// Cancels a move. In the phase `switching` the answer is still `running`, and the move may yet complete.
+    /// Cancels a move. In the phase `switching` the returned status is still `running`, and the move may yet
+    /// complete.
     pub async fn cancel_operation(
         &self,
         name: &DatabaseName,

@@ -1,4 +1,4 @@
-//! Passes other clients' requests on to a server, as a proxy does.
+//! Forwards other clients' requests to a server, like a reverse proxy.
 
 use super::{Error, REQUEST_TIMEOUT, Trust, connector, parse_url};
 use http::uri::PathAndQuery;
@@ -30,7 +30,7 @@ where
     B::Data: Send,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    /// For the server at `url`. A path in the URL is the path at which a proxy has that server.
+    /// Creates a relay to the server at `url`. A path in the URL is treated as a proxy prefix.
     pub fn new(url: &str, trust: &Trust) -> Result<Relay<B>, Error> {
         let parsed = parse_url(url)?;
         Ok(Relay {

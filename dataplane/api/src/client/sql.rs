@@ -1,4 +1,4 @@
-//! Statements without a transaction of the caller's own: one pipeline each.
+//! One-shot SQL calls. Each call is a single pipeline, outside any interactive transaction.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use crate::hrana::{
     StatementResult,
 };
 
-/// What a request may say beside its statements.
+/// Per-request options, sent as HTTP headers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SqlOptions {
-    /// Which reads are accepted; absent for `strong`.
+    /// The read policy. `None` selects the database's default.
     pub read_policy: Option<ReadPolicy>,
-    /// Reads are at least as new as what this token stands for.
+    /// Reads see at least the state that this token represents.
     pub session_token: Option<String>,
-    /// Reads are at most so old.
+    /// Maximum age of the data that reads may return.
     pub max_staleness: Option<Duration>,
     /// The same key and request are never applied twice.
     pub idempotency_key: Option<String>,

@@ -1,14 +1,15 @@
-//! A stream: one connection of the server's, held over several calls by a baton. For transactions.
+//! Interactive transactions. A [`Stream`] keeps one server-side connection across calls by passing a baton.
 
 use super::sql::{first, unexpected};
 use super::{Client, Error, SqlOptions};
 use crate::hrana::{DescribeResult, Outcome, PipelineRequest, Request, Response, Statement, StatementResult};
 
-/// Statements that see each other's transaction. Dropping it closes nothing: the server does that after its
-/// time-out, so call [`Stream::close`].
+/// A sequence of statements on one server-side connection. Call [`Stream::close`] when done: a dropped stream
+/// stays open until the server times it out.
 ///
-/// After an error that is no statement's, every call fails with [`Error::StreamLost`] until [`Stream::forget`] or [`Stream::close`]: on a
-/// new stream the rest of a transaction would commit by itself.
+/// After any error other than a statement error, every call fails with [`Error::StreamLost`] until
+/// [`Stream::forget`] or [`Stream::close`] is called. On a new stream, the remaining statements of the
+/// transaction would autocommit.
 #[derive(Debug)]
 pub struct Stream {
     client: Client,
@@ -51,7 +52,7 @@ impl Stream {
             .map(drop)
     }
 
-    /// What a statement is.
+    /// Describes a statement's parameters and columns without running it.
     pub async fn describe(&mut self, sql: impl Into<String>) -> Result<DescribeResult, Error> {
         let sql = Some(sql.into());
         match self.request(Request::Describe { sql, sql_id: None }).await? {
@@ -68,7 +69,7 @@ impl Stream {
         }
     }
 
-    /// Rolls back what is open and lets the server's connection go.
+    /// Rolls back any open transaction and releases the server-side connection.
     pub async fn close(&mut self) -> Result<(), Error> {
         let closed = match self.baton.is_some() {
             true => self.request(Request::Close).await.map(drop),
@@ -78,14 +79,14 @@ impl Stream {
         closed
     }
 
-    /// Forgets the server's connection, which is gone or of no use, without a word to the server.
+    /// Discards the stream's state without contacting the server.
     pub fn forget(&mut self) {
         self.baton = None;
         self.base = None;
         self.is_lost = false;
     }
 
-    /// Sends several requests at once and returns what came of each.
+    /// Sends several requests in one pipeline and returns the outcome of each.
     pub async fn requests(&mut self, requests: Vec<Request>) -> Result<Vec<Outcome>, Error> {
         if self.is_lost {
             return Err(Error::StreamLost);
@@ -101,7 +102,7 @@ impl Stream {
         let reply = match sent {
             Ok(reply) => reply,
             Err(error) => {
-                // A baton is good once: after an error of the transport it is spent or the stream is gone.
+                // A baton is single-use. After a transport error it is either used up or the stream is gone.
                 self.is_lost = self.baton.take().is_some();
                 return Err(error);
             }
@@ -116,7 +117,8 @@ impl Stream {
     }
 }
 
-/// The token goes in the clear to no URL that a server of HTTPS names. Any node takes a baton to where its stream is.
+/// Refuses a downgrade from HTTPS to HTTP, which would send the token in plain text. Ignoring `base` is safe
+/// because any node forwards a baton to the node that holds the stream.
 fn is_as_safe(base: &str, root: &str) -> bool {
     base.starts_with("https://") || !root.starts_with("https://")
 }

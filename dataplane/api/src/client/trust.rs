@@ -1,4 +1,4 @@
-//! Whose certificates are believed.
+//! The CA certificates that the client trusts.
 
 use super::Error;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
@@ -8,11 +8,11 @@ use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 use rustls_platform_verifier::Verifier;
 use std::sync::Arc;
 
-/// The platform's roots, and what is added to them; or a few certificates alone.
+/// Trusted roots: either the platform's plus additional ones, or only the given ones.
 #[derive(Clone, Debug, Default)]
 pub struct Trust {
     more: Vec<CertificateDer<'static>>,
-    /// Nobody else is believed, and the certificate is of this name, whatever the address is.
+    /// If set, only `more` is trusted, and the certificate must have this name regardless of the address.
     only: Option<ServerName<'static>>,
 }
 
@@ -27,7 +27,8 @@ impl Trust {
         }
     }
 
-    /// Only authorities of `pem`, for servers whose certificates have this name, wherever they are: nodes of one group.
+    /// Trusts only the CAs in `pem`, and expects certificates for `name` at any address. Used between the
+    /// nodes of a group.
     pub fn only(pem: &[u8], name: &'static str) -> Result<Trust, Error> {
         let name = ServerName::try_from(name).map_err(|error| Error::Protocol(error.to_string()))?;
         Ok(Trust {
@@ -41,7 +42,7 @@ impl Trust {
         self.only.clone()
     }
 
-    /// What TLS is spoken with. Where none is, nobody is believed, and no file of the platform is read.
+    /// Builds the TLS configuration. For plain HTTP it trusts nothing and does not load the platform's roots.
     pub(super) fn config(&self, is_secure: bool) -> Result<ClientConfig, rustls::Error> {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let verifier = match is_secure {

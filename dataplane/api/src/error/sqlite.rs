@@ -9,12 +9,12 @@ use std::fmt;
 pub struct SqliteCode(pub i32);
 
 impl SqliteCode {
-    /// Without the extension.
+    /// The primary result code, without the extended bits.
     pub fn primary(self) -> SqliteCode {
         SqliteCode(self.0 & 0xff)
     }
 
-    /// Whether it says more than its primary code.
+    /// Whether this is an extended result code.
     pub fn is_extended(self) -> bool {
         self.0 > 0xff
     }

@@ -1,8 +1,8 @@
-//! How many requests and steps one body may have. Each is a dozen bytes of text and some hundred in memory, so they are counted while
-//! they are read.
+//! Limits the number of requests and batch steps in one body.
 //!
-//! Lists lie within lists, and serde tells an element nothing of what is around it: so the count is the thread's, from the beginning of a
-//! body to its end. A list that is read alone is not counted.
+//! An item takes about a dozen bytes of JSON but several hundred bytes of memory, so items are counted during
+//! parsing. The lists are nested, and serde passes no context to an element, so the counter is a thread-local
+//! that is set for the duration of one body. A list that is parsed on its own is not counted.
 
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -10,11 +10,11 @@ use std::cell::Cell;
 use std::fmt;
 use std::marker::PhantomData;
 
-/// Requests and steps of one body, together. Nobody's batch comes near.
+/// Maximum total number of requests and steps in one body, far above any realistic batch.
 pub const REQUESTS_MAX: usize = 100_000;
 
 thread_local! {
-    /// How many may still come; none outside of a body.
+    /// Number of items still allowed. `None` outside a body.
     static LEFT: Cell<Option<usize>> = const { Cell::new(None) };
 }
 

@@ -1,4 +1,5 @@
-//! `/v3/cursor`: a batch whose results come as lines of JSON: one [`CursorReply`], then entries.
+//! Types of `/v3/cursor`, which streams the results of a batch as JSON lines: one [`CursorReply`], then
+//! [`CursorEntry`] lines.
 
 use super::counted;
 use super::response::integer_text;
@@ -12,10 +13,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(expecting = "an object with a batch")]
 pub struct CursorRequest {
-    /// The stream to go on with.
+    /// The baton of the stream to continue. Omit it to open a new stream.
     #[serde(default)]
     pub baton: Option<String>,
-    /// What to run.
+    /// The batch to run.
     #[serde(deserialize_with = "counted::batch")]
     pub batch: Batch,
 }
@@ -23,44 +24,44 @@ pub struct CursorRequest {
 /// First line of the reply.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct CursorReply {
-    /// For the next request on this stream.
+    /// The baton for the next request on this stream.
     pub baton: Option<String>,
-    /// Where the stream lives.
+    /// The URL for further requests on this stream.
     pub base_url: Option<String>,
-    /// What Orion adds.
+    /// Orion-specific metadata.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub orion: Option<Envelope>,
 }
 
-/// A further line of the reply.
+/// A line of the reply after the first.
 #[derive(Clone, Debug, PartialEq)]
 pub enum CursorEntry {
-    /// A step has begun to give rows.
+    /// A step has started to return rows.
     StepBegin {
-        /// Its index.
+        /// Index of the step.
         step: u32,
         /// The columns of its rows.
         cols: Vec<Column>,
     },
-    /// A row of the step that has begun.
+    /// A row of the current step.
     Row(Vec<Value>),
-    /// The step is over.
+    /// The current step has finished.
     StepEnd {
-        /// Rows that it changed.
+        /// Number of rows that the step changed.
         affected_row_count: u64,
-        /// Rowid of the last insert: on the wire a string, as in the results of pipelines and in Hrana's
-        /// specification. sqld sends a number; no client in use reads that (the Rust one looks for another
-        /// name), and JavaScript's could not hold all of them.
+        /// Rowid of the last insert. It is sent as a string, as in pipeline results and the Hrana
+        /// specification. sqld sends a number, but no known client reads it, and a JavaScript number cannot
+        /// hold every rowid.
         last_insert_rowid: Option<i64>,
     },
     /// The step failed.
     StepError {
-        /// Its index.
+        /// Index of the step.
         step: u32,
-        /// Why.
+        /// The error.
         error: Error,
     },
-    /// The batch as a whole failed; the last line.
+    /// The whole batch failed. This is the last line.
     Error(Error),
     /// The last line of a batch that ran, for clients that keep replicas.
     ReplicationIndex(Option<u64>),

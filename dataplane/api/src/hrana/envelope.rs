@@ -1,25 +1,25 @@
-//! The `orion` object that every reply carries beside what Hrana knows: where it came from and how fresh
-//! it is. Clients of libSQL ignore it.
+//! The `orion` object that extends every Hrana reply. It reports which node served the request and how fresh
+//! the data was. libSQL clients ignore it.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 use utoipa::ToSchema;
 
-/// Which reads a request accepts.
+/// The consistency that a request requires of its reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ReadPolicy {
-    /// Linearizable.
+    /// Reads are linearizable.
     #[default]
     Strong,
-    /// Linearizable, and never by a lease: a quorum was asked.
+    /// Reads are linearizable, and leadership is confirmed with a quorum instead of the leader's lease.
     RevocationSafe,
-    /// At least as new as the session token.
+    /// Reads see at least the state that the session token represents.
     Session,
-    /// At most as old as was asked for.
+    /// Reads return data no older than the requested maximum staleness.
     BoundedStaleness,
-    /// Whatever is here.
+    /// Reads use the node's local copy, however stale it is.
     Local,
 }
 
@@ -29,7 +29,7 @@ impl ReadPolicy {
         *self == ReadPolicy::Strong
     }
 
-    /// Whether a read sees all that was acknowledged to anybody before it.
+    /// Whether a read sees every write that was acknowledged to any client before it started.
     pub fn is_linearizable(self) -> bool {
         matches!(self, ReadPolicy::Strong | ReadPolicy::RevocationSafe)
     }
@@ -67,62 +67,64 @@ impl FromStr for ReadPolicy {
     }
 }
 
-/// The `orion` object.
+/// Orion-specific metadata in the `orion` field of a reply.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Envelope {
-    /// The node that ran it.
+    /// The node that executed the request.
     pub node: String,
-    /// The node that took the request from the client, if it was another.
+    /// The node that received the request from the client, if the request was forwarded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forwarded_from: Option<String>,
-    /// The policy that its reads were answered under.
+    /// The read policy that was applied.
     pub read_policy: ReadPolicy,
-    /// Only where a key was given.
+    /// The idempotency result. Present only if the request had an idempotency key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idempotency: Option<Idempotency>,
-    /// Signed; stands for what was seen and written.
+    /// A signed token that represents the state that the request read and wrote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_token: Option<String>,
-    /// How fresh the copy was that answered.
+    /// Freshness of the replica that served the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub freshness: Option<Freshness>,
 }
 
-/// What became of an idempotency key.
+/// How the idempotency key of a request was handled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Idempotency {
-    /// The key as it was given.
+    /// The key from the request.
     pub key: String,
     /// Hash of the canonical request, in hex.
     pub request_hash: String,
-    /// Whether there is a record.
+    /// Whether a record is stored for the key.
     pub status: IdempotencyStatus,
-    /// Whether this reply is a stored one.
+    /// Whether this reply was replayed from a stored record.
     pub reused: bool,
 }
 
-/// Whether a reply is kept under its key.
+/// Whether a reply is stored under its idempotency key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum IdempotencyStatus {
-    /// Something was committed: kept with the exact reply.
+    /// The request committed changes. The key and the exact reply are stored.
     Stored,
-    /// Something was committed: kept, but the reply was too large to keep.
+    /// The request committed changes. The key is stored, but the reply was too large to store.
     StoredWithoutReply,
-    /// Nothing was committed: the key is free, a retry runs again.
+    /// The request committed nothing. The key is not stored, so a retry runs the request again.
     NotStored,
 }
 
-/// How fresh the copy was that answered.
+/// Freshness of the replica that served a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Freshness {
-    /// Version of the database that was applied here; `x-orion-min-applied-index` waits for one.
+    /// The database version that the replica had applied. Pass it in `x-orion-min-applied-index` to wait for
+    /// that version.
     pub applied: u64,
-    /// Bound on its age by this node's clock; 0 under `strong`.
+    /// Upper bound on the age of the data, by this node's clock. It is 0 for `strong` reads.
     pub staleness_ms: u64,
 }
 
 impl Freshness {
-    /// The staleness of a copy that no leader has confirmed yet: the largest integer that all readers of JSON take (RFC 7493, 2.2).
+    /// The staleness of a replica that no leader has confirmed yet. It is the largest integer that every JSON
+    /// parser reads exactly (RFC 7493, 2.2).
     pub const UNKNOWN_MS: u64 = (1 << 53) - 1;
 }

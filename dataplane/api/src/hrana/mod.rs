@@ -1,15 +1,16 @@
-//! Hrana's JSON: what libSQL's clients send and get (Hrana 2 and 3 over HTTP, `HRANA_3_SPEC.md` of libsql).
+//! JSON types of the Hrana protocol that libSQL clients use (Hrana 2 and 3 over HTTP; see `HRANA_3_SPEC.md`
+//! in libsql).
 //!
-//! Both directions, so that the server, the typed client and tests share one form. Rules that real clients
-//! depend on and that every type here keeps:
+//! The types serialize and deserialize, so the server, the typed client and tests share them. Real clients
+//! depend on these rules:
 //!
-//! - Unknown fields are ignored, a `null` is the same as an absent field.
-//! - Integers are strings on the way out; on the way in numbers are taken too.
-//! - Floats that JSON cannot hold (NaN, infinities) are `null`.
-//! - Base64 is unpadded on the way out (the Rust client insists), either form on the way in.
+//! - Unknown fields are ignored, and `null` is the same as an absent field.
+//! - Integers are written as strings, and accepted as strings or numbers.
+//! - NaN is written as `null`, and infinities as `1e999` and `-1e999` (see [`crate::json`]).
+//! - Base64 is written without padding, which the Rust client requires, and accepted in either form.
 //!
-//! Parsing reads the text once, without a tree in between: the `type` of an object is looked at after all
-//! its fields are known, which serde's own tagged enums can only do by buffering.
+//! Parsing takes one pass and builds no intermediate tree. Each object is read into a flat struct, and its
+//! `type` is checked afterwards. Serde's tagged enums would have to buffer the object.
 
 mod counted;
 mod cursor;

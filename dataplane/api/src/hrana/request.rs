@@ -1,4 +1,4 @@
-//! What a client sends: pipelines of requests, statements, batches and their conditions.
+//! Hrana request types: pipelines, statements, batches and their conditions.
 
 use super::counted;
 use crate::Value;
@@ -11,10 +11,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(expecting = "an object with a list of requests")]
 pub struct PipelineRequest {
-    /// The stream to go on with; none or `null` for a new one. The Go client sends an empty one for none.
+    /// The baton of the stream to continue. Omit it or send `null` to open a new stream. The Go client sends
+    /// an empty string for that.
     #[serde(default)]
     pub baton: Option<String>,
-    /// Run in order, all of them, even if some fail.
+    /// The requests. All of them run in order, even if some fail.
     #[serde(deserialize_with = "counted::requests")]
     pub requests: Vec<Request>,
 }
@@ -30,31 +31,31 @@ pub enum Request {
     Batch(Batch),
     /// Run a script, without rows.
     Sequence {
-        /// The script; exactly one of this and `sql_id`.
+        /// The script. Exactly one of `sql` and `sql_id` is required.
         sql: Option<String>,
-        /// Names a stored text.
+        /// Id of an SQL text stored with `store_sql`.
         sql_id: Option<i32>,
     },
-    /// Prepare a statement and say what it is.
+    /// Describe a statement without running it.
     Describe {
-        /// The statement; exactly one of this and `sql_id`.
+        /// The SQL text. Exactly one of `sql` and `sql_id` is required.
         sql: Option<String>,
-        /// Names a stored text.
+        /// Id of an SQL text stored with `store_sql`.
         sql_id: Option<i32>,
     },
-    /// Keep a text for later requests of this stream.
+    /// Store an SQL text for later requests on this stream.
     StoreSql {
-        /// The name that the client gives it.
+        /// An id chosen by the client.
         sql_id: i32,
         /// The text.
         sql: String,
     },
-    /// Forget a stored text.
+    /// Delete a stored SQL text.
     CloseSql {
-        /// Its name.
+        /// Id of the stored text.
         sql_id: i32,
     },
-    /// Is a transaction open?
+    /// Report whether the stream is in autocommit mode, with no open transaction.
     GetAutocommit,
 }
 
@@ -62,10 +63,10 @@ pub enum Request {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(expecting = "a statement, an object with sql or sql_id")]
 pub struct Statement {
-    /// The text; exactly one of this and `sql_id`.
+    /// The SQL text. Exactly one of `sql` and `sql_id` is required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql: Option<String>,
-    /// Names a stored text.
+    /// Id of an SQL text stored with `store_sql`.
     #[serde(
         default,
         deserialize_with = "number::optional",
@@ -86,7 +87,7 @@ pub struct Statement {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub named_args: Vec<NamedArg>,
-    /// Whether rows are to be sent; they are unless it says `false`.
+    /// Whether to return rows. Default: `true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub want_rows: Option<bool>,
 }
@@ -100,7 +101,7 @@ impl Statement {
         }
     }
 
-    /// The same with arguments by position.
+    /// Sets the positional arguments.
     pub fn with_args(self, args: Vec<Value>) -> Statement {
         Statement { args, ..self }
     }
@@ -110,17 +111,17 @@ impl Statement {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(expecting = "an argument, an object with name and value")]
 pub struct NamedArg {
-    /// With or without its sign (`:`, `@`, `$`).
+    /// The parameter name, with or without its prefix (`:`, `@` or `$`).
     pub name: String,
     /// The value.
     pub value: Value,
 }
 
-/// Statements with conditions.
+/// A sequence of statements, each with an optional condition.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(expecting = "a batch, an object with a list of steps")]
 pub struct Batch {
-    /// Run in order.
+    /// The steps, which run in order.
     #[serde(deserialize_with = "counted::steps")]
     pub steps: Vec<Step>,
 }
@@ -132,7 +133,7 @@ pub struct Step {
     /// The step is skipped unless this holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condition: Option<Condition>,
-    /// What to run.
+    /// The statement to run.
     pub stmt: Statement,
 }
 
@@ -143,11 +144,11 @@ pub enum Condition {
     Ok(u32),
     /// The step did not succeed: it failed, or was skipped.
     Error(u32),
-    /// The opposite.
+    /// The inner condition is false.
     Not(Box<Condition>),
-    /// All of them.
+    /// All conditions are true.
     And(Vec<Condition>),
-    /// Any of them.
+    /// At least one condition is true.
     Or(Vec<Condition>),
     /// No transaction is open.
     IsAutocommit,
@@ -174,7 +175,7 @@ enum RequestType {
     GetAutocommit,
 }
 
-/// The fields of all requests at once.
+/// The union of the fields of all request types.
 #[derive(Deserialize)]
 #[serde(expecting = "a request, an object with a type")]
 struct FlatRequest {

@@ -1,4 +1,4 @@
-//! What a client gets: results of statements, batches and descriptions, and errors.
+//! Hrana response types: results of statements, batches and `describe`, and errors.
 
 use super::Envelope;
 use crate::Value;
@@ -11,23 +11,23 @@ use std::fmt;
 /// Body of the reply to a pipeline.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct PipelineReply {
-    /// For the next request on this stream; `null` once it is closed.
+    /// The baton for the next request on this stream, or `null` if the stream is closed.
     pub baton: Option<String>,
-    /// Where the stream lives, if not everywhere.
+    /// The URL for further requests on this stream, if they should go to a specific node.
     pub base_url: Option<String>,
-    /// One for each request.
+    /// One outcome for each request, in order.
     pub results: Vec<Outcome>,
-    /// What Orion adds.
+    /// Orion-specific metadata.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub orion: Option<Envelope>,
 }
 
-/// What came of one request.
+/// The outcome of one request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
-    /// It worked (a batch also where steps of it failed).
+    /// The request succeeded. A batch succeeds even if some of its steps fail.
     Ok(Response),
-    /// It did not.
+    /// The request failed.
     Error(Error),
 }
 
@@ -42,11 +42,11 @@ pub enum Response {
     Batch(BatchResult),
     /// The script ran.
     Sequence,
-    /// What the statement is.
+    /// The description of the statement.
     Describe(DescribeResult),
     /// The text is stored.
     StoreSql,
-    /// The text is forgotten.
+    /// The stored text was deleted.
     CloseSql,
     /// Whether no transaction is open.
     GetAutocommit {
@@ -60,7 +60,7 @@ pub enum Response {
 pub struct StatementResult {
     /// The columns of its rows.
     pub cols: Vec<Column>,
-    /// The rows; none if they were not wanted.
+    /// The rows. Empty if `want_rows` was `false`.
     pub rows: Vec<Vec<Value>>,
     /// Rows that an INSERT, UPDATE or DELETE changed.
     #[serde(default)]
@@ -68,16 +68,16 @@ pub struct StatementResult {
     /// Rowid of the last insert on this connection.
     #[serde(default, with = "integer_text")]
     pub last_insert_rowid: Option<i64>,
-    /// Always `null`: session tokens say what a position of a log could not.
+    /// Always `null`. Orion uses session tokens instead.
     #[serde(default, with = "integer_text")]
     pub replication_index: Option<i64>,
-    /// Rows that SQLite looked at.
+    /// Number of rows that the statement read.
     #[serde(default)]
     pub rows_read: u64,
-    /// Rows that it wrote.
+    /// Number of rows that the statement wrote.
     #[serde(default)]
     pub rows_written: u64,
-    /// Time that it took in SQLite.
+    /// Execution time in SQLite.
     #[serde(default)]
     pub query_duration_ms: f64,
 }
@@ -85,42 +85,42 @@ pub struct StatementResult {
 /// A column of a result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Column {
-    /// Its name.
+    /// The name of the column.
     pub name: Option<String>,
     /// The declared type, if it is a table's column.
     #[serde(default)]
     pub decltype: Option<String>,
 }
 
-/// Results of a batch: of each step a result, an error, or neither if it was skipped.
+/// Results of a batch. Each step has a result or an error, or neither if it was skipped.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct BatchResult {
-    /// By step.
+    /// The result of each step, by index.
     pub step_results: Vec<Option<StatementResult>>,
-    /// By step.
+    /// The error of each step, by index.
     pub step_errors: Vec<Option<Error>>,
     /// Always `null`.
     #[serde(default, with = "integer_text")]
     pub replication_index: Option<i64>,
 }
 
-/// What a statement is.
+/// The description of a prepared statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DescribeResult {
-    /// Its parameters, from number 1.
+    /// The parameters, starting with parameter 1.
     pub params: Vec<Parameter>,
-    /// The columns of its rows; the name is always known here.
+    /// The result columns. Their names are always present.
     pub cols: Vec<Column>,
-    /// EXPLAIN or EXPLAIN QUERY PLAN.
+    /// Whether the statement is EXPLAIN or EXPLAIN QUERY PLAN.
     pub is_explain: bool,
-    /// It does not write.
+    /// Whether the statement is read-only.
     pub is_readonly: bool,
 }
 
 /// A parameter of a statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Parameter {
-    /// With its sign; none for `?`.
+    /// The name including its prefix, or `null` for `?`.
     pub name: Option<String>,
 }
 
@@ -128,12 +128,12 @@ pub struct Parameter {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message} ({code})")]
 pub struct Error {
-    /// For people.
+    /// Human-readable description.
     pub message: String,
-    /// For programs: see [`Code`].
+    /// Machine-readable code; see [`Code`].
     #[serde(default, deserialize_with = "text_or_empty")]
     pub code: String,
-    /// SQLite's extended code, where it says more.
+    /// SQLite's extended result code, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extended_code: Option<String>,
 }
@@ -258,7 +258,8 @@ struct FlatResponse {
     is_autocommit: Option<bool>,
 }
 
-/// The fields of all three results at once: which one it is stands outside of it, maybe behind it.
+/// The union of the fields of the three result types. The type tag is in the enclosing object and may come
+/// later.
 #[derive(Deserialize)]
 struct FlatResult {
     cols: Option<Vec<Column>>,

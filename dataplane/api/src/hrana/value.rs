@@ -14,7 +14,8 @@ use std::borrow::Cow;
 use std::fmt;
 use std::sync::LazyLock;
 
-/// Writes without padding, reads with or without; stray low bits at the end are forgiven as other servers do.
+/// Encodes without padding and decodes with or without it. Like other servers, it tolerates nonzero trailing
+/// bits.
 const FORM: GeneralPurposeConfig = GeneralPurposeConfig::new()
     .with_encode_padding(false)
     .with_decode_padding_mode(DecodePaddingMode::Indifferent)
@@ -137,7 +138,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
     }
 }
 
-/// What may stand after `"value":`, before the type is known.
+/// The `value` field, parsed before the type is known.
 enum Scalar<'de> {
     Null,
     Signed(i64),

@@ -1,9 +1,11 @@
-//! Outcomes as JSON, byte for byte what their `Serialize` gives, in a fraction of its time.
+//! A fast JSON writer for Hrana results. Its output is byte for byte that of their `Serialize`
+//! implementations.
 //!
-//! serde_json looks at each byte of each key for what to escape, and most of a result is keys. So what comes by the thousand is written
-//! here: values, rows and the results of statements. All else is left to `Serialize`.
+//! serde_json checks every byte of every key for characters to escape, and keys make up most of a result.
+//! `Writer` therefore emits the frequent types directly: values, rows and statement results. Everything else
+//! goes through `Serialize`.
 //!
-//! INVARIANT: there is one form on the wire. Tested by `outcomes_are_written_as_they_are_serialized`.
+//! INVARIANT: both paths produce the same bytes. Tested by `outcomes_are_written_as_they_are_serialized`.
 
 use super::value::BASE64;
 use super::{BatchResult, Column, Outcome, Response, StatementResult};
@@ -111,7 +113,7 @@ impl Writer<'_> {
     }
 
     fn text(&mut self, text: &str) -> &mut Self {
-        // RFC 8259, section 7. Without an early end, so that the compiler looks at many bytes at once.
+        // RFC 8259, section 7. The loop has no early exit, so that the compiler can vectorize it.
         let is_escaped = |byte: u8| (byte < 0x20) | (byte == b'"') | (byte == b'\\');
         match text.bytes().fold(false, |any, byte| any | is_escaped(byte)) {
             true => self.serialized(text),

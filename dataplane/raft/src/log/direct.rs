@@ -1,40 +1,40 @@
-//! Writes to a segment past the page cache, each durable when it returns.
+//! Writes to a segment with direct I/O, so that each write is durable when it returns.
 //!
-//! A write and an fdatasync cost the kernel a walk through its page cache twice and, measured, a fifth more time than one write
-//! with O_DIRECT and O_DSYNC (open(2)). Such writes begin and end at blocks, frames do not; so what the last block held already is kept here
-//! and written again with the next frame.
+//! A buffered write plus fdatasync walks the page cache twice, and is slower than one write with `O_DIRECT`
+//! and `O_DSYNC` (open(2)). Direct writes must be block-aligned, but frames are not. [`Direct`] therefore
+//! keeps the contents of the last partial block and rewrites them together with the next frame.
 //!
-//! CRASH: a block that was torn while it was written again has either the old bytes or the new ones in each of its sectors, and those
-//! of earlier frames are the same in both. The page cache would write whole pages too.
+//! CRASH: if the rewrite of a block is torn, each sector holds either the old or the new bytes, and the bytes
+//! of earlier frames are the same in both. The page cache would rewrite whole pages too.
 
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
-/// What offsets, lengths and memory of such writes are multiples of: as large as any disk's blocks.
+/// Alignment of offsets, lengths and buffers for direct I/O. It is at least the block size of any disk.
 const BLOCK: usize = 4096;
 
-/// What is kept of the memory of a large frame.
+/// Buffer capacity that is retained after a large frame.
 const KEPT_BYTES: usize = 1 << 20;
 
-/// The end of one file.
+/// Appends to one file with direct I/O.
 #[derive(Debug)]
 pub(super) struct Direct {
     file: File,
     /// Where the last write ended.
     end: u64,
-    /// A block more than is written, so that there is a place in it that begins at a block.
+    /// One block larger than the write, so that it contains an aligned range.
     memory: Vec<u8>,
 }
 
 impl Direct {
-    /// None where the file system has no such writes.
+    /// Returns `None` if the file system does not support direct I/O.
     pub(super) fn open(path: &Path, len: u64) -> Option<Direct> {
         let flags = rustix::fs::OFlags::DIRECT | rustix::fs::OFlags::DSYNC;
         let flags = i32::try_from(flags.bits()).ok()?;
         let file = OpenOptions::new().write(true).custom_flags(flags).open(path);
-        // A last block that is not whole could not be written.
+        // A partial last block could not be written.
         let file = file.ok().filter(|_| len.is_multiple_of(BLOCK as u64))?;
         Some(Direct {
             file,
@@ -43,8 +43,9 @@ impl Direct {
         })
     }
 
-    /// Writes `bytes` at `at`, durably. `cached` is the same file as others see it, for what stands before them in their block.
-    /// [`io::ErrorKind::InvalidInput`] says that the file system does not take such writes after all, and nothing was written.
+    /// Durably writes `bytes` at `at`. `cached` is a buffered handle to the same file, used to read the start
+    /// of the first block. [`io::ErrorKind::InvalidInput`] means that the file system rejects direct writes
+    /// and nothing was written.
     pub(super) fn write(&mut self, cached: &File, bytes: &[u8], at: u64) -> io::Result<()> {
         let before = (at % BLOCK as u64) as usize;
         let start = at - before as u64;
@@ -57,20 +58,20 @@ impl Direct {
                 block
             }
         };
-        // Until it is written, nothing is known of what stands before the next.
+        // If the write fails, the buffer no longer matches the file.
         self.end = u64::MAX;
         self.memory.resize(len + BLOCK, 0);
         let blocks = aligned(&mut self.memory, len);
         blocks[..before].copy_from_slice(&kept[..before]);
         blocks[before..before + bytes.len()].copy_from_slice(bytes);
-        // Of an earlier frame, or of the file's earlier life.
+        // Clear leftovers of an earlier frame or of the file's previous use.
         blocks[before + bytes.len()..].fill(0);
         self.file.write_all_at(blocks, start)?;
         self.end = at + bytes.len() as u64;
         Ok(())
     }
 
-    /// What the last write left in the block that it ended in.
+    /// Returns the contents of the last block of the previous write.
     fn last_block(&mut self) -> [u8; BLOCK] {
         let mut block = [0; BLOCK];
         let len = self.memory.len().saturating_sub(BLOCK);
@@ -83,7 +84,7 @@ impl Direct {
     }
 }
 
-/// `len` bytes that begin at a block. There is one block more than that.
+/// Returns a block-aligned slice of `len` bytes. `memory` must be one block longer than that.
 fn aligned(memory: &mut [u8], len: usize) -> &mut [u8] {
     let skipped = memory.as_ptr().align_offset(BLOCK).min(memory.len() - len);
     &mut memory[skipped..skipped + len]
@@ -99,7 +100,7 @@ mod tests {
         const LEN: usize = 64 * BLOCK;
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("segment");
-        // An earlier life.
+        // Data from a previous use of the file.
         std::fs::write(&path, vec![7; LEN]).expect("written");
         let cached = File::open(&path).expect("it is there");
         let mut direct = Direct::open(&path, LEN as u64).expect("a disk");
@@ -110,7 +111,7 @@ mod tests {
                 .collect();
             direct.write(&cached, &frame, at as u64).expect("written");
             expected[at..at + frame.len()].copy_from_slice(&frame);
-            // One in four failed for those who wrote it, and is written anew.
+            // One write in four counts as failed and is overwritten.
             if !rand::random_ratio(1, 4) {
                 at += frame.len();
             }

@@ -1,4 +1,4 @@
-//! The node's log: opening it, its groups, its threads.
+//! [`Disk`] opens the node's log directory, hands out each group's log, and owns the background threads.
 
 use super::flusher::{Flusher, Job, SubmissionQueue};
 use super::group_log::{GroupLog, Shared};
@@ -15,20 +15,21 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 
-/// How the log is kept.
+/// Settings of the log.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Bytes of a segment. The first one is smaller, so that a new node starts at once.
     pub segment_bytes: u64,
     /// Bytes of entries kept in memory per group after they are on disk.
     pub tail_bytes_max: usize,
-    /// Refuses to make a log where there is none.
+    /// Fail instead of creating a log if none exists.
     pub must_exist: bool,
 }
 
 impl Default for Options {
     fn default() -> Options {
-        // 32 MiB: a minute of heavy writing, a second or two to fill with zeros in the background, less under a large load.
+        // A segment of 32 MiB holds about a minute of heavy writing, and takes a second or two to zero in the
+        // background.
         Options {
             segment_bytes: 32 << 20,
             tail_bytes_max: 8 << 20,
@@ -37,10 +38,10 @@ impl Default for Options {
     }
 }
 
-/// The first segment, and the smallest where the disk has no room for a whole one.
+/// Size of the first segment, and the minimum size when the disk has no space for a full one.
 pub(super) const SMALL_SEGMENT_BYTES: u64 = 4 << 20;
 
-/// What a segment may have at most: positions in it have 32 bits, and an entry may make it larger.
+/// Allowed segment sizes. Offsets have 32 bits, and a large entry can enlarge a segment.
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 4 << 10..=1 << 30;
 
 /// What the log counts, for metrics.
@@ -65,17 +66,18 @@ pub(super) struct Core {
     pub(super) poisoned: AtomicBool,
     /// False when the last flush left less than the reserve in its segment.
     pub(super) has_space: AtomicBool,
-    /// The flusher waits for room, with a frame of which nothing is on the disk.
+    /// The flusher is waiting for disk space, with a frame that is not on disk yet.
     pub(super) waits_for_space: AtomicBool,
     pub(super) hang: Hang,
-    /// What has no room now will not be waited for.
+    /// The log is closing, so writes no longer wait for disk space.
     pub(super) closing: AtomicBool,
     pub(super) counters: Counters,
     pub(super) options: Options,
 }
 
 impl Core {
-    /// Where the log is of several groups: the bytes of the segments between one and the newest, by its sequence. Else nothing.
+    /// Returns a function that maps a segment's sequence number to the total size of the segments between it
+    /// and the newest one. The function returns 0 unless several groups share the log.
     pub(super) fn bytes_since(&self) -> impl Fn(u64) -> u64 + use<> {
         let is_shared = self.groups.lock().len() > 1;
         let mut files = Vec::from_iter(is_shared.then(|| self.files.lock().clone()).into_iter().flatten());
@@ -88,8 +90,9 @@ impl Core {
         move |segment| since.get(&segment).copied().unwrap_or(0)
     }
 
-    /// What the last flush left is enough for what is in flight, or there is a spare, or will be. Asked anew each
-    /// time: while the answer is no, nothing is proposed, so no flush would find out that there is room again.
+    /// True if the current segment has space for in-flight writes, or a preallocated segment is ready or
+    /// expected. It is evaluated on each call: nothing is proposed while it is false, so no flush would
+    /// notice that space is available again.
     pub(super) fn is_writable(&self) -> bool {
         !self.waits_for_space.load(Ordering::Relaxed)
             && (self.has_space.load(Ordering::Relaxed) || self.preallocator.is_expected())
@@ -143,8 +146,9 @@ impl Disk {
             next_frame,
             lacks_seal,
         } = recovered;
-        // INVARIANT: what was found is durable before a group reads it. It may be in the page cache alone, of a process that was killed
-        // before its fdatasync, and later writes past that cache sync only themselves.
+        // INVARIANT: recovered data is durable before a group reads it. A process that was killed before its
+        // fdatasync may have left it only in the page cache, and later direct writes sync only their own
+        // data.
         if let Some(last) = segments.back() {
             let synced = last.file.sync_all();
             synced.map_err(Error::io("sync", &last.path))?;
@@ -174,19 +178,19 @@ impl Disk {
         })
     }
 
-    /// Whether a directory certainly has nothing that anybody may miss, and no process uses it.
+    /// Whether the directory certainly holds no Raft state and no process is using it.
     pub fn is_unused(dir: &Path) -> bool {
         let is_empty = |_lock| recovery::recover(dir).is_ok_and(|found| !found.is_begun());
         !dir.exists() || lock(dir).is_ok_and(is_empty)
     }
 
-    /// The groups whose logs were found, and not asked for yet.
+    /// Names of the recovered groups that [`Disk::group`] has not returned yet.
     pub fn unclaimed(&self) -> Vec<String> {
         let found = self.found.lock();
         found.values().map(|found| found.meta.name.clone()).collect()
     }
 
-    /// The log of a group, made if it is new. To be asked for once per group.
+    /// Returns the log of a group, creating it if needed. Call it once per group.
     pub fn group(&self, name: &str) -> GroupLog {
         let mut found = self.found.lock();
         let known = found
@@ -205,8 +209,8 @@ impl Disk {
         let shared = Arc::new(Shared::new(number, recovered));
         groups.insert(number, Arc::clone(&shared));
         if known.is_none() {
-            // CRASH: entries without a name would belong to nobody and never be purged, so the name goes first.
-            // If the write fails, so does the group's own that follows.
+            // CRASH: the name is written first, because entries of an unnamed group would never be purged. If
+            // this write fails, the group's next write fails too.
             let (done, _) = tokio::sync::oneshot::channel();
             let meta = super::recovery::Meta {
                 name: name.to_owned(),
@@ -221,23 +225,23 @@ impl Disk {
         GroupLog::new(Arc::clone(&self.core), shared, Arc::clone(&self.submissions))
     }
 
-    /// False when the disk has no room for another segment: nothing new may be proposed, what is in flight
-    /// still fits.
+    /// False when the disk has no space for another segment. New proposals must be refused, but in-flight
+    /// ones still fit.
     pub fn is_writable(&self) -> bool {
         self.core.is_writable()
     }
 
-    /// True while something that was accepted cannot be written for lack of room.
+    /// True while an accepted write is waiting for disk space.
     pub fn waits_for_space(&self) -> bool {
         self.core.waits_for_space.load(Ordering::Acquire)
     }
 
-    /// True while a write neither ends nor fails, if somebody [watches](Disk::watch).
+    /// True while a write neither completes nor fails. Requires [`Disk::watch`] to be running.
     pub fn hangs(&self) -> bool {
         self.core.hang.is_on()
     }
 
-    /// Never ends.
+    /// Runs hang detection. The future never completes.
     pub fn watch(&self) -> impl Future<Output = ()> + use<> {
         hang::watch(Arc::clone(&self.core), Arc::clone(&self.submissions))
     }
@@ -267,17 +271,18 @@ impl Disk {
             .sum()
     }
 
-    /// What has no room on the disk is not waited for any more: groups can end.
+    /// Stops waiting for disk space, so that groups can shut down.
     pub fn stop_waiting(&self) {
         self.core.closing.store(true, Ordering::Relaxed);
         self.core.preallocator.wake();
     }
 
-    /// Flushes what is queued, if the disk has room, and ends the threads. All groups must have been shut down.
+    /// Flushes queued jobs if the disk has space, and stops the threads. All groups must have been shut down.
     pub fn close(&self) {
         self.stop_waiting();
         self.submissions.send(Job::Stop);
-        // The flusher is the first of the threads. The spare is stopped after it: what is queued may need one.
+        // The flusher is joined first. The preallocator stops after it, because queued jobs may need a new
+        // segment.
         for thread in self.threads.lock().drain(..) {
             if thread.join().is_err() {
                 tracing::error!("a thread of the log panicked");
@@ -290,7 +295,8 @@ impl Disk {
 impl Drop for Disk {
     fn drop(&mut self) {
         self.close();
-        // Closing it is not enough while a child that is being started has a copy. If this fails, closing is all there is.
+        // Closing the file does not release the lock while a child process that is being spawned has a copy
+        // of the descriptor. If unlocking fails, closing is the fallback.
         let _ = self.lock.unlock();
     }
 }

@@ -1,9 +1,10 @@
-//! Writing: many jobs, one frame, one fdatasync.
+//! Group commit for the log: many jobs share one frame and one fdatasync.
 //!
-//! The flusher's thread takes what is queued, and whatever comes while it writes goes into the next frame: one
-//! fdatasync for many. An entry that comes alone gains nothing by that and would pay two hand-overs between
-//! threads, each of which costs a third of an fdatasync on an idle machine. So [`SubmissionQueue::append_here`] lets the
-//! one who appends write it where it is, if nothing is queued or being written and the disk is quick.
+//! Groups send jobs to the [`SubmissionQueue`]. The [`Flusher`] thread writes all queued jobs as one frame,
+//! and jobs that arrive meanwhile go into the next. An uncontended entry gains nothing from batching and
+//! would pay for two thread switches, each about a third of an fdatasync on an idle machine.
+//! [`SubmissionQueue::append_here`] therefore writes it on the calling thread if the flusher is idle and the
+//! disk is fast.
 
 use super::Error;
 use super::direct::Direct;
@@ -28,13 +29,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// Bytes after which a frame takes no more: bounds the time of one fdatasync.
+/// A frame takes no more records beyond this size, which bounds the duration of one fdatasync.
 const FRAME_BYTES: usize = 4 << 20;
 
-/// Room that stays for what was proposed before the disk was found full.
+/// Space reserved for proposals that are in flight when the disk becomes full.
 const RESERVE_BYTES: u64 = 8 << 20;
 
-/// The end of each segment, for what says that earlier ones are not needed any more: on a full disk nothing else would make room for it.
+/// Space reserved at the end of each segment for purge records. On a full disk, only a purge can free space.
 const PURGE_BYTES: u64 = 8 << 10;
 
 /// Idle time after which the last frame is sealed by an empty one.
@@ -43,7 +44,7 @@ const SEAL_AFTER: Duration = Duration::from_millis(50);
 /// What a group asks of the flusher.
 pub(super) enum Job {
     Append(Append),
-    /// The last frame was written elsewhere and is not sealed.
+    /// The last frame was written inline by another thread and still needs a seal.
     Unsealed,
     Truncate {
         group: u32,
@@ -81,7 +82,7 @@ impl Append {
     }
 }
 
-/// Where jobs are handed in.
+/// The queue of jobs for the flusher.
 pub(super) struct SubmissionQueue {
     jobs: Sender<Job>,
     flusher: Mutex<Flusher>,
@@ -132,10 +133,10 @@ impl SubmissionQueue {
         self.backlog.load(Ordering::Relaxed) as u64
     }
 
-    /// Makes the entries durable before it returns, if it is not a detour for anybody; else gives them back.
+    /// Writes the entries durably on the calling thread if that delays no other job. Otherwise returns them.
     ///
-    /// INVARIANT: the jobs of a group reach the disk in their order: here only while none is queued. Jobs of one
-    /// group come from one task, so none of them can come in between.
+    /// INVARIANT: the jobs of a group reach the disk in order, because this writes only while the queue is
+    /// empty. All jobs of a group come from one task, so none can be queued concurrently.
     pub(super) fn append_here(&self, append: Append) -> Result<(), Append> {
         let bytes = append.bytes();
         if bytes > HERE_BYTES || self.queued.load(Ordering::Acquire) > 0 {
@@ -144,7 +145,8 @@ impl SubmissionQueue {
         let Some(mut flusher) = self.flusher.try_lock() else {
             return Err(append);
         };
-        // Twice the bytes have room for all headers and the seal. The next segment may have to be waited for.
+        // Twice the size covers all headers and the seal. Never roll inline: that may have to wait for the
+        // next segment.
         let fits = flusher.left() >= 2 * bytes as u64 + 4096 + PURGE_BYTES;
         if !fits || !flusher.timing.is_quick() || self.queued.load(Ordering::Acquire) > 0 {
             return Err(append);
@@ -206,14 +208,14 @@ pub(super) struct Flusher {
     timing: Timing,
     last_write: Instant,
     segments: VecDeque<Segment>,
-    /// How the last of them is written, where its file system can.
+    /// Direct I/O handle for the last segment, if the file system supports it.
     direct: Option<Direct>,
     end: u64,
     next_frame: u64,
     sealed: bool,
-    /// As the jobs said that were taken so far; some may be in the frame under construction.
+    /// Metadata of each group after all jobs taken so far, including those in the frame under construction.
     metas: BTreeMap<u32, Meta>,
-    /// Indexes up to which entries are purged, as the disk has it.
+    /// The durable purge index of each group.
     purged: BTreeMap<u32, u64>,
     frame: Builder,
     /// Entries of the frame under construction: group, index, offset in the frame, length.
@@ -267,7 +269,7 @@ impl Flusher {
             return self.sealed;
         }
         self.seal();
-        // What cannot be sealed, because its segment is full or the disk failed, is not tried for ever.
+        // Do not keep retrying if the segment is full or the disk has failed.
         true
     }
 
@@ -305,7 +307,8 @@ impl Flusher {
             } => {
                 if let Some(known) = self.metas.get(&group) {
                     meta.committed = meta.committed.or(known.committed);
-                    // A later purge may have been written ahead of this job, and its segments be gone: see `let_purged_go`.
+                    // A later purge may have been written ahead of this job and its segments freed; see
+                    // `let_purged_go`.
                     meta.purged = meta
                         .purged
                         .into_iter()
@@ -331,8 +334,8 @@ impl Flusher {
         }
     }
 
-    /// The frame is large enough, and an append goes on in the next one. Nobody is told before the last of its
-    /// entries is durable; if this fails, so does everything after it.
+    /// Writes a full frame in the middle of an append. The callback runs only when the last entry is durable.
+    /// A failure poisons the log, so the final flush reports it.
     fn write_part(&mut self) {
         let _ = self.write_or_poison();
     }
@@ -344,8 +347,8 @@ impl Flusher {
             self.write()
         };
         if let Err(error) = &result {
-            // INVARIANT: after a failed write or fdatasync nobody knows what is on the disk, and a later
-            // fdatasync that answers Ok proves nothing. Nothing more is accepted.
+            // INVARIANT: after a failed write or fdatasync the state of the disk is unknown, and a later
+            // successful fdatasync proves nothing. The log accepts no more writes.
             if !self.core.poisoned.swap(true, Ordering::Relaxed) {
                 tracing::error!(error = %error_chain::text(error), "the log's disk failed: this node accepts no more writes until it is started again");
             }
@@ -377,7 +380,7 @@ impl Flusher {
     }
 
     fn write(&mut self) -> Result<(), Error> {
-        // With room for the seal: a frame that fills its segment must not be the one that stays unsealed.
+        // Include space for the seal, so that a frame that fills its segment can still be sealed.
         self.roll_segment_if_full((self.frame.len() + SEAL_BYTES) as u64)?;
         let start = Instant::now();
         let at = self.write_frame()?;
@@ -397,7 +400,7 @@ impl Flusher {
         Ok(())
     }
 
-    /// Writes the frame at the end of the last segment and syncs it; answers where it stands.
+    /// Writes the frame at the end of the last segment, syncs it and returns its offset.
     fn write_frame(&mut self) -> Result<u64, Error> {
         let at = self.end;
         let Some(segment) = self.segments.back() else {
@@ -457,7 +460,7 @@ impl Flusher {
         }
     }
 
-    /// An empty frame behind the last: whoever damages that one is found out.
+    /// Writes an empty frame after the last one, so that recovery can tell damage from a torn write.
     fn seal(&mut self) {
         let Some(segment) = self.segments.back() else {
             return;
@@ -513,7 +516,7 @@ impl Flusher {
         self.end = HEADER as u64;
         self.write_metas(metas)?;
         debug_assert!(self.left() >= bytes, "the segment was made for this frame");
-        // Even if the disk has no room for the one after it, this one is there to be filled.
+        // This segment is usable even if the disk has no space for the next one.
         self.update_free_space(bytes);
         Ok(())
     }
@@ -530,7 +533,8 @@ impl Flusher {
         }
     }
 
-    /// Whether the segment holds the reserve after `bytes` more, and how soon the next one is needed.
+    /// Records whether the reserve remains after `bytes` more, and tells the preallocator how full the
+    /// segment is.
     fn update_free_space(&self, bytes: u64) {
         let has_space = self.left().saturating_sub(bytes) >= RESERVE_BYTES;
         self.core.has_space.store(has_space, Ordering::Relaxed);
@@ -555,10 +559,11 @@ impl Flusher {
         written.map(drop)
     }
 
-    /// For a frame that waits for room: the job that says what is purged is behind it, and the segments that it would free are perhaps
-    /// all the room that there will be. So that is written ahead of the frame. True if a segment became free.
+    /// Writes pending purge positions ahead of a frame that is waiting for disk space. The purge job is
+    /// queued behind that frame, and the segments that it frees may be the only space available. Returns true
+    /// if a segment was freed.
     ///
-    /// LIMIT: who waits for a vote or a truncation to be written purges nothing meanwhile.
+    /// LIMIT: a group that is waiting for a vote or a truncation to be written does not purge meanwhile.
     fn let_purged_go(&mut self) -> Result<bool, Error> {
         let groups = self.core.groups.lock();
         let news = groups.iter().filter_map(|(group, shared)| {
@@ -612,7 +617,8 @@ impl Flusher {
                 self.core.files.lock().remove(&segment.sequence);
                 self.core.preallocator.give_back(&segment.path, segment.len);
                 fail::fail_point!("log::after_free");
-                // CRASH: it is gone for good before the next one goes. If it came back alone, the gap would be taken for damage.
+                // CRASH: each removal is durable before the next one. If only the older segment reappeared,
+                // recovery would report the gap as corruption.
                 if let Err(error) = super::segment::sync_parent(&segment.path) {
                     tracing::warn!(%error, "purged segments of the log stay until its next write");
                     return;
@@ -627,12 +633,12 @@ fn purged_in<'a>(metas: impl IntoIterator<Item = (&'a u32, &'a Meta)>) -> BTreeM
     metas.into_iter().filter_map(purged).collect()
 }
 
-/// Does it again until the disk has room for it, unless the log is being closed.
+/// Retries `attempt` until the disk has space or the log is closing.
 ///
-/// Nothing that is tried here is durable or told to anybody before it worked: a frame at the end of its
-/// segment is written anew from its first byte, a blank segment has no name yet. Others who want to write are
-/// refused meanwhile ([`Core::is_writable`]).
-/// CRASH: of a frame that was written in part the next start sees a torn last frame.
+/// Retrying is safe because a failed attempt was never acknowledged: a frame is rewritten from its first
+/// byte, and a blank segment has no name yet. New writes are refused meanwhile ([`Core::is_writable`]).
+///
+/// CRASH: recovery treats a partly written frame as a torn last frame.
 fn retry_while_disk_full<T>(core: &Core, mut attempt: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
     loop {
         match attempt() {
@@ -640,7 +646,7 @@ fn retry_while_disk_full<T>(core: &Core, mut attempt: impl FnMut() -> Result<T, 
                 if !core.waits_for_space.swap(true, Ordering::Relaxed) {
                     tracing::error!(path = %path.display(), "the disk is full: what is in flight waits for room");
                 }
-                // On a request's thread others have work that needs no disk.
+                // This may be a request thread, so release its other tasks before blocking.
                 end_inline_run();
                 contention::block_in_place_if(true, || {
                     core.preallocator.pause(|| core.closing.load(Ordering::Relaxed))
@@ -654,7 +660,7 @@ fn retry_while_disk_full<T>(core: &Core, mut attempt: impl FnMut() -> Result<T, 
     }
 }
 
-/// Writes a frame; durably where there is a `direct` afterwards.
+/// Writes a frame. If `direct` is still set afterwards, the frame is already durable.
 fn write(segment: &Segment, direct: &mut Option<Direct>, bytes: &[u8], at: u64) -> Result<(), Error> {
     fail::fail_point!(
         "log::write_full",

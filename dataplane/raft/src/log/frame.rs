@@ -1,4 +1,4 @@
-//! Frames and records as bytes. Pure.
+//! Encodes and decodes frames and their records. This module does no I/O.
 
 use std::hash::Hasher;
 use xxhash_rust::xxh3::Xxh3;
@@ -58,7 +58,7 @@ impl Builder {
         }
     }
 
-    /// Adds a record; answers the offset of its bytes from the start of the frame.
+    /// Adds a record and returns the offset of its bytes from the start of the frame.
     pub(super) fn push(&mut self, kind: Kind, group: u32, index: u64, bytes: &[u8]) -> usize {
         self.bytes.push(kind as u8);
         self.bytes.extend_from_slice(&group.to_le_bytes());
@@ -85,7 +85,7 @@ impl Builder {
         &self.bytes
     }
 
-    /// Makes room for the next frame, keeping a reasonable allocation.
+    /// Resets the builder for the next frame, keeping a bounded allocation.
     pub(super) fn clear(&mut self) {
         self.bytes.truncate(HEADER);
         self.bytes.shrink_to(1 << 20);
@@ -109,15 +109,15 @@ pub(super) struct Frame<'a> {
     pub(super) len: usize,
 }
 
-/// What looks like the header of a frame.
+/// An unverified frame header.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Claim {
     pub(super) number: u64,
-    /// Of its payload.
+    /// Length of the payload.
     pub(super) length: usize,
 }
 
-/// The header at `at`, whatever follows it.
+/// Parses the header at `at` without verifying the payload.
 pub(super) fn claim(segment: &[u8], at: usize) -> Option<Claim> {
     let header = segment.get(at..at.checked_add(HEADER)?)?;
     (u32_at(header, 0) == MAGIC).then(|| Claim {
@@ -137,7 +137,7 @@ pub(super) fn read(segment: &[u8], at: usize, salt: u64) -> Option<Frame<'_>> {
     })
 }
 
-/// The records of a payload; `None` in place of a record that makes no sense, after which it ends.
+/// Iterates over the records of a payload. A malformed record yields `None` and ends the iteration.
 pub(super) fn records(payload: &[u8]) -> impl Iterator<Item = Option<Record<'_>>> {
     let mut at = 0;
     let mut failed = false;

@@ -1,4 +1,4 @@
-//! One group's log, as openraft sees it.
+//! [`GroupLog`] implements openraft's log storage for one group, on top of the node's shared log.
 
 use super::disk::Core;
 use super::flusher::{Append, Job, SubmissionQueue};
@@ -24,8 +24,9 @@ use tokio::sync::oneshot;
 /// Bytes of entries that are read for one message to a follower, besides the first.
 const MESSAGE_BYTES: usize = 1 << 20;
 
-/// LIMIT: so many segments' worth of entries may wait for the disk, which is the largest transaction. Else a leader whose disk hangs would
-/// commit by its followers until its memory is full. Tested by `raft_waits_only_for_a_disk_that_is_far_behind`.
+/// LIMIT: this many segments' worth of entries, the size of the largest transaction, may be waiting for the
+/// disk. Without a limit, a leader whose disk hangs would keep committing through its followers until it ran
+/// out of memory. Tested by `raft_waits_only_for_a_disk_that_is_far_behind`.
 const BACKLOG_SEGMENTS: u64 = 8;
 
 /// State of one group that the flusher and the group share.
@@ -48,10 +49,12 @@ struct State {
 }
 
 impl State {
-    /// What [`LocalLog::some`] answers: where the older entries are on disk, and the newer ones from memory.
+    /// Looks up a range for [`LocalLog::some`]. Returns the disk positions of the older entries, and the
+    /// newer entries from memory.
     ///
-    /// INVARIANT: only `bytes_max` cuts a range short, not the border between the two. Under load that border moves, and the archive
-    /// would follow it with an object for every few entries. Tested by `a_read_goes_on_from_the_disk_into_memory`.
+    /// INVARIANT: only `bytes_max` shortens a range, never the boundary between disk and memory. That
+    /// boundary moves under load, and the archive would otherwise write an object for every few entries.
+    /// Tested by `a_read_goes_on_from_the_disk_into_memory`.
     fn find(&self, range: &Range<u64>, bytes_max: usize) -> (Vec<(u64, Position)>, Vec<Entry>) {
         let mut taken = 0;
         let mut fits = |bytes: usize| {
@@ -73,8 +76,8 @@ impl State {
         (older, newest.cloned().collect())
     }
 
-    /// INVARIANT: what is purged gets no position any more. The flusher gives them out while this waits for its lock, and one behind a
-    /// gap would hide from every reader what follows it. Tested by
+    /// INVARIANT: a purged entry never gets a position. The flusher assigns positions concurrently, and a
+    /// position followed by a gap would hide all later entries from readers. Tested by
     /// `what_comes_after_entries_that_were_purged_on_their_way_to_the_disk_is_kept`.
     fn purge(&mut self, upto: LogId) {
         self.meta.purged = Some(upto.into());
@@ -82,7 +85,7 @@ impl State {
         while self.first <= upto.index && self.positions.pop_front().is_some() {
             self.first += 1;
         }
-        // `None` after a start only says that nothing was appended since.
+        // After a restart, `None` only means that nothing has been appended since.
         if self.positions.is_empty() && self.last.is_none_or(|last| last.index < upto.index) {
             self.last = Some(upto);
         }
@@ -110,15 +113,15 @@ impl Shared {
         }
     }
 
-    /// Entries from `index` on are void on disk. Those that were on their way there when they were truncated
-    /// got positions meanwhile.
+    /// Called when a truncation at `index` is durable. Removes the positions of entries that were still being
+    /// written when they were truncated.
     pub(super) fn voided(&self, index: u64) {
         let state = &mut *self.state.lock();
         let keep = index.saturating_sub(state.first);
         state.positions.truncate(keep as usize);
     }
 
-    /// Up to where entries are purged. Some may still be on their way to the disk: whoever reads the log drops them too.
+    /// The purge position. It may cover entries that are still being written, which recovery drops too.
     pub(super) fn purged(&self) -> Option<LogIdMessage> {
         self.state.lock().meta.purged
     }
@@ -132,8 +135,8 @@ impl Shared {
         if state.positions.is_empty() {
             state.first = index;
         }
-        // Less than the next index: the entry replaces one that was truncated while this was on its way, or
-        // was purged meanwhile.
+        // An index below the next one means that the entry replaces a truncated one, or was purged while it
+        // was being written.
         let Some(at) = index.checked_sub(state.first) else {
             return;
         };
@@ -150,35 +153,37 @@ impl Shared {
     }
 }
 
-/// What a group asks of its log besides what Raft does.
+/// Log operations that a group needs in addition to openraft's storage traits.
 pub trait LocalLog: Debug + Send + Sync + 'static {
-    /// Whether there are other members: their leader sends an entry to them while its own disk writes it. From the next
-    /// append on; the order of entries stays as it is.
+    /// Sets whether the group has other members. If so, the leader replicates an entry while its own disk
+    /// writes it. Takes effect at the next append and does not reorder entries.
     fn set_replicated(&self, is_replicated: bool);
 
-    /// Counts the proposals that were made to the group and have no outcome yet, for whoever proposes: an entry
-    /// that is alone is written at once by the one who appends it, several are collected by the flusher.
+    /// The number of in-flight proposals, maintained by the proposer. A single entry is written inline, and
+    /// concurrent entries are batched by the flusher.
     fn proposals(&self) -> &Arc<AtomicUsize>;
 
-    /// Is told of each vote that is written.
+    /// The election state, which tracks each vote write.
     fn election(&self) -> &Arc<Election>;
 
     /// Bytes of the entries that are on disk and not purged.
     fn bytes(&self) -> u64;
 
-    /// False when the disk has no room for more.
+    /// False when the disk has no space for more entries.
     fn is_writable(&self) -> bool;
 
-    /// How long the disk has been at one write, in whole seconds.
+    /// How long the current write has been running, in whole seconds.
     fn hangs_for(&self) -> Duration;
 
-    /// Entries of `range`, as many as have `bytes_max`, but one at least. They begin later where the first ones were purged.
+    /// Reads entries of `range` up to `bytes_max`, but at least one. Purged entries at the start are skipped.
     fn some(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, Error>;
 
-    /// The index before which everything can go if the newest `bytes` are kept, of which other groups of the node may have written most.
+    /// The index before which entries can be purged while keeping the newest `bytes` of the log. Bytes
+    /// written by other groups of the node count too.
     fn index_before(&self, bytes: u64) -> u64;
 
-    /// Bytes that other groups have written since the first entry behind `index`, or a segment or two less. None of them goes before that does.
+    /// Bytes that other groups have written since the first entry after `index`, underestimated by up to two
+    /// segments. They cannot be freed until that entry is purged.
     fn bytes_of_others(&self, index: u64) -> u64;
 }
 
@@ -188,7 +193,7 @@ pub struct GroupLog {
     core: Arc<Core>,
     shared: Arc<Shared>,
     submissions: Arc<SubmissionQueue>,
-    /// Proposals on their way.
+    /// Number of in-flight proposals.
     proposals: Arc<AtomicUsize>,
     election: Arc<Election>,
     /// See [`LocalLog::set_replicated`].
@@ -207,14 +212,15 @@ impl GroupLog {
         }
     }
 
-    /// True if an entry that a follower appends now is one that comes alone.
+    /// True if an entry that a follower appends now would count as uncontended.
     #[cfg(test)]
     pub(super) fn is_quiet(&self) -> bool {
         self.submissions.is_quiet()
     }
 
-    /// True if the task that appends has nothing else to do until the entry is durable. As the only voter: no other
-    /// proposal is on its way. As a follower: it comes alone, and did not come while the one before was written.
+    /// True if the appending task has nothing else to do until the entry is durable. In a single-member
+    /// group, no other proposal is in flight. On a follower, the append has one entry and did not arrive
+    /// during the previous write.
     fn is_uncontended(&self, append: &Append) -> bool {
         let proposals = self.proposals.load(Ordering::Relaxed);
         match self.is_replicated.load(Ordering::Relaxed) {
@@ -237,7 +243,7 @@ impl GroupLog {
         }
     }
 
-    /// Queues the change at once. What it answers waits until that is durable.
+    /// Queues the change immediately. The returned future completes when the change is durable.
     fn save_meta(&self, change: impl FnOnce(&mut State)) -> io::Result<impl Future<Output = io::Result<()>>> {
         let (done, saved) = oneshot::channel();
         let meta = {
@@ -258,15 +264,15 @@ impl GroupLog {
         self.save_meta(|_| ())?.await
     }
 
-    /// A purge, for tests that look at the disk next.
+    /// Purges and waits for the flush, for tests that inspect the disk next.
     #[cfg(test)]
     pub(super) async fn purge_durably(&mut self, upto: LogId) -> io::Result<()> {
         self.purge(upto).await?;
         self.flushed().await
     }
 
-    /// [`LocalLog::some`] for Raft's tasks. Segments are written past the page cache, so a read waits for the disk: not on the thread
-    /// of heartbeats.
+    /// [`LocalLog::some`] for Raft's tasks. Segments bypass the page cache, so disk reads run on the blocking
+    /// pool, where they cannot delay heartbeats.
     async fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let (older, newest) = self.shared.state.lock().find(&range, bytes_max);
         if older.is_empty() {
@@ -315,7 +321,7 @@ impl LocalLog for GroupLog {
             }
             match read::entries(&self.core, self.shared.number, &older) {
                 Ok(entries) => return Ok(entries.into_iter().chain(newest).collect()),
-                // Purged since, and their segment given to others: that is no damage.
+                // The entries were purged and their segment reused during the read. This is not corruption.
                 Err(_) if older[0].0 < self.shared.state.lock().first => {}
                 Err(error) => return Err(error),
             }
@@ -360,7 +366,8 @@ impl RaftLogReader<Types> for GroupLog {
         self.read(range, usize::MAX).await
     }
 
-    /// What one message to a follower holds: large transactions go in many small pieces, between which others find room.
+    /// Reads the entries for one message to a follower. Large transactions are split into many small
+    /// messages, so that other traffic can interleave.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let mut found = self.read(start..end, MESSAGE_BYTES).await?;
         if found.first().is_some_and(|first| first.index() != start) {
@@ -406,8 +413,8 @@ impl RaftLogStorage<Types> for GroupLog {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        // Not worth an fdatasync of its own: it goes with the next append. Behind the truth it only means
-        // that a restarted member replays to an older point before it hears from the leader.
+        // The commit index is written with the next append, to save an fdatasync. If it is stale, a restarted
+        // member only replays to an older point until it hears from the leader.
         let state = &mut *self.shared.state.lock();
         state.meta.committed = committed.map(Into::into);
         state.committed_changed = true;
@@ -423,7 +430,7 @@ impl RaftLogStorage<Types> for GroupLog {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        // Not on a full disk: only a purge can help there, which would not come while this waits.
+        // Do not wait on a full disk: only a purge can free space, and waiting here would block it.
         if self.submissions.backlog() > BACKLOG_SEGMENTS * self.core.options.segment_bytes
             && self.is_writable()
         {
@@ -476,13 +483,14 @@ impl RaftLogStorage<Types> for GroupLog {
         truncated.await.map_err(|_| io::Error::from(Error::Poisoned))?
     }
 
-    /// INVARIANT: Raft does not wait for the disk here. It sends no heartbeat meanwhile, and a purge follows a snapshot, which keeps the disk
-    /// busy. A purge that a crash undoes loses nothing, and later entries are queued behind it.
-    /// Tested by `raft_waits_only_for_a_disk_that_is_far_behind`.
+    /// INVARIANT: Raft does not wait for the disk here. It sends no heartbeats while it waits, and a purge
+    /// follows a snapshot, which keeps the disk busy. A purge that a crash undoes loses nothing, and later
+    /// entries are queued behind it. Tested by `raft_waits_only_for_a_disk_that_is_far_behind`.
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         fail::fail_point!("log::before_purge");
         let saved = self.save_meta(|state| state.purge(upto))?;
-        // A full disk has room for few of them, and a failed one is to be reported.
+        // Wait anyway if the disk is full, which leaves space for few purge records, or has failed, which
+        // must be reported.
         if !self.is_writable() || self.core.poisoned.load(Ordering::Relaxed) {
             saved.await?;
         }
@@ -509,7 +517,7 @@ mod tests {
     use super::*;
     use crate::log::log_id;
 
-    /// Whoever flushes another group's entries shrinks this one's memory too.
+    /// A flush of another group's entries also shrinks this group's tail.
     #[test]
     fn an_entry_stays_in_memory_until_it_is_on_disk() {
         let shared = Shared::new(0, Found::default());

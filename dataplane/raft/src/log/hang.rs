@@ -1,9 +1,10 @@
-//! Whether the disk has stopped answering: a write that neither ends nor fails, as of a network volume whose server is gone.
+//! Detects a write that neither completes nor fails, as on a network volume whose server is down.
 //!
-//! Found by looking at the flusher from outside, so that a flush pays nothing for it.
+//! [`watch`] polls the flusher from another task, so detection adds no cost to a flush.
 //!
-//! INVARIANT: looks are counted, not time: a process that stood still has no disk that hangs. Tested by `only_one_and_the_same_write_hangs`.
-//! LIMIT: only writes of the log show it. Of an idle node nobody knows.
+//! INVARIANT: [`Hang`] counts polls, not elapsed time, so a paused process does not report a hung disk.
+//! Tested by `only_one_and_the_same_write_hangs`.
+//! LIMIT: only log writes are observed, so a hung disk goes unnoticed on an idle node.
 
 use super::disk::Core;
 use super::flusher::SubmissionQueue;
@@ -11,18 +12,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Between two looks.
+/// Interval between polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A write that lasts so long hangs. A frame is 4 MiB.
+/// A write that takes this long counts as hung. A frame is about 4 MiB at most.
 pub const HANG: Duration = Duration::from_secs(5);
 
-/// What the looks have seen.
+/// The state of hang detection.
 #[derive(Debug, Default)]
 pub(super) struct Hang {
-    /// Flushes that were over at the last one.
+    /// Number of completed flushes at the last poll.
     flushes: AtomicU64,
-    /// Those in a row that met the next flush under way.
+    /// Number of consecutive polls that found the same flush in progress.
     checks: AtomicU32,
 }
 

@@ -1,44 +1,56 @@
-//! The Raft logs of all groups of a node, in one sequence of preallocated segment files.
+//! The Raft logs of all groups of a node, stored in one sequence of preallocated segment files.
 //!
-//! # Words
-//! A *record* is one thing that a group writes: an entry, its meta data, a truncation. A *frame* is what one
-//! flush writes: the records that were queued, from all groups. A *segment* is a file of frames. The *tail*
-//! is the newest entries in memory.
+//! # Terms
+//! A *record* is one item that a group writes: an entry, its metadata or a truncation. A *frame* holds the
+//! records of one flush, from all groups. A *segment* is a file of frames. The *tail* is the newest entries,
+//! kept in memory.
 //!
 //! # Format
 //! ```text
 //! segment  <sequence as 16 hex digits>.seg, zero-filled to its full length when it is made
-//!   header   "ORIONLOG" · format u32 · length u32, or 0 · sequence u64 · salt u64 · XXH3-64 of the 32 bytes before
+//!   header   "ORIONLOG" · format u32 · length u32 or 0 · sequence u64 · salt u64 · XXH3-64 of these 32 bytes
 //!   frame*   8-byte aligned: magic u32 · length u32 · number u64 · XXH3-64(salt, number, payload) · payload
 //!   mark?    salt XOR "CONTINUE", where there is a next segment
 //!   zeros, or old frames with another salt (segments are used again)
 //! payload  record*: kind u8 · group u32 · index u64 · length u32 · bytes      (all little-endian)
 //! ```
-//! Frame numbers are consecutive over segments. The first frame of a segment repeats the meta data (name,
-//! vote, committed, purged) of all groups, so older segments are never needed for it.
+//! Frame numbers are consecutive across segments. The first frame of a segment repeats the metadata (name,
+//! vote, committed, purged) of all groups, so older segments are never needed to recover it.
 //!
 //! # Flow
-//! `append` returns at once, unless its entry is alone: then it is written there and then (`SubmissionQueue::append_here`). One flusher thread takes
-//! what is queued, writes it as one frame, makes it durable (`direct`, or fdatasync), and completes the callbacks. Order is kept: a vote is never overtaken by an append. A second thread
-//! keeps one spare segment ready, so that a flush never allocates: overwriting a preallocated block costs
-//! half of what growing a file does (DESIGN.md has the measurement, and why this is not Fjall).
+//! `append` queues its entries and returns. An uncontended entry is written inline instead
+//! (`SubmissionQueue::append_here`). The flusher thread writes all queued jobs as one frame, makes it durable
+//! (by direct I/O or fdatasync) and completes the callbacks. Order is preserved, so an append never overtakes
+//! a vote. The preallocator thread keeps a blank segment ready, because overwriting preallocated blocks costs
+//! half as much as growing a file. DESIGN.md explains why the log does not use Fjall.
 //!
-//! INVARIANT: a callback says "durable" only when its frame and all before it are: after fdatasync, or a write with O_DSYNC, returned. Tested by
+//! # Guarantees
+//! INVARIANT: a callback reports success only when its frame and all earlier frames are durable, that is,
+//! after fdatasync or an `O_DSYNC` write has returned. Tested by
 //! `a_failed_fsync_is_reported_and_nothing_is_accepted_after_it`.
-//! INVARIANT: an invalid frame with a valid one behind it is corruption, and the log does not open: only the
-//! last frame can have been torn by a crash, because the next is written after its fdatasync. While idle the
-//! flusher seals the log with an empty frame, so that damage to the last real one shows too. Tested by
-//! `a_flipped_bit_anywhere_before_the_seal_is_corruption_and_names_the_file`.
-//! INVARIANT: the purge position is stored, never searched.
-//! CRASH: before fdatasync returns, the frame is there as a whole or not at all; nobody was told.
-//! INVARIANT: a frame is never larger than its segment: what is queued is cut into frames between entries, and an entry
-//! that is larger than a segment gets one of its own size. Tested by `entries_of_any_size_fit_into_their_segments`.
-//! LIMIT: a tail holds at most `tail_bytes_max` of what is on disk already. Disk: what is not purged, plus
-//! one segment in use and a few spares. Where a whole spare does not fit on the disk there are smaller ones, down to 4 MiB.
-//! When none can be made (disk full), [`Disk::is_writable`] turns
-//! false while a reserve for what is in flight is still left, and true again when there is room. What is in
-//! flight beyond the reserve waits in the flusher for room: nothing of its frame is on the disk, so nobody
-//! needs to doubt what is. A full disk never poisons the log; a failed fdatasync always does.
+//!
+//! INVARIANT: an invalid frame followed by a valid one is corruption, and the log refuses to open. A crash
+//! can tear only the last frame, because each frame is synced before the next is written. When idle, the
+//! flusher seals the log with an empty frame, so that damage to the last real frame is detected too.
+//! Tested by `a_flipped_bit_anywhere_before_the_seal_is_corruption_and_names_the_file`.
+//!
+//! INVARIANT: the purge position is stored explicitly, never inferred from the entries.
+//!
+//! INVARIANT: a frame is never larger than its segment. Queued jobs are split into frames between entries,
+//! and an entry larger than a segment gets a segment of its own size. Tested by
+//! `entries_of_any_size_fit_into_their_segments`.
+//!
+//! CRASH: a frame whose fdatasync had not returned is recovered completely or not at all. It was never
+//! acknowledged.
+//!
+//! LIMIT: a tail holds at most `tail_bytes_max` of entries that are already on disk. Disk usage is the
+//! unpurged entries, the current segment and a few preallocated ones.
+//!
+//! # Full disk
+//! If a full segment does not fit, the preallocator makes smaller ones, down to 4 MiB. If none fits,
+//! [`Disk::is_writable`] turns false while a reserve for in-flight writes remains, and true again when space
+//! is available. In-flight writes beyond the reserve wait in the flusher. Their frame is not on disk yet, so
+//! the state of the disk stays known. A full disk never poisons the log, and a failed fdatasync always does.
 
 mod deprecated;
 mod direct;
@@ -74,18 +86,18 @@ pub enum Error {
     /// The file system failed.
     #[error("{what} {path}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// On which file.
+        /// The affected file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         #[source]
         source: std::io::Error,
     },
     /// Another process holds the directory.
     #[error("{0} is in use by another process: every data directory belongs to one server")]
     Locked(PathBuf),
-    /// A segment is not what was written: a flipped bit, a missing file.
+    /// A segment is damaged or missing.
     #[error(
         "the log is corrupt in {path} at byte {offset}: {detail}; restore this member from another one or from object storage"
     )]
@@ -97,7 +109,7 @@ pub enum Error {
         /// What is wrong.
         detail: String,
     },
-    /// An entry is not what was written.
+    /// An entry is damaged.
     #[error("the log of group {group} is corrupt at index {index}: {detail}")]
     CorruptEntry {
         /// Number of the group on this node.
@@ -107,7 +119,7 @@ pub enum Error {
         /// What is wrong with it.
         detail: String,
     },
-    /// A release wrote this that is newer than the one that reads it.
+    /// The segment was written by a newer release.
     #[error("{path} has log format {format}, which this release does not know")]
     UnknownFormat {
         /// The segment.
@@ -115,15 +127,16 @@ pub enum Error {
         /// Its format.
         format: u32,
     },
-    /// There was one: who begins anew forgets what it promised.
+    /// A log that must exist is missing. Starting with an empty one would forget votes and acknowledged
+    /// entries.
     #[error(
         "the log in {0} is gone: bring it back (is a file system not mounted?), or begin anew with an empty data directory, in which only `objects` may stay, if that is the object store; a group that has no other member comes back by `orion recover`"
     )]
     Missing(PathBuf),
-    /// The disk is full. Nothing was written that anybody relies on.
+    /// The disk is full. No acknowledged data is affected.
     #[error("the disk is full: {0}")]
     Full(PathBuf),
-    /// Positions in a segment are numbers of 32 bits, and a frame needs some room.
+    /// The segment size is out of range. Offsets have 32 bits, and a segment must fit a frame.
     #[error("log segments of {0} bytes: they must have at least 4 KiB and at most 1 GiB")]
     SegmentBytes(u64),
     /// A write failed before: nothing more is accepted until the node is started again.
@@ -140,7 +153,7 @@ impl Error {
         }
     }
 
-    /// The same for what may be tried again when it fails for lack of room: never an fsync.
+    /// Like [`Error::io`], but maps a lack of space to the retryable [`Error::Full`].
     fn io_or_full(what: &'static str, path: &std::path::Path) -> impl FnOnce(std::io::Error) -> Error {
         move |source| match source.kind() {
             std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded => {

@@ -1,15 +1,17 @@
-//! Keeps one blank segment ready, on a thread of its own, and up to [`KEPT`] that were used before: they need no megabytes of zeros.
+//! Prepares segments in the background, so that a flush never has to grow a file.
 //!
-//! Zeros are written slowly, as long as they are all there when the segment in use is half full. At the disk's speed they took most of it
-//! for a quarter of a second, on all members of a group at the same moment, and commits came at a third of their rate.
+//! The [`Preallocator`] thread keeps one blank segment ready. It also keeps up to [`KEPT`] purged segments,
+//! which can be reused without zeroing.
 //!
-//! Where the disk has no room for a whole segment it makes a smaller one: writing goes on earlier, and what is purged
-//! meanwhile makes room for whole ones. When even that does not fit it says so and tries again once a second, so that
-//! writing goes on by itself when there is room again.
+//! Zeroing is throttled so that it finishes when the current segment is half full. At full speed it would
+//! take most of the disk's bandwidth from commits, on all members of a group at the same moment.
 //!
-//! INVARIANT: segments that are too many are deleted on that thread too, piece by piece, and under no lock. A file system that discards what
-//! is freed takes 5 ms for each, in which the disk does nothing else; a purge frees several, and commits waited for all of them. Tested by
-//! `who_gives_segments_back_deletes_none`.
+//! If a full segment does not fit on the disk, the thread makes a smaller one, so that writes resume sooner
+//! and purges can free space. If that fails too, it logs an error and retries every second.
+//!
+//! INVARIANT: surplus segments are also deleted on this thread, in pieces and without holding a lock. A file
+//! system that discards freed blocks stalls the disk for each deletion, and a purge frees several segments,
+//! which would delay commits. Tested by `who_gives_segments_back_deletes_none`.
 
 use super::disk::SMALL_SEGMENT_BYTES;
 use super::{Error, segment};
@@ -24,16 +26,16 @@ use std::time::{Duration, Instant};
 
 const RETRY: Duration = Duration::from_secs(1);
 
-/// How long the first spare waits, if nobody needs it before.
+/// Delay before the first preallocation, unless a segment is needed sooner.
 const START_DELAY: Duration = Duration::from_secs(1);
 
-/// Between two small pieces of zeros: they have about a tenth of the disk's time.
+/// Pause between small writes of zeros, which limits them to about a tenth of the disk's time.
 const THROTTLE_PAUSE: Duration = Duration::from_millis(10);
 
-/// Segments that are kept when they are not needed any more: as many as a local snapshot sets free under a steady load.
+/// Number of purged segments kept for reuse: as many as a local snapshot frees under steady load.
 pub(super) const KEPT: usize = 4;
 
-/// The spares, or the reason why there is none.
+/// The pool of blank segments.
 #[derive(Debug)]
 pub(super) struct Preallocator {
     dir: PathBuf,
@@ -46,13 +48,13 @@ pub(super) struct Preallocator {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The next first.
+    /// Blank segments, in the order of use.
     ready: VecDeque<Blank>,
     /// Too small, or of another size than the others: to be deleted.
     unfit: Vec<Blank>,
     failed: bool,
     stopped: bool,
-    /// Somebody needs one now, of at least so many bytes.
+    /// The flusher needs a segment of at least this size now.
     wanted: Option<u64>,
     made: u64,
 }
@@ -113,7 +115,7 @@ impl Preallocator {
         Ok((preallocator, thread))
     }
 
-    /// True when a spare is there, or is being made and nothing failed so far.
+    /// True if a blank segment is ready, or the last attempt to make one did not fail.
     pub(super) fn is_expected(&self) -> bool {
         fail::fail_point!(
             "log::no_spare",
@@ -124,12 +126,13 @@ impl Preallocator {
         !state.ready.is_empty() || !state.failed
     }
 
-    /// So many `bytes` of the segment in use are written, of `len`.
+    /// Records that `bytes` of the current segment's `len` are written.
     pub(super) fn note_filled(&self, bytes: u64, len: u64) {
         self.filled.store(bytes * 1000 / len.max(1), Ordering::Relaxed);
     }
 
-    /// A spare of at least `bytes`; waits while it is being made. `None` if none can be made now.
+    /// Takes a blank segment of at least `bytes`, waiting while it is made. Returns `None` if allocation
+    /// fails.
     pub(super) fn take(&self, bytes: u64) -> Option<PathBuf> {
         let mut state = self.state.lock();
         state.wanted = Some(bytes);
@@ -154,7 +157,8 @@ impl Preallocator {
         ready.map(|ready| ready.path)
     }
 
-    /// Waits a moment, or until a spare was made, or `ends` says so and somebody woke it.
+    /// Waits for the retry interval, or until a segment becomes ready, or until `ends` is true after a
+    /// wake-up.
     pub(super) fn pause(&self, ends: impl Fn() -> bool) {
         let deadline = Instant::now() + RETRY;
         let mut state = self.state.lock();
@@ -172,7 +176,7 @@ impl Preallocator {
         self.changed.notify_all();
     }
 
-    /// A segment that is not needed any more: it is a spare until it is taken, or deleted as one too many.
+    /// Returns a purged segment to the pool, where it is reused or deleted as surplus.
     pub(super) fn give_back(&self, path: &Path, len: u64) {
         let mut state = self.state.lock();
         state.made += 1;
@@ -181,7 +185,7 @@ impl Preallocator {
             len,
         };
         if std::fs::rename(path, &blank.path).is_err() {
-            // A full disk may have no room for a name.
+            // A rename can fail on a full disk.
             return remove(path);
         }
         if len == self.len {
@@ -198,12 +202,13 @@ impl Preallocator {
         self.changed.notify_all();
     }
 
-    /// A whole one, or one of `wanted` bytes if that is more; where that does not fit, halves of it.
+    /// Makes a segment of the full size, or of `wanted` bytes if that is larger. Halves the size until it
+    /// fits.
     fn make(&self, path: PathBuf, wanted: u64) -> Result<Blank, Error> {
         let mut len = self.len.max(wanted);
         let least = SMALL_SEGMENT_BYTES.min(self.len).max(wanted);
         loop {
-            // Whether a smaller one fits decides whether writes are refused: that is to be known soon.
+            // Do not throttle smaller segments: whether one fits decides whether writes are refused.
             let throttle = |made| len == self.len && self.throttle(made);
             match segment::make_blank(&path, len, &throttle) {
                 Ok(()) => return Ok(Blank { path, len }),
@@ -213,7 +218,7 @@ impl Preallocator {
         }
     }
 
-    /// Rests after `made` bytes of a blank one, if there is time; who needs it meanwhile ends the rest.
+    /// Pauses after `made` bytes if zeroing is ahead of schedule. A request for a segment ends the pause.
     fn throttle(&self, made: u64) -> bool {
         let mut state = self.state.lock();
         if self.has_time(&state, made) {
@@ -224,7 +229,7 @@ impl Preallocator {
 
     fn has_time(&self, state: &State, made: u64) -> bool {
         let is_ahead = made * 1000 >= 2 * self.filled.load(Ordering::Relaxed) * self.len;
-        // What is to be deleted waits for this thread, and may be the room that these zeros need.
+        // Pending deletions wait for this thread, and may free the space that this segment needs.
         let has_surplus = !state.unfit.is_empty() || state.ready.len() > KEPT;
         is_ahead && !has_surplus && state.wanted.is_none() && !state.failed && !state.stopped
     }
@@ -235,7 +240,7 @@ impl Preallocator {
 
     fn run(&self) {
         let mut state = self.state.lock();
-        // What the process writes and syncs while it starts must not queue behind megabytes of zeros.
+        // Delay the first preallocation, so that it does not slow down the writes of startup.
         let deadline = Instant::now() + START_DELAY;
         while state.wanted.is_none() && !state.stopped {
             if self.changed.wait_until(&mut state, deadline).timed_out() {
@@ -243,7 +248,7 @@ impl Preallocator {
             }
         }
         while !state.stopped {
-            // First, because it may be the room for the next one.
+            // Delete first, because that may free space for the next segment.
             if let Some(surplus) = state.take_surplus() {
                 MutexGuard::unlocked(&mut state, || surplus.delete());
                 continue;
@@ -261,7 +266,8 @@ impl Preallocator {
                 ));
                 self.make(path.clone(), wanted)
             });
-            // A whole one also beside those that were given back meanwhile: else the next round would write zeros again.
+            // Keep a full-size segment even if others were returned meanwhile, to avoid zeroing another one
+            // later.
             let is_of_use = |blank: &Blank| {
                 (state.ready.is_empty() || blank.len == self.len) && blank.len >= state.wanted.unwrap_or(0)
             };

@@ -1,4 +1,4 @@
-//! Reading entries back from their segments: for the archive, for a member that lags, and at a start.
+//! Reads entries back from their segments: for the archive, for lagging members, and at startup.
 
 use super::disk::Core;
 use super::recovery::Position;
@@ -24,7 +24,7 @@ pub(super) fn entries(core: &Core, group: u32, places: &[(u64, Position)]) -> Re
         read.map_err(|error| lost(error.to_string()))?;
         for (index, at) in run {
             let bytes = &buffer[(at.offset - first.offset) as usize..][..at.len as usize];
-            // A copy, so that what is kept of one entry does not hold the others.
+            // Copy, so that retaining one entry does not keep the whole buffer alive.
             entries.push(stored::decode(group, *index, Bytes::copy_from_slice(bytes))?);
         }
     }

@@ -1,4 +1,5 @@
-//! Reading the segments at start: where each entry is, and what each group voted, committed and purged.
+//! Scans the segments at startup to rebuild each group's entry positions, vote, commit index and purge
+//! position.
 
 use super::Error;
 use super::frame::{self, Kind};
@@ -9,7 +10,7 @@ use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
-/// What is known of a group besides its entries.
+/// The metadata of a group.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Meta {
     #[prost(string, tag = "1")]
@@ -23,7 +24,7 @@ pub(super) struct Meta {
 }
 
 impl Meta {
-    /// Whether its group, whose entries are at `positions`, has voted or has ever had one.
+    /// Whether the group, whose entries are at `positions`, has ever voted or had an entry.
     pub(super) fn is_begun(&self, positions: &VecDeque<Position>) -> bool {
         self.vote.is_some() || self.purged.is_some() || !positions.is_empty()
     }
@@ -58,7 +59,8 @@ impl Found {
     }
 
     fn append(&mut self, index: u64, position: Position) -> bool {
-        // A log goes on behind a purge that covers more than it had: behind a snapshot, or entries that came after the record of it.
+        // A purge can reach beyond the last entry: after a snapshot, or when its record was written ahead of
+        // the entries. The log then continues after the purge position.
         self.drop_purged();
         if self.positions.is_empty() {
             self.first = index;
@@ -70,9 +72,9 @@ impl Found {
         next
     }
 
-    /// INVARIANT: nothing is said to be committed that is not here. The first frame of a segment may say it of entries of the
-    /// next frame, which a crash kept from being written; to know less than is true only means to hear it from the leader. Tested by
-    /// `what_is_committed_is_there_after_a_crash_between_segments`.
+    /// INVARIANT: the commit index never points past the last entry. The first frame of a segment may refer
+    /// to entries of the next frame, which a crash can lose. Forgetting the index is safe, because the leader
+    /// sends it again. Tested by `what_is_committed_is_there_after_a_crash_between_segments`.
     fn forget_lost_commits(&mut self) {
         let purged = self.meta.purged.map_or(0, |id| id.index);
         let last = match self.positions.is_empty() {
@@ -82,8 +84,9 @@ impl Found {
         self.meta.committed.take_if(|committed| committed.index > last);
     }
 
-    /// INVARIANT: what is purged stays so, also where the newest record was made before the one that said it: on a full disk that goes
-    /// ahead of what is queued (`Flusher::let_purged_go`). Tested by `a_disk_that_the_log_itself_filled_heals_by_a_purge`.
+    /// INVARIANT: the purge position never moves back, even if a later record has an older one. That happens
+    /// on a full disk, where a purge is written ahead of queued jobs (`Flusher::let_purged_go`). Tested by
+    /// `a_disk_that_the_log_itself_filled_heals_by_a_purge`.
     fn learn(&mut self, meta: Meta) {
         let before = self.meta.purged;
         self.meta = meta;
@@ -157,7 +160,7 @@ fn segment_paths(dir: &Path) -> Result<Vec<PathBuf>, Error> {
     for entry in std::fs::read_dir(dir).map_err(Error::io("list", dir))? {
         let path = entry.map_err(Error::io("list", dir))?.path();
         match path.extension().and_then(|extension| extension.to_str()) {
-            // Not what a copy may have put beside them, such as `._<name>`.
+            // Ignore stray files that a copy may have added, such as `._<name>`.
             Some("seg") if is_numbered(&path) => paths.push(path),
             Some("blank") => std::fs::remove_file(&path).map_err(Error::io("remove", &path))?,
             _ => {}
@@ -290,11 +293,12 @@ impl Recovered {
     }
 }
 
-/// Offset of a valid frame of this life of the segment, with `number` or a later one, behind `at`.
+/// Returns the offset of a valid frame after `at` that has this salt and a number of at least `number`.
 ///
-/// INVARIANT: its time grows no faster than the segment. Behind the log's end lie clients' bytes, of the segment's life before, and each
-/// eighth of them may claim to begin a frame of many MiB. Tested by `bytes_that_look_like_frames_do_not_hold_up_a_start`.
-/// LIMIT: behind such bytes only empty frames are found, such as the seal.
+/// INVARIANT: the running time is linear in the segment size. A reused segment has old client data after the
+/// end of the log, and every eighth byte of it could claim to start a frame of many MiB. Tested by
+/// `bytes_that_look_like_frames_do_not_hold_up_a_start`.
+/// LIMIT: after such data, only empty frames such as the seal are found.
 fn valid_frame_after(bytes: &[u8], at: usize, salt: u64, number: u64) -> Option<usize> {
     let mut to_sum = 4 * bytes.len();
     (at..bytes.len()).step_by(frame::ALIGNMENT).find(|&at| {
@@ -320,7 +324,7 @@ fn corrupt(segment: &Segment, at: usize, detail: &str) -> Error {
 mod tests {
     use super::*;
 
-    /// Summed one by one, these claims are 6 TiB.
+    /// Checksumming every claimed frame would process 6 TiB.
     #[test]
     fn bytes_that_look_like_frames_do_not_hold_up_a_start() {
         let seal = frame::Builder::new().finish(9, 1).to_vec();

@@ -1,4 +1,4 @@
-//! One segment file: its header, its making, and what of it is still needed.
+//! Segment files: their header, their creation, and the indexes that decide when one can be freed.
 
 use super::Error;
 use super::frame::{u32_at, u64_at};
@@ -18,10 +18,10 @@ pub(super) const FORMAT: u32 = 1;
 
 const MAGIC: &[u8; 8] = b"ORIONLOG";
 
-/// Bytes of a blank file that are written, or freed, at a time: a frame waits 2 ms behind them.
+/// Bytes of a blank file that are written or freed at a time. One piece delays a frame by about 2 ms.
 const PIECE: usize = 1 << 20;
 
-/// The same where there is time, and a rest after each.
+/// The piece size while zeroing is throttled.
 const SMALL_PIECE: usize = 256 << 10;
 
 /// A segment that frames can be written to and read from.
@@ -41,7 +41,8 @@ impl Segment {
     ///
     /// CRASH: a blank file with a header keeps its temporary name, and is removed when the log is opened.
     pub(super) fn name(blank: &Path, sequence: u64, salt: u64) -> Result<Segment, Error> {
-        // It may have been another segment. Without its new name it would come back after a power failure as that one, with this header.
+        // The file may be a reused segment. Sync its rename first, or a power failure could restore the old
+        // name with the new header.
         sync_parent(blank)?;
         let file = OpenOptions::new()
             .read(true)
@@ -65,15 +66,17 @@ impl Segment {
         })
     }
 
-    /// What stands behind its last frame once the next segment is there.
+    /// The mark that is written after the last frame once the next segment exists.
     ///
-    /// INVARIANT: a log whose newest segment is gone is not taken for one that ends here. Tested by `a_missing_segment_is_corruption`.
-    /// LIMIT: it is not waited for, so a power failure may take it.
+    /// INVARIANT: a log whose newest segment is missing is not mistaken for one that ends here. Tested by
+    /// `a_missing_segment_is_corruption`.
+    /// LIMIT: the mark is not synced, so a power failure may lose it.
     pub(super) fn continued(&self) -> [u8; 8] {
         (self.salt ^ u64::from_le_bytes(*b"CONTINUE")).to_le_bytes()
     }
 
-    /// Entries of the group from `from` on are void: what is purged need not reach them for the segment to go.
+    /// Records a truncation at `from`. Truncated entries do not have to be purged before the segment is
+    /// freed.
     pub(super) fn void(&mut self, group: u32, from: u64) {
         if let Some(newest) = self.newest.get_mut(&group) {
             *newest = (*newest).min(from.saturating_sub(1));
@@ -111,7 +114,8 @@ impl Segment {
                 });
             }
         }
-        // INVARIANT: no crash makes it shorter, and what is cut off is not taken for a torn write. Tested by `a_segment_that_was_cut_is_corruption`.
+        // INVARIANT: a crash never shortens a segment, so a short file is corruption and not a torn write.
+        // Tested by `a_segment_that_was_cut_is_corruption`.
         let whole = u32_at(&bytes, 12);
         if len < u64::from(whole) {
             return Err(corrupt(&format!("it has {len} of its {whole} bytes")));
@@ -131,12 +135,13 @@ impl Segment {
     }
 }
 
-/// Makes a blank file of `len` zero bytes, durable. [`Error::Full`] where the disk has no room for so many.
+/// Creates a durable file of `len` zero bytes. Fails with [`Error::Full`] if the disk lacks space.
 ///
-/// `rest` is called before each piece with the bytes so far, and says whether there was time for one.
+/// `throttle` is called before each piece with the bytes written so far. It returns whether zeroing is
+/// throttled.
 pub(super) fn make_blank(path: &Path, len: u64, throttle: &dyn Fn(u64) -> bool) -> Result<(), Error> {
     fail::fail_point!("log::blank_full", orion_core::failpoints::strikes(path), |most| {
-        // On a disk with room for so many bytes.
+        // Simulates a disk with this many free bytes.
         let most = most.and_then(|most| most.parse().ok()).unwrap_or(0);
         match len > most {
             true => Err(Error::Full(path.to_owned())),
@@ -145,7 +150,7 @@ pub(super) fn make_blank(path: &Path, len: u64, throttle: &dyn Fn(u64) -> bool) 
     });
     let result = write_zeros(path, len, throttle);
     if result.is_err() {
-        // Half a blank file would keep the space that a full disk needs back.
+        // Remove the partial file to return its space to the full disk.
         let _ = std::fs::remove_file(path);
     }
     result
@@ -166,8 +171,8 @@ fn write_zeros(path: &Path, len: u64, throttle: &dyn Fn(u64) -> bool) -> Result<
         file.write_all_at(&zeros[..part], at)
             .map_err(Error::io_or_full("write", path))?;
         at += part as u64;
-        // Piece by piece: a frame that is written meanwhile waited 10 ms behind a whole segment. And out of the page cache, where nobody
-        // reads them and each frame that is written past it would have to remove them.
+        // Sync each piece, so that a concurrent frame does not wait behind a whole segment. Evict it from the
+        // page cache too: the zeros are never read, and each direct write would have to invalidate them.
         file.sync_data().map_err(Error::io_or_full("sync", path))?;
         durable::uncache(&file, 0, None);
         background_io::throttle(part);
@@ -177,7 +182,8 @@ fn write_zeros(path: &Path, len: u64, throttle: &dyn Fn(u64) -> bool) -> Result<
 
 /// Frees the blocks of a blank file, piece by piece.
 pub(super) fn empty(blank: &Path) -> Result<(), Error> {
-    // CRASH: it may have been a segment. Without its new name it would come back as that one, cut short.
+    // CRASH: the file may be a former segment. Sync its rename first, or it could reappear truncated under
+    // its old name.
     sync_parent(blank)?;
     let opened = OpenOptions::new().write(true).open(blank);
     let file = opened.map_err(Error::io("open", blank))?;

@@ -1,4 +1,4 @@
-//! How an entry stands on disk.
+//! The on-disk encoding of a log entry.
 //!
 //! ```text
 //! 0   format (u8) = 1
@@ -7,7 +7,7 @@
 //! 18  XXH3-64 over group, index, bytes 0..18 and the payload (u64 LE)
 //! 26  payload: the command's protobuf, or the membership's
 //! ```
-//! The group and the index are in the checksum, so that an entry under a wrong key does not pass.
+//! The checksum covers the group and the index, so an entry that is read from the wrong position fails it.
 
 use super::Error;
 use crate::raft::{Entry, LogId, Place, Vote};
@@ -28,7 +28,7 @@ const BLANK: u8 = 0;
 const COMMAND: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 
-/// The entry as it stands on disk.
+/// Encodes an entry for the disk.
 pub fn encode(group: u32, entry: &Entry) -> Vec<u8> {
     let (kind, payload) = match &entry.payload {
         EntryPayload::Blank => (BLANK, Bytes::new()),
@@ -55,7 +55,7 @@ pub fn size(entry: &Entry) -> usize {
     }
 }
 
-/// The entry that stands on disk at `index`.
+/// Decodes and verifies the stored entry at `index`.
 pub fn decode(group: u32, index: u64, stored: Bytes) -> Result<Entry, Error> {
     let corrupt = |detail: &str| Error::CorruptEntry {
         group,
@@ -122,10 +122,13 @@ pub fn log_id(term: u64, node: u64, index: u64) -> LogId {
 /// A log id as protobuf: in the log's meta data, in snapshots and between nodes.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct LogIdMessage {
+    /// The term of the leader that created the entry.
     #[prost(uint64, tag = "1")]
     pub term: u64,
+    /// The node id of that leader.
     #[prost(uint64, tag = "2")]
     pub node: u64,
+    /// The index of the entry.
     #[prost(uint64, tag = "3")]
     pub index: u64,
 }

@@ -1,7 +1,7 @@
-//! The newest entries of one group's log, in memory.
+//! An in-memory cache of the newest entries of one group's log.
 //!
-//! Replication and apply read entries that were just appended; those that are on disk are let go oldest
-//! first when the limit is reached, those that are not yet on disk never.
+//! Replication and the state machine mostly read entries that were just appended. When [`Tail`] exceeds its
+//! limit, it evicts the oldest entries, but never one that is not yet on disk.
 
 use super::stored;
 use crate::raft::Entry;
@@ -45,9 +45,10 @@ impl Tail {
         }
     }
 
-    /// Lets go of the oldest entries that are on disk, which are those before `flushed_before`, until `bytes_max` is kept.
+    /// Evicts the oldest entries before `flushed_before` until the tail fits in `bytes_max`.
     ///
-    /// INVARIANT: what is not on disk stays: nobody could read it. Tested by `an_entry_stays_in_memory_until_it_is_on_disk`.
+    /// INVARIANT: an entry that is not on disk is never evicted, because this is its only copy. Tested by
+    /// `an_entry_stays_in_memory_until_it_is_on_disk`.
     pub(super) fn shrink(&mut self, flushed_before: u64, bytes_max: usize) {
         let is_flushed = |entry: &Entry| entry.index() < flushed_before;
         while self.bytes > bytes_max && self.entries.front().is_some_and(is_flushed) {

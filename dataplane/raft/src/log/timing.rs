@@ -1,26 +1,28 @@
-//! How the disk has behaved lately: whether the thread that appends an entry may wait for it, or leaves that to the flusher's.
+//! Tracks recent disk latency, to decide whether an append may be written inline or must go to the flusher
+//! thread.
 
 use std::time::{Duration, Instant};
 
-/// Bytes of entries that are written by the thread that appends them, at most.
+/// Maximum size of an inline append.
 pub(super) const HERE_BYTES: usize = 64 << 10;
 
 /// A flush that takes longer is slow.
 const SLOW: Duration = Duration::from_millis(1);
 
-/// So long after a write the next entry is one that comes alone: less than a round from client to client.
+/// An entry that arrives this long after a write is uncontended. It is shorter than a client's round trip.
 const QUIET: Duration = Duration::from_micros(100);
 
-/// So long after a large and slow flush the disk is taken to be busy. Measured with a transaction of 248 MiB: an fdatasync of one
-/// small entry behind it took 134 ms, on the thread that answers heartbeats.
+/// How long the disk counts as busy after a large, slow flush. A small fdatasync behind a large transaction
+/// can take over 100 ms, which must not block the thread that handles heartbeats.
 const BUSY: Duration = Duration::from_secs(1);
 
-/// After a small and slow one it is so many times that flush's time: a quick disk too has a few of those in every second.
+/// After a small, slow flush, the disk counts as busy for this multiple of the flush time. Even a fast disk
+/// has a few slow flushes every second.
 const BUSY_TIMES: u32 = 10;
 
 #[derive(Debug)]
 pub(super) struct Timing {
-    /// Of write and fdatasync, over about the last eight flushes.
+    /// Moving average of the flush time over about the last eight flushes.
     mean: Duration,
     quiet_from: Instant,
 }
@@ -47,8 +49,8 @@ impl Timing {
         self.mean <= SLOW
     }
 
-    /// The last write ended a while ago, so that what comes now is not one of many, and the disk is not busy: whoever answers
-    /// heartbeats must not wait for one that is.
+    /// True if the last write ended a while ago and the disk is not busy. An inline write is then unlikely to
+    /// be part of a burst or to delay heartbeats.
     pub(super) fn is_quiet(&self, now: Instant) -> bool {
         now >= self.quiet_from
     }

@@ -1,6 +1,7 @@
-//! Connections that come in at the port of peers.
+//! Accepts connections on the peer port.
 //!
-//! INVARIANT: those that say nothing keep no peer out, and no descriptor for long: HTTP/2's probes begin only behind its preface. Tested by
+//! INVARIANT: silent connections neither lock out peers nor hold a file descriptor for long. HTTP/2 keepalive
+//! starts only after the preface, so this module limits the time and the number of handshakes. Tested by
 //! `those_that_say_nothing_keep_nobody_out` and `a_connection_that_says_nothing_is_closed`.
 
 use futures::future::AbortHandle;
@@ -19,14 +20,14 @@ const HANDSHAKE: Duration = Duration::from_secs(2);
 /// Handshakes at a time. With more the oldest is given up.
 const HANDSHAKES_MAX: usize = 256;
 
-/// Those of `incoming` that begin to speak.
+/// Yields the plaintext connections that send their first byte in time.
 pub(super) fn in_the_clear(incoming: TcpIncoming) -> impl Stream<Item = io::Result<TcpStream>> {
     after_handshake(incoming, |stream| async move {
         stream.peek(&mut [0]).await.is_ok().then_some(stream)
     })
 }
 
-/// What `handshake` makes of them in time. Others are dropped.
+/// Yields the connections that complete `handshake` in time, and drops the others.
 pub(super) fn after_handshake<T, F: Future<Output = Option<T>>>(
     incoming: TcpIncoming,
     handshake: impl Fn(TcpStream) -> F,
@@ -43,7 +44,8 @@ pub(super) fn after_handshake<T, F: Future<Output = Option<T>>>(
     newest(handshakes, HANDSHAKES_MAX).filter_map(future::ready)
 }
 
-/// Without descriptors each attempt fails at once, and tonic would go on trying on Raft's thread, and say nothing.
+/// Pauses after accept errors. Without free descriptors every attempt fails immediately, and tonic would spin
+/// silently on Raft's thread.
 fn with_pauses<T>(incoming: impl Stream<Item = io::Result<T>>) -> impl Stream<Item = io::Result<T>> {
     let mut has_failed = false;
     incoming.then(move |accepted| {
@@ -64,7 +66,7 @@ fn with_pauses<T>(incoming: impl Stream<Item = io::Result<T>>) -> impl Stream<It
     })
 }
 
-/// What comes of the newest `most` of these at a time, as it comes; older ones that are not done by then are dropped.
+/// Runs up to `most` futures concurrently and yields their results. At the limit, the oldest is cancelled.
 fn newest<F: Future>(futures: impl Stream<Item = F>, most: usize) -> impl Stream<Item = F::Output> {
     let numbered = Box::pin(futures.enumerate().fuse());
     let state = (numbered, FuturesUnordered::new(), BTreeMap::new());

@@ -1,6 +1,7 @@
-//! Connections that go out: the name, TCP, and TLS where there are certificates.
+//! Opens connections to peers: name resolution, TCP, and TLS if certificates are configured.
 //!
-//! Each step has its own time, so that a peer that is away is known for that soon, and a slow name server keeps none out of reach.
+//! [`Caller`] gives the handshakes a short timeout and name resolution a long one. A peer that is down is
+//! thus detected quickly, while a slow name server does not make peers unreachable.
 
 use super::Tls;
 use super::tls::server_name;
@@ -21,18 +22,19 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 use tower::{Service, service_fn};
 
-/// What the kernel takes of a connection beyond what is on the wire. A probe is behind that; by default behind megabytes, and late on
-/// any link that is slower than a data centre's (<https://lwn.net/Articles/560082/>).
+/// Limits the unsent data that the kernel buffers. A keepalive ping queues behind it, and the default of
+/// several megabytes would make pings time out on slow links (<https://lwn.net/Articles/560082/>).
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES: u32 = 64 << 10;
 
-/// How long a connection may take to be made, with the look-up of its name: a name server that is gone costs five seconds.
+/// Total timeout for connecting, including name resolution. A dead name server costs five seconds.
 pub(super) const CONNECT: Duration = Duration::from_secs(15);
 
-/// How long the failure of an attempt that took longer than this is also that of the next ones.
+/// A failed attempt that took longer than this also fails further attempts for this long.
 ///
-/// INVARIANT: calls that wait for one connection fail together. tonic tells one of them, and tries again for the next: the eighth write to
-/// a leader whose machine was gone waited eight seconds. Tested by `calls_that_wait_for_one_connection_fail_together`.
+/// INVARIANT: calls that wait for the same connection fail together. tonic reports the failure to one call
+/// and reconnects for the next, so their timeouts would otherwise add up. Tested by
+/// `calls_that_wait_for_one_connection_fail_together`.
 const REMEMBERED: Duration = Duration::from_millis(100);
 
 /// Why a connection was not made.
@@ -44,7 +46,7 @@ type Connected = TokioIo<Either<TcpStream, TlsStream<TcpStream>>>;
 /// How this node calls its peers.
 #[derive(Clone)]
 pub struct Caller {
-    /// Where connections come from; none: as the system has it.
+    /// Source address of connections. `None` lets the system choose.
     pub source: Option<IpAddr>,
     /// Each connection has the certificates of the moment in which it is made.
     pub tls: Option<Tls>,
@@ -56,7 +58,7 @@ impl Caller {
     /// Enough within a region.
     pub const PEER_TIMEOUT: Duration = Duration::from_millis(500);
 
-    /// From anywhere, and with the default time.
+    /// A caller with any source address and the default timeout.
     pub fn new(tls: Option<Tls>) -> Caller {
         Caller {
             source: None,
@@ -88,7 +90,8 @@ impl Caller {
                     return Err("no connection was made a moment ago".into());
                 }
                 let began = Instant::now();
-                // Here and not by tonic, which would not say that nothing was sent.
+                // Apply the timeout here, because tonic's own timeout error does not show that nothing was
+                // sent.
                 let made = tokio::time::timeout(CONNECT, caller.connect(to)).await;
                 let made = made.unwrap_or_else(|late| Err(late.into()));
                 if made.is_err() && began.elapsed() > REMEMBERED {
@@ -116,18 +119,20 @@ impl Caller {
         connector.set_local_address(self.source);
         connector.set_connect_timeout(Some(self.handshake()));
         let stream = connector.call(to).await?.into_inner();
-        // Advice only: a sandbox may not know it.
+        // Best effort: a sandbox may not support this option.
         #[cfg(target_os = "linux")]
         let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES);
         Ok(stream)
     }
 
-    /// Whether who listens at `to` answers the beginning of HTTP/2 with an alert of TLS (RFC 8446, 5.1). A call in the clear does not tell: it
-    /// hears of a broken connection, as from a node that stops.
+    /// Whether the server at `to` replies to the start of the HTTP/2 preface with a TLS alert (RFC 8446,
+    /// 5.1). A plaintext call cannot tell: it sees a broken connection, as it would from a node that is
+    /// stopping.
     pub(super) async fn is_tls_wanted(&self, to: Uri) -> Result<bool, Failure> {
         const ALERT: u8 = 21;
         let mut stream = self.tcp(to).await?;
-        // As long as a record's header: what stays unread resets the connection, and the alert may be lost.
+        // Send exactly the length of a TLS record header. Unread bytes would reset the connection and could
+        // lose the alert.
         stream.write_all(b"PRI *").await?;
         Ok(stream.read_u8().await? == ALERT)
     }

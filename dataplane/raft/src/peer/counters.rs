@@ -1,8 +1,8 @@
-//! What is sent to peers, counted.
+//! Counters of the bytes sent to peers.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Since the start of the process.
+/// Totals since the process started.
 #[derive(Debug, Default)]
 pub struct Counters {
     /// Bytes of messages with entries.

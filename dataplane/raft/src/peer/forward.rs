@@ -1,5 +1,7 @@
-//! A client's request that another node can answer: passed on over the bulk connection, and answered there by the
-//! same routes. One hop: whoever gets a request that was forwarded never forwards it again.
+//! Forwards a client's HTTP request to the node that can serve it.
+//!
+//! [`forward_request`] sends the request over the bulk connection, and the receiver runs it through its
+//! normal routes. There is at most one hop: a forwarded request is never forwarded again.
 
 use super::Link;
 use super::wire::{Chunk, Header, Part, ReplyHead, RequestHead, part};
@@ -15,18 +17,18 @@ use std::sync::Arc;
 use tonic::{Code, Status, Streaming};
 use tower::ServiceExt;
 
-/// In the extensions of a request that came over another node: which one.
+/// Request extension: the request was forwarded by this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Forwarded(pub NodeId);
 
-/// In the extensions of a reply: nothing was done here, and this node may do it.
+/// Response extension: nothing was applied here, and the request should go to this destination.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ForwardTo {
-    /// Whoever leads this group.
+    /// The leader of this group.
     Leader(GroupName),
-    /// Whoever leads a group and knows the database: this node does not.
+    /// Any group leader that knows the database, which this node does not.
     AnyLeader,
-    /// The one that has the request's stream.
+    /// The node that holds the request's stream.
     Node(NodeId),
     /// The next owner of the database, once its move has ended.
     Moving,
@@ -47,25 +49,25 @@ pub struct Redirect {
     pub ca: Option<String>,
 }
 
-/// In the extensions of a reply that came back: nothing was done there either.
+/// Response extension: the node that received the forwarded request did not apply it either.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotDone;
 
-/// Why a request that was passed on has no reply.
+/// Why a forwarded request has no reply.
 #[derive(Debug, thiserror::Error)]
 pub enum ForwardError {
-    /// It did not get there: certainly not done.
+    /// The request did not arrive, so it was not applied.
     #[error("{0} cannot be reached: {1}")]
     NotSent(String, String),
-    /// It may have been done.
+    /// The request may have been applied.
     #[error("{0} did not answer: {1}")]
     Broken(String, String),
 }
 
-/// Headers that belong to a connection.
+/// Hop-by-hop headers, which are not forwarded.
 ///
-/// INVARIANT: a reply keeps its length. Proxies that speak HTTP/1.0 would take one that breaks off for whole. Tested by
-/// `a_reply_that_is_passed_on_says_its_length`.
+/// INVARIANT: a reply keeps its `Content-Length`. Without it, an HTTP/1.0 proxy would treat a truncated reply
+/// as complete. Tested by `a_reply_that_is_passed_on_says_its_length`.
 pub const OF_CONNECTION: &[HeaderName] = &[
     header::CONNECTION,
     header::TRANSFER_ENCODING,
@@ -98,10 +100,11 @@ fn chunk(bytes: Bytes) -> Part {
     }
 }
 
-/// LIMIT: of a body in one message, which the other node holds as a whole.
+/// LIMIT: body bytes per message. The receiver buffers each message completely.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// INVARIANT: a reply that its client does not read stays here, where it is counted. Tested by `a_reply_that_is_passed_on_stays_with_the_leader_until_it_is_read`.
+/// INVARIANT: a reply that its client does not read stays on this node, where its memory is accounted for.
+/// Tested by `a_reply_that_is_passed_on_stays_with_the_leader_until_it_is_read`.
 fn slices(mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
     std::iter::from_fn(move || {
         let slice = bytes.split_to(bytes.len().min(CHUNK_BYTES));
@@ -113,7 +116,7 @@ fn malformed() -> Status {
     Status::invalid_argument("a forwarded request or its reply makes no sense")
 }
 
-/// Passes a request on, and answers what came back.
+/// Forwards a request over `link` and returns the reply.
 pub async fn forward_request(link: &Link, request: Request<Body>) -> Result<Response<Body>, ForwardError> {
     let broken = |detail: &str| ForwardError::Broken(link.address.clone(), detail.to_owned());
     let failed = |status: Status| match never_sent(&status) {
@@ -131,14 +134,15 @@ pub async fn forward_request(link: &Link, request: Request<Body>) -> Result<Resp
     let head = Part {
         kind: Some(part::Kind::Request(head)),
     };
-    // INVARIANT: no route that only reads takes a body. Sent to one with a large reply that nobody reads, both ways would wait for their windows,
-    // and keep their room, for ever. Tested by `the_body_of_a_request_that_only_reads_is_not_passed_on`.
+    // INVARIANT: read-only routes take no body. If a body were sent to a route whose large reply is not read,
+    // both directions would block on flow control and hold their memory forever. Tested by
+    // `the_body_of_a_request_that_only_reads_is_not_passed_on`.
     let body = if parts.method.is_safe() {
         Body::empty()
     } else {
         body
     };
-    // A body that breaks off ends the stream; over there it is a body that is too short, which no reader takes.
+    // A body error ends the stream. The receiver then sees a truncated body and rejects it.
     let body = body
         .into_data_stream()
         .scan((), |(), bytes| future::ready(bytes.ok()))
@@ -180,7 +184,7 @@ fn chunks(parts: Streaming<Part>) -> impl Stream<Item = Result<Bytes, Status>> +
     })
 }
 
-/// Answers a request that `from` passed on.
+/// Serves a request that node `from` forwarded.
 pub(super) async fn answer(
     router: Router,
     from: NodeId,

@@ -1,4 +1,4 @@
-//! Client and server of the service, as `build.rs` lists it.
+//! The gRPC client and server that `build.rs` generates.
 
 #![allow(missing_docs, unused_qualifications, clippy::all, clippy::unwrap_used)]
 

@@ -1,10 +1,10 @@
-//! Connections to peers, and where the peers are.
+//! Tracks the address of each peer ([`Links`]) and the connections to it ([`Link`]).
 //!
-//! An address is known from the group's membership, and from the node itself, which greets its peers when it starts. What the
-//! node says counts until the membership says something new: after all nodes were started again with other
-//! addresses, the membership is out of date, and a leader who could change it cannot be elected over it.
+//! An address comes from the group's membership or from the peer itself, which greets the other nodes when it
+//! starts. The peer's own address takes precedence until the membership changes. This matters when all nodes
+//! restart with new addresses: the membership is then stale, and no leader could be elected to update it.
 //!
-//! A connection is made when it is needed, and again when it broke; the name in its address is resolved anew each time.
+//! Connections are opened on demand and reopened after a failure. The host name is resolved again each time.
 
 use super::Error;
 use super::connect::CONNECT;
@@ -33,7 +33,7 @@ pub struct Links {
 /// Where a peer is.
 #[derive(Debug, Default)]
 struct Place {
-    /// By the group's membership, when it last said something new.
+    /// The address that the membership last reported.
     in_membership: String,
     link: Option<Arc<Link>>,
 }
@@ -43,18 +43,18 @@ struct Place {
 pub struct Link {
     /// Where it is.
     pub address: String,
-    /// Its log cannot grow, by its last answer to a heartbeat.
+    /// The peer's last heartbeat response said that its log cannot grow.
     pub(super) is_full: AtomicBool,
-    /// Shared by each snapshot that it is being sent, or installs.
+    /// Each snapshot that the peer is receiving or installing holds a clone.
     pub(super) snapshots: Arc<()>,
     from: AsciiMetadataValue,
     to: AsciiMetadataValue,
     protocols: AsciiMetadataValue,
-    /// For what is urgent and small.
+    /// For small, urgent calls.
     pub control: PeerClient<Transport>,
     /// For entries.
     pub log: PeerClient<Transport>,
-    /// For what is large.
+    /// For snapshots and forwarded requests.
     pub(crate) bulk: PeerClient<Transport>,
 }
 
@@ -84,7 +84,7 @@ impl Links {
             .is_some_and(|link| link.is_full.load(Ordering::Relaxed))
     }
 
-    /// The group's membership says where a node is.
+    /// Records a node's address from the group's membership.
     pub fn learn_from_membership(&self, node: NodeId, address: &str) {
         let known = &mut *self.known.lock();
         let place = known.entry(node.0).or_default();
@@ -94,7 +94,7 @@ impl Links {
         }
     }
 
-    /// A node says where it is.
+    /// Records the address that a node reported itself.
     pub fn learn_from_itself(&self, node: NodeId, address: &str) {
         let known = &mut *self.known.lock();
         self.place(known.entry(node.0).or_default(), node, address);
@@ -118,18 +118,18 @@ impl Links {
         }
     }
 
-    /// Greets whoever is at `address`, and remembers it.
+    /// Greets the node at `address` and records its address.
     pub async fn greet(&self, address: &str) -> Result<Known, Error> {
         self.hello(address, self.own.clone()).await
     }
 
-    /// The same without saying where this node is.
+    /// Like [`Links::greet`], but does not announce this node's address.
     pub async fn ask(&self, address: &str) -> Result<Known, Error> {
         self.hello(address, self.nowhere()).await
     }
 
-    /// What a peer that is known says of a group, over the connection that there is to it. None if it does not answer, another one does, or
-    /// it has not begun the group.
+    /// Asks a known peer for its view of a group, over the existing link. Returns `None` if the call fails, a
+    /// different node responds, or the peer has not started the group.
     pub async fn ask_of(&self, node: NodeId, group: &GroupName) -> Option<KnownGroup> {
         let link = self.to(node)?;
         let greeting = link.request(None, self.nowhere());
@@ -156,7 +156,7 @@ impl Links {
             detail,
         };
         let greeting = link.request(None, own);
-        // One that is away or silent fails long before, by its connection.
+        // If the peer is down or silent, the connection fails long before this timeout.
         let answer = tokio::time::timeout(CONNECT, link.control.clone().hello(greeting))
             .await
             .map_err(|_| call("no answer in time".into()))?;
@@ -174,7 +174,7 @@ impl Links {
         Ok(known)
     }
 
-    /// Tells certificates that do not fit from a peer that is away.
+    /// Distinguishes a certificate mismatch from an unreachable peer.
     async fn not_greeted(&self, address: &str, status: &tonic::Status) -> Error {
         let why = match cause::<rustls::Error>(status) {
             Some(why) => Some(why.to_string()),
@@ -235,7 +235,7 @@ impl Link {
     }
 }
 
-/// Nobody was there, or nothing came back: asking again would take as long.
+/// Whether the connection failed or timed out, in which case another attempt would take as long.
 fn is_silence(status: &tonic::Status) -> bool {
     cause::<tonic::ConnectError>(status).is_some()
         || cause::<hyper::Error>(status).is_some_and(hyper::Error::is_timeout)

@@ -1,4 +1,4 @@
-//! What a group on this node answers its other members.
+//! [`Member`] is the interface through which the peer service calls a group on this node.
 
 use super::wire::{Join, Joined, KnownGroup, ReadAt, ReadIndex, Stored};
 use crate::raft::{SnapshotFile, Types, Vote};
@@ -10,7 +10,7 @@ use openraft::raft::{
 };
 use orion_core::incarnation::Incarnation;
 
-/// The group cannot answer: it stopped, or it must not yet.
+/// The group cannot handle the call, because it has stopped or is not ready yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct MemberStopped(pub String);
@@ -18,13 +18,13 @@ pub struct MemberStopped(pub String);
 /// A member of a group, as its peers see it.
 #[async_trait]
 pub trait Member: Send + Sync {
-    /// Which life of the group's log it is in.
+    /// The incarnation of the group that this member belongs to.
     fn incarnation(&self) -> Incarnation;
 
     /// The group as this member knows it.
     fn known(&self) -> KnownGroup;
 
-    /// Appends one request after the other; the answers have their order.
+    /// Appends a stream of requests. The responses are in the same order.
     fn append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<Types>>,
@@ -33,47 +33,49 @@ pub trait Member: Send + Sync {
     /// True while its log cannot grow.
     fn is_full(&self) -> bool;
 
-    /// Its leader serves no more, for a reason that holds for the whole group.
+    /// The leader has stopped serving, for a reason that applies to the whole group.
     fn retire(&self, why: String);
 
-    /// A leader has sent a heartbeat with the index that is `committed`, and not said that it has lost its quorum.
+    /// Records a heartbeat, with its `committed` index, from a leader that has not reported losing its
+    /// quorum.
     fn note_call(&self, committed: Option<u64>);
 
-    /// True if nothing has waited here of late for an entry to be applied.
+    /// True if no request has recently waited here for an entry to be applied.
     fn tolerates_delay(&self) -> bool;
 
-    /// Notes who leads; nothing is appended.
+    /// Handles a heartbeat, which identifies the leader and appends nothing.
     async fn heartbeat(
         &self,
         request: AppendEntriesRequest<Types>,
     ) -> Result<AppendResult<Types>, MemberStopped>;
 
-    /// Votes, or says how it would (`pre`).
+    /// Handles a vote request, or a pre-vote request if `pre` is set.
     async fn vote(
         &self,
         request: VoteRequest<Types>,
         pre: bool,
     ) -> Result<VoteResponse<Types>, MemberStopped>;
 
-    /// Leads in the caller's place, or lets another one do so.
+    /// Handles a leadership transfer, to this member or to another one.
     async fn transfer(
         &self,
         request: TransferLeaderRequest<Types>,
     ) -> Result<TransferLeaderResponse<Types>, MemberStopped>;
 
-    /// As the leader, before a member is sent its snapshot: writes a smaller one, if that pays. True if it did.
+    /// On the leader, before a snapshot is sent: writes a smaller one if that is worthwhile. Returns true if
+    /// it did.
     async fn shrink_snapshot(&self) -> bool;
 
     /// Takes over a snapshot that arrived in `file`.
     async fn install(&self, vote: Vote, file: SnapshotFile)
     -> Result<SnapshotResponse<Types>, MemberStopped>;
 
-    /// As the leader: up to where a follower must have applied to answer a strong read that is asked now.
+    /// On the leader: returns the index that a follower must apply before it serves a strong read.
     async fn read_index(&self, question: ReadIndex) -> Result<ReadAt, MemberStopped>;
 
-    /// Whether the object store takes a write from here now.
+    /// Checks whether this node can write to the object store.
     async fn try_store(&self) -> Stored;
 
-    /// As the leader: takes a node in. May be repeated until it answers that it is done.
+    /// On the leader: adds a node to the group. The call may be repeated until it reports completion.
     async fn join(&self, join: Join) -> Result<Joined, MemberStopped>;
 }

@@ -1,15 +1,18 @@
-//! How nodes speak with each other: gRPC, for all groups that two nodes share.
+//! The gRPC transport between nodes, shared by all groups.
 //!
-//! To each peer there are three connections, so that what is urgent never stands behind what is large: *control* (heartbeats,
-//! votes, read indexes, hand-overs), *log* (streams of entries), and *bulk* (snapshots, forwarded requests).
+//! [`Peers`] keeps three connections to each peer, so that urgent messages never queue behind large ones:
+//! *control* (heartbeats, votes, read indexes, leadership transfers), *log* (entry streams) and *bulk*
+//! (snapshots, forwarded requests).
 //!
-//! Peers are known by their ids. An id belongs to a disk and never changes, the address of a node may: it comes from the
-//! group's membership, and from the node itself when it greets (`links.rs`). Each call names the node that it means.
+//! Peers are identified by node id. An id belongs to a disk and never changes, but an address may change (see
+//! `links.rs`). Every call therefore names the node that it is addressed to.
 //!
-//! INVARIANT: a node answers only calls that are meant for it. An address that another node has now would otherwise give
-//! its votes and its log positions for those of the one that was there. Tested by `a_call_for_another_node_is_refused`.
-//! INVARIANT: members of different incarnations of a group refuse each other: to one that was recovered the old members are
-//! strangers. Tested by `a_call_of_another_incarnation_is_refused`.
+//! INVARIANT: a node handles only calls that are addressed to it. Otherwise a node that took over an address
+//! would have its votes and log positions counted for the previous owner. Tested by
+//! `a_call_for_another_node_is_refused`.
+//!
+//! INVARIANT: members of different incarnations of a group reject each other, which isolates a recovered
+//! group from its old members. Tested by `a_call_of_another_incarnation_is_refused`.
 
 mod accept;
 mod connect;
@@ -57,14 +60,15 @@ use tokio_util::task::TaskTracker;
 use transport::{Connections, Dial};
 use wire::{Hello, KnownGroup, OLDEST_PROTOCOL, PROTOCOL};
 
-/// Whose threads do what.
+/// The runtimes that handle each kind of traffic.
 #[derive(Clone, Debug)]
 pub struct Threads {
-    /// Entries, heartbeats, votes: a connection of another runtime would be one more hand-over between threads each way.
+    /// Entries, heartbeats and votes. Using Raft's own runtime saves a thread switch in each direction.
     pub raft: Handle,
     /// Requests of clients, which must not keep heartbeats waiting.
     pub requests: Handle,
-    /// Of connections that come in. On Raft's thread a stranger's 120 a second, with a key of RSA, cost the leader its term.
+    /// Incoming TLS handshakes. On Raft's thread, a flood of them could delay heartbeats and cost the leader
+    /// its term.
     pub handshakes: Handle,
 }
 
@@ -80,20 +84,21 @@ impl Threads {
     }
 }
 
-/// This node among its peers: what it answers, and its connections.
+/// This node's end of the peer protocol: its registered groups and its connections.
 pub struct Peers {
     own: Hello,
     members: RwLock<BTreeMap<String, Arc<dyn Member>>>,
     /// Connections to the others.
     pub links: Links,
-    /// Where snapshots lie while they arrive.
+    /// Directory for incoming snapshots.
     incoming: PathBuf,
-    /// Answers requests of clients that other nodes pass on.
+    /// Serves client requests that other nodes forward.
     router: OnceLock<axum::Router>,
-    /// Those that are being answered; closed when the node stops.
+    /// Forwarded requests in progress. Closed when the node stops.
     forwarded: TaskTracker,
     threads: Threads,
     stalls: Stalls,
+    /// Bytes sent to peers.
     pub counters: Counters,
     tls: Option<Tls>,
 }
@@ -106,7 +111,7 @@ impl std::fmt::Debug for Peers {
     }
 }
 
-/// Why nodes cannot speak with each other.
+/// Why communication with a peer failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The address for peers cannot be listened on.
@@ -114,34 +119,34 @@ pub enum Error {
     Listen {
         /// The address.
         address: std::net::SocketAddr,
-        /// What the system said.
+        /// The underlying error.
         #[source]
         source: std::io::Error,
     },
-    /// The certificates do not serve.
+    /// The certificates are unusable.
     #[error("the certificates for peers")]
     Tls(#[from] TlsError),
-    /// Somebody is there, and the two do not believe each other.
+    /// The peer is reachable, but one side does not trust the other.
     #[error(
         "no TLS with {address}: {why}; all members have certificates of one authority in cluster.tls, or none has"
     )]
     Handshake {
-        /// Who was called.
+        /// The address of the peer.
         address: String,
-        /// What does not fit.
+        /// Why the handshake failed.
         why: String,
     },
     /// A call did not come through.
     #[error("{address}: {detail}")]
     Call {
-        /// Who was called.
+        /// The address of the peer.
         address: String,
-        /// What came back instead of an answer.
+        /// The cause of the failure.
         detail: String,
     },
 }
 
-/// What this release says of the node that it runs: `address` is where peers reach it.
+/// Builds this node's greeting. `address` is where peers reach it.
 pub fn own(node: NodeId, address: String, format_level: u32) -> Hello {
     Hello {
         protocol: PROTOCOL,
@@ -154,7 +159,7 @@ pub fn own(node: NodeId, address: String, format_level: u32) -> Hello {
 }
 
 impl Peers {
-    /// Nobody is connected yet. `incoming` is a folder of its own.
+    /// Creates the transport without connecting. `incoming` is a directory used only for incoming snapshots.
     pub fn new(own: Hello, caller: Caller, incoming: PathBuf, threads: Threads) -> Result<Arc<Peers>, Error> {
         let tls = caller.tls.clone();
         let dial = Box::new(Connections {
@@ -190,13 +195,13 @@ impl Peers {
         self.members.write().insert(group.to_string(), member);
     }
 
-    /// Requests of clients that other nodes pass on are answered by `router` from now on.
+    /// Sets the router that serves forwarded client requests.
     pub fn set_router(&self, router: axum::Router) {
         // Once, at the start of the server.
         let _ = self.router.set(router);
     }
 
-    /// No more requests of clients are taken from other nodes; waits until those that were taken are answered.
+    /// Stops accepting forwarded requests and waits for those in progress.
     pub async fn finish_forwarded(&self) {
         self.forwarded.close();
         self.forwarded.wait().await;

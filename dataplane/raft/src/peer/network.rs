@@ -1,4 +1,4 @@
-//! openraft's calls to the other members, over the connections that this node has to them.
+//! Implements openraft's network traits on top of this node's peer connections.
 
 use super::wire::{Append, Appended, Ballot, Malformed, SnapshotTaken, Transfer};
 use super::{Link, Peers, counters, notices, shared_stream, snapshot};
@@ -32,31 +32,39 @@ use tokio::time::Instant;
 /// Pause before a peer that could not be reached is called again.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The rate at which a member that refuses snapshots, as on a full disk, is sent them.
+/// Limits the rate of snapshot retries to a member that rejects them, for example because its disk is full.
 const REFUSED_BYTES_A_MS: u64 = 32 << 10;
 
-/// How long a single call may take at least.
+/// Minimum timeout of a single call.
 ///
-/// INVARIANT: more than openraft grants, which is its interval of heartbeats and its shortest election. A late answer counts all the same, and where
-/// all are late nobody would lead. Tested by `members_that_are_far_apart_write_and_read` and `voters_with_slow_disks_elect_a_leader`.
+/// INVARIANT: it exceeds openraft's timeouts, which are the heartbeat interval and the minimum election
+/// timeout. A late response is still useful, and if all responses timed out, no leader could be elected.
+/// Tested by `members_that_are_far_apart_write_and_read` and `voters_with_slow_disks_elect_a_leader`.
 const CALL: Duration = Duration::from_secs(1);
 
-/// The same for a vote, which is answered when it is on the voter's disk.
+/// Minimum timeout of a vote request. The voter responds only when its vote is durable.
 const VOTE: Duration = ELECTION_WAIT_MAX;
 
-/// Why a group serves no more, once that is so.
+/// The reason why a group has stopped serving, once it has.
 pub type Retired = Arc<OnceLock<String>>;
 
-/// Makes connections of one group to its members. The lease of its leader is kept here, where requests are sent.
+/// Creates one group's connections to its members. It also updates the leader lease, which depends on send
+/// times.
 #[derive(Clone, Debug)]
 pub struct Network {
+    /// The node's peer transport.
     pub peers: Arc<Peers>,
+    /// The name of the group.
     pub group: GroupName,
+    /// The incarnation of the group, sent with every call.
     pub incarnation: Incarnation,
+    /// The leader lease, extended by accepted requests.
     pub lease: Arc<Lease>,
+    /// The election state, which can suppress pre-votes.
     pub election: Arc<Election>,
-    /// The log up to here must go, whoever lacks it.
+    /// The index up to which the log must be purged, even if a member still needs those entries.
     pub log_goes: watch::Receiver<u64>,
+    /// Sent with heartbeats once the group has stopped serving.
     pub retired: Retired,
 }
 
@@ -83,7 +91,8 @@ pub struct Connection {
     target: NodeId,
     /// When a stream to it last broke. openraft begins the next one at once.
     broken: Arc<Mutex<Option<Instant>>>,
-    /// openraft has a connection for each snapshot, with all of its attempts. It is made smaller once, and again after the member was away.
+    /// Whether to try shrinking the snapshot. openraft uses one connection for all attempts to send a
+    /// snapshot. It is shrunk once, and again after the member was unreachable.
     may_shrink: bool,
 }
 
@@ -98,10 +107,11 @@ fn refused(status: tonic::Status) -> CallError {
     RPCError::Unreachable(unreachable(&status))
 }
 
-/// The answer to a single call.
+/// Awaits a single call with a timeout.
 ///
-/// INVARIANT: none waits beyond its time. openraft takes no call back, and sends no heartbeat beside one that is under way: a message that
-/// got lost would end them. Tested by `a_heartbeat_that_nobody_answers_ends`.
+/// INVARIANT: every call times out. openraft never cancels a call and sends no heartbeat while one is in
+/// flight, so a lost message would stop heartbeats for good. Tested by
+/// `a_heartbeat_that_nobody_answers_ends`.
 async fn in_time<T>(
     time: Duration,
     call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
@@ -112,11 +122,11 @@ async fn in_time<T>(
     }
 }
 
-/// Waits until a member that has the log up to `matched` would need what is to go.
+/// Completes when a member whose log ends at `matched` needs entries that must be purged.
 ///
-/// INVARIANT: no member keeps the leader's log: openraft lets none of it go that a stream may still send, and a member that is
-/// connected and takes nothing, because its disk is full, would fill the leader's too. Without its stream it gets a snapshot. Tested by
-/// `a_member_that_takes_nothing_costs_no_other_its_disk`.
+/// INVARIANT: no member can block the leader's purge. openraft keeps every entry that a stream may still
+/// send, so a connected member with a full disk would fill the leader's disk too. Once its stream is closed,
+/// the member gets a snapshot instead. Tested by `a_member_that_takes_nothing_costs_no_other_its_disk`.
 async fn is_left_behind(matched: Arc<AtomicU64>, mut log_goes: watch::Receiver<u64>) {
     while log_goes.changed().await.is_ok() {
         if matched.load(Ordering::Relaxed) < *log_goes.borrow_and_update() {
@@ -127,7 +137,7 @@ async fn is_left_behind(matched: Arc<AtomicU64>, mut log_goes: watch::Receiver<u
     std::future::pending().await
 }
 
-/// INVARIANT: no member learns from this one that an entry is committed before the lease knows that it will.
+/// INVARIANT: the lease records a commit index before that index is sent to any member.
 fn tells(lease: &Lease, request: &AppendEntriesRequest<Types>) {
     if let Some(committed) = &request.leader_commit {
         lease.tells(committed.index);
@@ -188,11 +198,11 @@ impl Connection {
         Ok(SnapshotResponse::new(vote.into()))
     }
 
-    /// Waits until the member is there. True if it was not.
+    /// Waits until the member is reachable. Returns true if it had to wait.
     ///
-    /// INVARIANT: no attempts at a snapshot for a member that is away. For each the whole file is checked: one that was down cost its
-    /// leader 800 MB/s of reading. And the one that meets its return has not been made small. Tested by
-    /// `a_snapshot_is_tried_again_only_when_its_member_is_back`.
+    /// INVARIANT: no snapshot is attempted while the member is unreachable. Each attempt reads and verifies
+    /// the whole file, and the attempt that coincided with the member's return would send a snapshot that was
+    /// not shrunk. Tested by `a_snapshot_is_tried_again_only_when_its_member_is_back`.
     async fn comes_back(&mut self) -> bool {
         let mut was_away = false;
         while !self.is_there().await {
@@ -255,8 +265,8 @@ impl RaftNetworkV2<Types> for Connection {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        // INVARIANT: a heartbeat, which openraft sends as a stream of one, never waits behind entries. Tested by
-        // `a_heartbeat_goes_before_entries`.
+        // INVARIANT: a heartbeat, which openraft sends as a stream of one, never waits behind entries.
+        // Tested by `a_heartbeat_goes_before_entries`.
         if requests.size_hint() == (1, Some(1)) {
             return stream_append_sequential(self, requests, option);
         }
@@ -294,7 +304,7 @@ impl RaftNetworkV2<Types> for Connection {
             let left_behind = is_left_behind(Arc::clone(&matched), self.network.log_goes.clone());
             let ended = note.clone();
             let answers = answers.into_inner().map(move |answer| {
-                // Requests are sent for as long as somebody listens.
+                // Keep sending requests for as long as the response stream exists.
                 let _kept = &loan;
                 let appended: Appended = answer.map_err(|status| note(refused(status)))?;
                 is_patient.store(appended.is_patient, Ordering::Relaxed);
@@ -308,7 +318,7 @@ impl RaftNetworkV2<Types> for Connection {
                 }
                 Ok(result)
             });
-            // A stream that ends otherwise has been answered whole.
+            // A stream that ends without being cut has received all its responses.
             let is_cut = Arc::new(AtomicBool::new(false));
             let was_cut = Arc::clone(&is_cut);
             let cut = async move {
@@ -378,8 +388,9 @@ impl RaftNetworkV2<Types> for Connection {
         request: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, CallError> {
-        // INVARIANT: no follower is freed of its promise in a term whose lease is trusted. Who asked for this may have done so in an earlier
-        // one. Tested by `a_hand_over_ends_the_lease_of_the_term_that_it_is_sent_in`.
+        // INVARIANT: the lease of a term ends before any follower is released from its promise in that term.
+        // The transfer may have been requested in an earlier term. Tested by
+        // `a_hand_over_ends_the_lease_of_the_term_that_it_is_sent_in`.
         self.network.lease.give_away(request.from_leader().leader_id.term);
         let link = self.link()?;
         let message = self.request(&link, Transfer::from(&request));

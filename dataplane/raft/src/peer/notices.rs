@@ -1,10 +1,13 @@
-//! Commit notices: appends without entries, which only say how far the log is committed.
+//! Coalesces commit notices: appends without entries that only carry the commit index.
 //!
-//! openraft sends one to each member after each commit, and each is answered: half of all messages of a client that writes one row after
-//! the other. The next append says the same. So in a busy group a notice waits a moment for that one, unless reads wait for it at the member.
+//! openraft sends a notice to each member after every commit. For a client that writes sequentially, notices
+//! and their responses are half of all messages. The next append carries the same index, so in a busy group
+//! [`merged`] delays a notice briefly and drops it if an append follows. It does not delay notices that reads
+//! on the member are waiting for.
 //!
-//! INVARIANT: only a notice is ever left out, and only for a later append that begins at the same entry; entries never wait. Tested by
-//! `the_next_append_takes_the_place_of_a_notice` and `a_notice_that_nothing_follows_is_sent`.
+//! INVARIANT: only notices are dropped, and only in favor of a later append that starts at the same entry.
+//! Entries are never delayed. Tested by `the_next_append_takes_the_place_of_a_notice` and
+//! `a_notice_that_nothing_follows_is_sent`.
 
 use crate::raft::Types;
 use futures::{Stream, StreamExt, stream};
@@ -23,7 +26,7 @@ const HOLD: Duration = Duration::from_millis(1);
 /// A group is busy while its commits are less than this apart.
 const BUSY: Duration = Duration::from_millis(5);
 
-/// The appends for one member, without the notices that it can do without while it `is_patient`.
+/// Drops redundant notices from the appends for one member while that member tolerates delay (`is_patient`).
 pub(super) fn merged<S>(appends: S, is_patient: Arc<AtomicBool>) -> impl Stream<Item = Append>
 where
     S: Stream<Item = Append> + Unpin,
@@ -43,7 +46,7 @@ struct Merger<S: Stream> {
     appends: stream::Peekable<S>,
     is_patient: Arc<AtomicBool>,
     last_notice: Option<Instant>,
-    /// One for all notices: to put a timer off costs less than to set one.
+    /// Reused for all notices, because resetting a timer is cheaper than creating one.
     timer: Pin<Box<Sleep>>,
 }
 
@@ -96,7 +99,7 @@ mod tests {
     }
 
     impl Wire {
-        /// To a patient member, a moment after a commit.
+        /// A stream to a member that tolerates delay, just after a commit.
         fn busy() -> Wire {
             let (raft, appends) = unbounded();
             let is_patient = Arc::new(AtomicBool::new(true));

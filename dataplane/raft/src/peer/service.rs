@@ -1,4 +1,5 @@
-//! What this node answers its peers.
+//! The server side of the peer protocol. [`Service`] validates each call and dispatches it to the group's
+//! member.
 
 use super::generated::peer_server::{Peer, PeerServer};
 use super::links::MESSAGE_BYTES_MAX;
@@ -24,19 +25,22 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status, Streaming};
 
-/// What may arrive on a stream before it is taken.
+/// HTTP/2 flow-control window of a stream.
 const STREAM_WINDOW: u32 = 4 << 20;
 
-/// The same for a connection: as much as HTTP/2 allows.
+/// Flow-control window of a connection: the maximum that HTTP/2 allows.
 ///
-/// INVARIANT: requests whose bodies wait for room hold up no others. Who passes them on counts them meanwhile (`http/replay.rs`). Tested by
+/// INVARIANT: requests whose bodies wait for memory do not block other requests. The forwarding node accounts
+/// for them meanwhile (`http/replay.rs` in `orion-http`). Tested by
 /// `bodies_that_are_not_read_hold_up_no_other_request`.
 const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
 
-/// Connections of peers that are gone are looked for so often. Seldom: each look wakes both sides, also where all is idle.
+/// Keepalive interval for detecting dead peers. It is long because each ping wakes both sides, even when
+/// idle.
 const PROBE: Duration = Duration::from_secs(5);
 
-/// Calls of one connection at once: more than a node has clients, whose writes may all wait for one.
+/// Maximum concurrent calls per connection. It exceeds a node's number of clients, which may all forward
+/// writes.
 const CALLS_MAX: u32 = 8192;
 
 pub(super) async fn serve(
@@ -48,8 +52,8 @@ pub(super) async fn serve(
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(CALLS_MAX)
-        // Clients that hang up take their calls along: by default twenty at once end the connection, with the writes of all others. Tested by
-        // `calls_that_are_taken_back_end_no_connection`.
+        // A client that disconnects resets its call. By default, 20 pending resets close the connection and
+        // fail all other clients' writes. Tested by `calls_that_are_taken_back_end_no_connection`.
         .http2_max_pending_accept_reset_streams(Some(CALLS_MAX as usize))
         .http2_keepalive_interval(Some(PROBE))
         .http2_keepalive_timeout(Some(PROBE));
@@ -73,7 +77,7 @@ pub(super) async fn serve(
     }
 }
 
-/// What answers calls, whatever way they came.
+/// The gRPC service, independent of the transport.
 pub type Answers = PeerServer<Service>;
 
 pub(super) fn answers(peers: Arc<Peers>) -> Answers {
@@ -97,8 +101,9 @@ fn protocols(metadata: &MetadataMap) -> Option<(u32, u32)> {
 }
 
 impl Service {
-    /// INVARIANT: whoever means another node, or shares no protocol with this one, gets nothing but that. Members that know each other
-    /// do not greet. Tested by `a_call_without_a_common_protocol_is_refused`.
+    /// INVARIANT: a call that is addressed to another node, or has no protocol in common with this one, is
+    /// rejected. Every call is checked, because members that know each other do not greet. Tested by
+    /// `a_call_without_a_common_protocol_is_refused`.
     fn check_meant(&self, metadata: &MetadataMap) -> Result<NodeId, Status> {
         let speaks = self.peers.own.check_speaks(protocols(metadata).unwrap_or((1, 1)));
         speaks.map_err(Status::unimplemented)?;
@@ -198,7 +203,8 @@ impl Peer for Service {
         }
         let lacks_quorum = heartbeat.lacks_quorum;
         let request = AppendEntriesRequest::try_from(heartbeat).map_err(malformed)?;
-        // INVARIANT: heartbeats of a leader that has lost its quorum keep no member ready. Tested by `no_member_is_ready_without_a_quorum`.
+        // INVARIANT: heartbeats from a leader that has lost its quorum do not keep a member ready. Tested by
+        // `no_member_is_ready_without_a_quorum`.
         if !lacks_quorum {
             member.note_call(request.leader_commit.map(|id| id.index));
         }
@@ -247,7 +253,8 @@ impl Peer for Service {
         }
         let vote = vote.ok_or_else(|| malformed(Malformed("snapshot")))?;
         let file = incoming.finish().await.map_err(disk)?;
-        // To its end, also where the caller has left: the file must be there until Raft has it, which takes its loss for that of the disk.
+        // Finish even if the caller disconnects. The file must exist until Raft has taken it, because Raft
+        // treats a missing file as a disk failure.
         let installing = tokio::spawn(async move {
             let taken = member.install(vote.into(), file).await;
             drop(incoming);
@@ -289,14 +296,14 @@ impl Peer for Service {
         let router = router.ok_or_else(|| Status::unavailable("this node does not serve clients yet"))?;
         let answering = self.peers.forwarded.token();
         if self.peers.forwarded.is_closed() {
-            // Before anything of it is done: the other node asks somebody else.
+            // Nothing was applied, so the caller can try another node.
             return Err(Status::failed_precondition("this node stops"));
         }
         let answering_here = forward::answer(router, from, request.into_inner());
-        // Whoever passed it on and leaves takes it along.
+        // The request is cancelled if the forwarding node disconnects.
         let reply = AbortOnDropHandle::new(self.peers.threads.requests.spawn(answering_here)).await;
         let reply = reply.map_err(|error| Status::aborted(error.to_string()))??;
-        // Until the last piece is on its way.
+        // Track the request until its last chunk is sent.
         let reply = reply.inspect(move |_| {
             let _ = &answering;
         });

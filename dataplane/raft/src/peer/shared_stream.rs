@@ -1,11 +1,13 @@
-//! A stream that is lent to a connection, and goes on without its help.
+//! Drives a request stream on its own task, so that a stalled connection cannot suspend it.
 //!
-//! hyper polls a request's body only while the peer gives room for it, and keeps it meanwhile, also when nobody waits for the answer any more.
-//! openraft's stream of appends holds a lock while it reads the log. Left half-way with hyper it would keep the next purge waiting, and with
-//! it all that Raft has to do: one member that takes nothing would stop the group.
+//! hyper polls a request body only while the peer grants flow-control credit, and keeps the body even after
+//! the caller is gone. openraft's append stream holds a lock while it reads the log. If hyper left it
+//! suspended there, it would block the next purge and with it all of Raft, so one stalled member would stop
+//! the group.
 //!
-//! INVARIANT: what the stream has begun comes to its end, and the stream is dropped with its loan, whether anybody polls or not. Tested by
-//! `what_is_begun_ends_though_nobody_polls` and `a_stream_that_nobody_polls_is_taken_back`.
+//! INVARIANT: an item that the stream has started is completed, and the stream is dropped with its guard,
+//! whether or not the consumer polls. Tested by `what_is_begun_ends_though_nobody_polls` and
+//! `a_stream_that_nobody_polls_is_taken_back`.
 
 use crate::raft::Types;
 use futures::{Stream, StreamExt, stream};
@@ -13,14 +15,14 @@ use openraft::type_config::TypeConfigExt;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// What `stream` yields, for as long as the loan is kept. It is one item ahead.
+/// Yields the items of `stream`, reading one ahead, until the returned guard is dropped.
 pub(super) fn lend<S>(mut stream: S) -> (impl Stream<Item = S::Item> + Unpin, DropGuard)
 where
     S: Stream<Item: Send> + Send + Unpin + 'static,
 {
     let (sender, mut receiver) = mpsc::channel(1);
     let loan = CancellationToken::new();
-    // Among Raft's own tasks, so that who proposes can run it.
+    // Spawn it as one of Raft's tasks, so that a proposer can run it inline.
     drop(Types::spawn(loan.clone().run_until_cancelled_owned(async move {
         while let Ok(room) = sender.reserve().await
             && let Some(item) = stream.next().await

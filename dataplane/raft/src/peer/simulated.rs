@@ -1,4 +1,5 @@
-//! What a simulation of several nodes (`node/simulation`) has instead of connections and a listener.
+//! Hooks that replace connections and the listener in the multi-node simulation (`node/simulation` in
+//! `orion-engine`).
 
 use super::wire::Hello;
 use super::{Peers, Threads, service};
@@ -15,7 +16,7 @@ impl Peers {
         Peers::over(own, dial, incoming, threads, None)
     }
 
-    /// What answers the calls of others.
+    /// The service that handles calls from other nodes.
     pub fn service(self: &Arc<Peers>) -> Answers {
         service::answers(Arc::clone(self))
     }

@@ -1,4 +1,4 @@
-//! A local snapshot's file on its way to another member.
+//! Streams a local snapshot file to another member, and receives one into a temporary file.
 
 use super::wire::SnapshotPart;
 use crate::raft::{SnapshotFile, Vote};
@@ -14,8 +14,8 @@ use std::sync::Arc;
 /// Bytes of one part.
 const PART: usize = 1 << 20;
 
-/// The parts of a file, read as they are sent. The file may be replaced meanwhile: what was opened stays. Where it cannot be
-/// read any more the stream ends without a last part, which the receiver refuses.
+/// Reads a snapshot in parts as they are sent. Replacing the file does not affect the open handle. After a
+/// read error the stream ends without a last part, and the receiver rejects it.
 pub(super) async fn parts(
     snapshot: &SnapshotFile,
     vote: &Vote,
@@ -50,7 +50,7 @@ fn read_part(file: &File) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// A file that a snapshot arrives in. Gone again unless it is installed.
+/// The temporary file of an incoming snapshot. It is deleted on drop unless it was installed.
 pub(super) struct Incoming {
     path: PathBuf,
     file: Arc<File>,
@@ -86,7 +86,7 @@ impl Incoming {
 
 impl Drop for Incoming {
     fn drop(&mut self) {
-        // Installed, it has another name by now.
+        // An installed snapshot has been renamed, so this does not remove it.
         let _ = std::fs::remove_file(&self.path);
     }
 }

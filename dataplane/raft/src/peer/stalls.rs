@@ -1,10 +1,12 @@
-//! Whether this node has just been deaf: its machine was paused, or Raft's thread waited for a disk or a core.
+//! Detects local stalls: the machine was paused, or Raft's thread waited for a disk or a CPU.
 //!
-//! To such a node its leader seems silent, though the heartbeats lie in its socket. Nodes that share a host or a storage system stall
-//! together, and would then agree on an election. Cassandra's failure detector discounts local pauses for the same reason.
+//! After a stall the leader appears silent, although its heartbeats are waiting in the socket. Nodes that
+//! share a host or storage system stall together, and would then agree on a needless election. Cassandra's
+//! failure detector discounts local pauses for the same reason.
 //!
-//! INVARIANT: after a stall a node listens for a while before it grants a pre-vote or asks for one, which a leader that nobody
-//! answered would grant. Tested by `followers_that_stall_together_keep_their_leader`.
+//! INVARIANT: after a stall, a node waits for heartbeats before it grants a pre-vote or requests one. A
+//! leader that has received no responses would grant that request. Tested by
+//! `followers_that_stall_together_keep_their_leader`.
 
 use crate::raft::LEASE;
 use parking_lot::Mutex;
@@ -18,10 +20,11 @@ const BEAT: Duration = Duration::from_millis(100);
 /// Time for the leader to connect again and send a heartbeat.
 const LISTEN: Duration = Duration::from_millis(600);
 
-/// LIMIT: one stall counts in so much time. The vote of a node that stalls all the time may be the one that is needed.
+/// LIMIT: at most one stall counts in this period, because the vote of a node that stalls constantly may be
+/// needed.
 const APART: Duration = Duration::from_secs(2);
 
-/// None where nobody [watches](Stalls::watch).
+/// The stall detector. It holds `None` unless [`Stalls::watch`] is running.
 #[derive(Debug, Default)]
 pub(super) struct Stalls(Mutex<Option<Seen>>);
 
@@ -33,7 +36,7 @@ struct Seen {
 }
 
 impl Stalls {
-    /// Never ends. Belongs on Raft's threads.
+    /// Runs forever. It must run on Raft's runtime.
     pub(super) async fn watch(&self) {
         let (mut ran, mut woke) = (Instant::now(), None);
         loop {
@@ -55,7 +58,7 @@ impl Stalls {
         }
     }
 
-    /// One ended less than [`LISTEN`] ago, or so shortly that the watch has not run since.
+    /// Whether a stall ended less than [`LISTEN`] ago, or so recently that the watcher has not run since.
     fn is_recent(&self) -> bool {
         let is_recent =
             |seen: Seen| seen.ran.elapsed() > LEASE || seen.woke.is_some_and(|at| at.elapsed() < LISTEN);

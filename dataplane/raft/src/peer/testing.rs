@@ -9,12 +9,12 @@ use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// A node that answers until the token is dropped, and where.
+/// Starts a peer that serves until the guard is dropped, and returns it with its address.
 pub async fn peer(node: u64, dir: &Path, tls: Option<Tls>) -> (Arc<Peers>, String, DropGuard) {
     peer_of(OLDEST_PROTOCOL..=PROTOCOL, node, dir, tls).await
 }
 
-/// One of a release that speaks these protocols.
+/// Like [`peer`], but supports this range of protocol versions.
 pub async fn peer_of(
     protocols: RangeInclusive<u32>,
     node: u64,

@@ -1,4 +1,4 @@
-//! Greetings, who is meant, and certificates.
+//! Tests of the peer transport: greetings, addressing, forwarding, certificates and timeouts.
 
 use super::links::MESSAGE_BYTES_MAX;
 use super::testing::{peer, peer_of};
@@ -37,7 +37,7 @@ async fn peers_that_greet_know_where_the_other_is() {
     assert_eq!(known.own.expect("itself").node, 2);
     assert_eq!(one.links.to(NodeId(2)).expect("known").address, at_two);
     assert_eq!(two.links.to(NodeId(1)).expect("known").address, at_one);
-    // What the membership said before does not take it back; what it says anew does.
+    // An unchanged membership address does not override the greeting, but a new one does.
     two.links.learn_from_membership(NodeId(1), "old:1");
     assert_eq!(two.links.to(NodeId(1)).expect("known").address, "old:1");
     two.links.learn_from_itself(NodeId(1), &at_one);
@@ -178,7 +178,7 @@ async fn a_reply_that_is_passed_on_says_its_length() {
     assert_eq!(reply.expect("a reply").headers()["content-length"], "5");
 }
 
-/// To a node that answers requests of clients so.
+/// A link to a node that serves client requests with these routes.
 async fn link_to(routes: axum::Router, dir: &Path) -> (Arc<Link>, [DropGuard; 2]) {
     let (one, _, stop_one) = peer(1, dir, None).await;
     let (two, at_two, stop_two) = peer(2, dir, None).await;
@@ -414,7 +414,7 @@ async fn a_snapshot_is_tried_again_only_when_its_member_is_back() {
     one.links.learn_from_itself(NodeId(2), &at_two);
     let back = tokio::time::timeout(Duration::from_secs(30), sent).await;
     let again = back.expect("it is back").expect_err("and Raft is to try again");
-    // Not one that failed: it would have got through to a member that came back just then, with all its pages.
+    // No send was attempted. It could have delivered an unshrunk snapshot to a returning member.
     let is_unsent = matches!(again, openraft::errors::StreamingError::Network(_));
     assert!(is_unsent, "{again}");
 }
@@ -438,7 +438,7 @@ async fn to_two(one: &Arc<Peers>, at_two: String, lease: Arc<Lease>) -> super::n
     network.new_client(2, &place).await
 }
 
-/// What comes of one that node 2 is sent there, and has so long for.
+/// Sends a heartbeat to node 2 with this timeout and returns the results.
 async fn heartbeat(
     one: &Arc<Peers>,
     at_two: String,

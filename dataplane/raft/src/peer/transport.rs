@@ -1,5 +1,7 @@
-//! How calls get to a peer: over connections, which are made when they are needed. A simulation of several nodes has another
-//! way ([`Dial`]): the same calls, without a network under them.
+//! The [`Transport`] that carries calls to a peer.
+//!
+//! In production it is an HTTP/2 connection that is opened on demand. The multi-node simulation supplies its
+//! own [`Dial`], which delivers the same calls without a network.
 
 use super::{Caller, Error, Threads};
 use futures::future::{BoxFuture, Either};
@@ -12,40 +14,43 @@ use tonic::transport::channel::ResponseFuture;
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
-/// A connection with calls under way is probed so often, and is lost without an answer in its [time](Caller::peer_timeout): TCP alone would wait
-/// for minutes for a peer that was cut off. Connections for requests are probed also while idle, so that none is sent
-/// where nobody can say whether it arrived; those of Raft have heartbeats.
+/// Ping interval of a connection with calls in flight. The connection is closed if a ping exceeds
+/// [`Caller::peer_timeout`], since TCP alone takes minutes to detect a partition. Request connections are
+/// also pinged while idle, so that a request is not sent into a dead connection with an unknown outcome.
+/// Raft's connections have heartbeats instead.
 const PROBE: Duration = Duration::from_millis(500);
 
-/// What may be under way of one answer before it is taken, and of all together: one that nobody reads holds up no other.
+/// Flow-control windows of one response and of the connection, sized so that an unread response blocks no
+/// other.
 const ANSWER_WINDOW: u32 = 64 << 10;
 const WINDOW: u32 = (1 << 31) - 1;
 
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Traffic {
-    /// Of Raft: its threads.
+    /// Raft messages, handled on Raft's runtime.
     Raft,
-    /// Of clients.
+    /// Forwarded client requests and other bulk traffic.
     Requests,
 }
 
-/// Makes ways to peers.
+/// Creates transports to peers.
 pub trait Dial: Send + Sync {
-    /// A way to whoever is at `address`. Nothing is connected yet.
+    /// Creates a transport to `address` without connecting yet.
     fn dial(&self, address: &str, traffic: Traffic) -> Result<Transport, Error>;
 
-    /// Whether this node has no certificates, and who is at `address` asks for one.
+    /// Whether the peer at `address` requires TLS while this node has no certificates.
     fn lacks_tls<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, bool> {
         futures::future::ready(false).boxed()
     }
 }
 
-/// Calls take this way.
+/// Carries calls to one peer.
 #[derive(Clone)]
 pub enum Transport {
-    /// Over a connection of its own.
+    /// A dedicated HTTP/2 connection.
     Connection(Channel),
+    /// A simulated network, for tests.
     #[cfg(any(test, feature = "testing"))]
     Simulated(std::sync::Arc<dyn Simulated>),
 }
@@ -56,14 +61,14 @@ impl std::fmt::Debug for Transport {
     }
 }
 
-/// A way through a simulated network.
+/// A transport over a simulated network.
 #[cfg(any(test, feature = "testing"))]
 pub trait Simulated: Send + Sync {
     /// Carries a call there and its answer back.
     fn call(&self, request: Request<Body>) -> BoxFuture<'static, Result<Response<Body>, CallError>>;
 }
 
-/// Why a call did not come through, below what a peer says.
+/// A transport-level failure, as opposed to an error that the peer returned.
 pub type CallError = Box<dyn std::error::Error + Send + Sync>;
 
 fn boxed(error: tonic::transport::Error) -> CallError {
@@ -98,7 +103,7 @@ impl Service<Request<Body>> for Transport {
     }
 }
 
-/// Ways over the network.
+/// Creates transports over the real network.
 pub(super) struct Connections {
     pub(super) caller: Caller,
     pub(super) threads: Threads,
@@ -114,8 +119,9 @@ impl Dial for Connections {
             .map_err(unusable)?
             .initial_stream_window_size(ANSWER_WINDOW)
             .initial_connection_window_size(WINDOW)
-            // Answers to calls that were taken back count as errors. By default 1,024 in a connection's life end it, with the writes of all
-            // clients who have not hung up. Tested by `answers_to_calls_that_were_taken_back_end_no_connection`.
+            // Responses to cancelled calls count as errors. By default, 1,024 of them close the connection
+            // and fail all other clients' writes. Tested by
+            // `answers_to_calls_that_were_taken_back_end_no_connection`.
             .http2_max_local_error_reset_streams(None)
             .http2_keep_alive_interval(PROBE)
             .keep_alive_timeout(self.caller.peer_timeout);

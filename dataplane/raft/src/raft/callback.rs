@@ -1,12 +1,12 @@
-//! The way back from Raft: a closure, called on the task that applied the entry.
+//! Delivers the outcome of a proposal by calling a closure on the task that applied the entry.
 //!
-//! A channel would cost a wake-up of one more task for each entry; the closure answers the waiting requests
-//! right there. It must not block.
+//! A channel would wake one more task for each entry. A [`Callback`] completes the waiting requests directly,
+//! so its closure must not block.
 
 use super::Types;
 use openraft::raft::responder::Responder;
 
-/// Called exactly once, unless it is cancelled: with the outcome, or with `None` when Raft stops without saying one.
+/// A closure that is called exactly once unless cancelled: with the outcome, or with `None` if Raft drops it.
 pub struct Callback<T>(Option<Box<dyn FnOnce(Option<T>) + Send>>);
 
 impl<T> Callback<T> {
@@ -15,12 +15,12 @@ impl<T> Callback<T> {
         Callback(Some(Box::new(on_complete)))
     }
 
-    /// Says the outcome.
+    /// Delivers the outcome.
     pub fn complete(mut self, outcome: T) {
         self.call(Some(outcome));
     }
 
-    /// Says nothing, ever.
+    /// Drops the closure without calling it.
     pub fn cancel(mut self) {
         self.0 = None;
     }

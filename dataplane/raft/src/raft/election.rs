@@ -1,23 +1,26 @@
-//! Time for an election to finish on slow disks.
+//! Gives an election time to finish on slow disks.
 //!
-//! An election is four flushes in a row: the candidate's vote, a voter's, and each one's note of who won. Raft does nothing else meanwhile,
-//! so on a slow disk its election timer runs out, and the next election overtakes the one that is under way, for ever. Raft's condition
-//! for liveness, broadcast time ≪ election time-out (Ongaro, "Consensus: bridging theory and practice", 3.9), does not hold there.
+//! An election takes four sequential flushes: the candidate's vote, a voter's vote, and each one's record of
+//! the winner. Raft does nothing else meanwhile, so on a slow disk the election timer expires and each
+//! election is preempted by the next. This violates Raft's liveness condition, broadcast time ≪ election
+//! timeout (Ongaro, "Consensus: bridging theory and practice", 3.9).
 //!
-//! So a member that writes a vote stays out of pre-votes, and after that for a few times as long as the write took. Where an election needs a slow disk
-//! every majority has one, and so a member that holds the next election back. Where a majority is quick it need not wait for the others.
+//! [`Election`] keeps a member out of pre-votes while it writes a vote, and afterwards for a few times the
+//! duration of that write. If an election needs a slow disk, every majority includes one, and that member
+//! holds back the next election. A majority of fast members does not have to wait.
 //!
-//! INVARIANT: this only withholds pre-votes, as a lost message would: it has no part in safety. Tested by `voters_with_slow_disks_elect_a_leader`
-//! and `a_slow_disk_that_is_not_needed_delays_no_election`.
+//! INVARIANT: this only withholds pre-votes, as a lost message would, so it cannot affect safety. Tested by
+//! `voters_with_slow_disks_elect_a_leader` and `a_slow_disk_that_is_not_needed_delays_no_election`.
 
 use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What a member may have to wait for, in times of its own write: another voter's and the winner's, and a flush that one of them is behind.
+/// The wait as a multiple of the member's own write time. It covers another voter's write, the winner's
+/// write, and one flush ahead of them.
 const WRITES: u32 = 3;
 
-/// LIMIT: it waits no longer: its disk may have stood still once, and the candidate be gone.
+/// LIMIT: the maximum wait. The disk may have stalled only once, and the candidate may be gone.
 pub(crate) const ELECTION_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// One member's part in the elections of one group.
@@ -36,7 +39,7 @@ enum Stage {
 }
 
 impl Election {
-    /// Waits for `write`, which makes a vote durable. Raft has one at a time, and gives it up only when it stops.
+    /// Awaits `write`, which makes a vote durable. Raft runs one at a time and cancels it only on shutdown.
     pub async fn write_vote<T>(&self, write: impl Future<Output = T>) -> T {
         let began = Instant::now();
         *self.0.lock() = Stage::Writing;
@@ -47,8 +50,8 @@ impl Election {
         written
     }
 
-    /// A leader's heartbeat that `arrived` then was accepted, and Raft's own timer takes over. Not one that waited for the write: by that
-    /// one the timer has run out.
+    /// Ends the wait after an accepted heartbeat, so that Raft's own timer takes over. A heartbeat that
+    /// `arrived` before the write finished does not count, because its timer has already expired.
     pub fn note_leader(&self, arrived: Instant) {
         let mut stage = self.0.lock();
         if matches!(*stage, Stage::Waiting { since, .. } if since <= arrived) {
@@ -56,7 +59,7 @@ impl Election {
         }
     }
 
-    /// While it is, this member neither asks for a pre-vote nor grants one.
+    /// While this is true, the member neither requests nor grants pre-votes.
     pub fn is_in_progress(&self) -> bool {
         match *self.0.lock() {
             Stage::Over => false,

@@ -1,15 +1,17 @@
-//! The leader's lease: until when certainly nobody else can lead.
+//! The leader lease: a period in which no other leader can be elected, so strong reads need no quorum round
+//! trip.
 //!
-//! A follower that accepted a request of the leader votes for nobody else for [`LEASE`] from then on. So a leader that
-//! knows when it sent what a quorum accepted knows a time before which no other leader can be elected. It counts from
-//! before it sent, on its own clock, and trusts only a part of it: clocks may run apart by a quarter.
+//! A follower that accepts a request from the leader votes for no other node for [`LEASE`]. [`Lease`] records
+//! when each accepted request was sent, and starts the lease at the latest send time that a quorum has
+//! accepted. It uses the leader's own clock and trusts only part of the period, so clock rates may differ by
+//! 25%.
 //!
-//! INVARIANT: strong reads are answered without asking a quorum only while the lease holds. CLOCK_BOOTTIME goes on while a
-//! machine sleeps, so a leader that slept does not trust what it knew before. Tested by
+//! INVARIANT: strong reads skip the quorum only while the lease holds. `CLOCK_BOOTTIME` advances during
+//! suspend, so a leader that was suspended does not trust its old lease. Tested by
 //! `a_lease_counts_from_before_a_quorum_was_asked` and by the chaos tests' strong reads.
 //!
-//! Not promised: a virtual machine that its host pauses between the look at the clock and the answer. For that there is
-//! the read policy `revocation_safe`.
+//! The lease does not protect against a host that pauses the virtual machine between the clock check and the
+//! response. The read policy `revocation_safe` covers that case.
 //!
 //! Source: Ongaro, "Consensus: bridging theory and practice", 6.4.1.
 
@@ -24,14 +26,14 @@ use tokio::sync::Notify;
 /// How long a follower keeps its vote after it heard from the leader: openraft's `election_timeout_max`.
 pub const LEASE: Duration = Duration::from_millis(300);
 
-/// How long a voter that was started again gives no vote and asks for none: the lease of a leader that it may have
-/// promised not to replace, and a quarter for clocks that run apart.
+/// How long a restarted voter neither grants nor requests votes. It covers a lease that the voter may have
+/// promised before the restart, plus 25% for clock drift.
 pub const FORGOTTEN_VOTE: Duration = Duration::from_millis(LEASE.as_millis() as u64 * 5 / 4);
 
-/// What the leader trusts of it, in nanoseconds: 0.8, so that clocks may run apart by a quarter.
+/// The part of the lease that the leader trusts, in nanoseconds. 80% allows clock rates to differ by 25%.
 pub(super) const TRUSTED: u64 = LEASE.as_nanos() as u64 / 10 * 8;
 
-/// What a leader knows of its followers, and what follows from it.
+/// Tracks the acknowledgements of followers and derives the leader's lease from them.
 #[derive(Debug)]
 pub struct Lease {
     own: u64,
@@ -43,7 +45,7 @@ pub struct Lease {
     term: AtomicU64,
     /// The newest index that another member may know to be committed.
     told: AtomicU64,
-    /// Somebody accepted something, or the voters changed.
+    /// Notified when a member accepts a request or the voters change.
     heard: Notify,
 }
 
@@ -61,6 +63,7 @@ struct State {
 }
 
 impl Lease {
+    /// Creates a lease for node `own`. It does not hold until the voters are set and a quorum has responded.
     pub fn new(own: u64, clock: Clock) -> Lease {
         Lease {
             own,
@@ -73,30 +76,31 @@ impl Lease {
         }
     }
 
-    /// By the clock that it counts on.
+    /// The current time on the lease's clock.
     pub fn now(&self) -> Boottime {
         self.clock.now()
     }
 
-    /// What is committed up to `index` is about to be told to another member, which may apply and show it before this one
-    /// does.
+    /// Records that commit index `index` is about to be sent to another member, which may apply and expose it
+    /// before this node does.
     pub(crate) fn tells(&self, index: u64) {
         self.told.fetch_max(index, Ordering::SeqCst);
     }
 
-    /// Nobody shows anything of this leader's term that is newer.
+    /// The highest commit index sent to any member. No other member exposes a later entry of this leader's
+    /// term.
     pub fn told(&self) -> u64 {
         self.told.load(Ordering::SeqCst)
     }
 
     /// True if this node leads `term`, and no other leader can have been elected before now.
     pub fn holds(&self, term: u64) -> bool {
-        // In this order: of a later term's lease the later term is seen.
+        // Load in this order, so that seeing a later term's lease implies seeing that term.
         let until = self.until.load(Ordering::Acquire);
         if self.term.load(Ordering::Acquire) != term {
             return false;
         }
-        // An only voter need not look at the clock.
+        // A sole voter does not need the clock.
         until == u64::MAX || self.clock.now().0 < until
     }
 
@@ -131,8 +135,8 @@ impl Lease {
         }
     }
 
-    /// The leader of `term` lets another one be elected at once: its lease never holds again in this term, not
-    /// even if nobody is elected, because the permission may still be on its way.
+    /// Gives up the lease for a leadership transfer. It never holds again in `term`, even if no leader is
+    /// elected, because the transfer message may still be in flight.
     pub fn give_away(&self, term: u64) {
         let state = &mut *self.state.lock();
         if state.enter(term, &self.clock) {
@@ -141,19 +145,19 @@ impl Lease {
         }
     }
 
-    /// Waits until a majority has accepted, in `term`, what was sent to it after `asked`: then nobody else was leading at
-    /// `asked`. False if the term is over.
+    /// Waits until a majority has accepted a request sent after `asked` in `term`, which proves that no other
+    /// node was the leader at `asked`. Returns false if the term has ended.
     ///
-    /// INVARIANT: an answer counts for the very request that it answers. openraft's own round of heartbeats does not keep to that:
-    /// it takes the acknowledgement of an earlier append for that of a later one that ends at the same entry, and so a
-    /// leader that was stopped confirmed itself by what was said before. Tested by
+    /// INVARIANT: a response counts only for the request that it belongs to. openraft's own heartbeat round
+    /// can credit the acknowledgement of an earlier append to a later one that ends at the same entry, so a
+    /// paused leader could confirm itself with stale responses. Tested by
     /// `an_answer_to_an_earlier_append_confirms_no_leader`.
     pub async fn confirmed(&self, term: u64, asked: Boottime) -> bool {
         self.accepted_since(term, asked, None).await
     }
 
-    /// Waits until a majority of `voters`, whether they vote already or not, accepted in `term` what was sent to it from now on.
-    /// False if the term is over.
+    /// Waits until a majority of `voters`, who need not be voters yet, has accepted a request sent from now
+    /// on in `term`. Returns false if the term has ended.
     pub async fn followed_by(&self, term: u64, voters: BTreeSet<u64>) -> bool {
         self.accepted_since(term, self.now(), Some(&[voters])).await
     }
@@ -204,11 +208,11 @@ impl State {
     }
 }
 
-/// Before when nobody else can have been elected, in nanoseconds of [`Boottime`], if promises of followers are trusted for
-/// `trusted`; 0 where that is not known.
+/// Returns the end of the lease in nanoseconds of [`Boottime`], trusting each follower's promise for
+/// `trusted`. Returns 0 if there is no lease.
 ///
-/// INVARIANT: a leader that does not vote in each set trusts no promise: where one voter stays,
-/// openraft may elect it without waiting. Tested by `a_leader_without_a_vote_trusts_no_promise`.
+/// INVARIANT: a leader that is not a voter in every set has no lease, because openraft may elect a sole
+/// remaining voter without waiting. Tested by `a_leader_without_a_vote_trusts_no_promise`.
 pub(super) fn until(
     own: u64,
     voters: &[BTreeSet<u64>],

@@ -1,7 +1,7 @@
-//! All that can happen to a lease within its time, step by step: a leader that is cut off, followers whose clocks run fast,
-//! that are started again, that elect another one. Steps the lease's own function and constants.
+//! Model-checks the lease against a partitioned leader and followers that have fast clocks, restart or elect
+//! another leader. The model uses the production lease function and constants.
 //!
-//! What is openraft's is modelled as it says: a follower that accepts a request keeps its vote for [`LEASE`].
+//! openraft is modelled as documented: a follower that accepts a request withholds its vote for [`LEASE`].
 
 use super::lease::{FORGOTTEN_VOTE, LEASE, TRUSTED, until};
 use orion_core::clock::Boottime;
@@ -16,7 +16,7 @@ const END: u64 = 8;
 /// The leader sends nothing after so many: it is cut off then.
 const CUT_OFF: u64 = 2;
 
-/// So much time by the clock of a follower that runs fast by a quarter, in the leader's ticks.
+/// Converts a duration on a follower's clock that runs 25% fast into model steps of the leader's clock.
 fn fast(time: Duration) -> u64 {
     time.as_nanos() as u64 * 4 / 5 / TICK
 }
@@ -44,9 +44,9 @@ struct Follower {
     asked: Option<u64>,
     /// The answer is on its way back.
     accepted: Option<u64>,
-    /// It votes for nobody else before.
+    /// The follower votes for no other node before this time.
     keeps_until: u64,
-    /// It was started again, and votes for nobody before.
+    /// After a restart, the follower does not vote before this time.
     votes_from: u64,
 }
 
@@ -57,7 +57,7 @@ struct State {
     restarts: u8,
     /// The leader permitted an election.
     given_away: bool,
-    /// Somebody else leads.
+    /// Another node was elected.
     elected: bool,
 }
 
@@ -156,7 +156,7 @@ impl Model for Rules {
             Action::Elect => next.elected = true,
         }
         for follower in &mut next.followers {
-            // What is over is all the same.
+            // Normalize expired deadlines to reduce the state space.
             for time in [&mut follower.keeps_until, &mut follower.votes_from] {
                 *time = if *time <= next.now { 0 } else { *time };
             }

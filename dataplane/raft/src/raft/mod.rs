@@ -1,5 +1,5 @@
-//! openraft, behind names of our own: the only place that knows its generics, so that a new release is met
-//! here and not everywhere.
+//! Configures openraft and gives its types local names. Keeping its generics here confines the effect of an
+//! openraft upgrade.
 
 mod callback;
 mod election;
@@ -43,7 +43,8 @@ impl openraft::RaftTypeConfig for Types {
     type MembershipEdit = openraft::ChangeMembers<u64, Place>;
     type Payload = openraft::EntryPayload<Proposal, Self::Membership>;
     type Entry = openraft::impls::Entry<Self::LeaderId, Self::Payload>;
-    // The unit tests have chances that a simulation can hold; `dataplane/tests` have what is served with.
+    // Test builds use a random number generator that a simulation can seed. Production builds use the
+    // thread's.
     #[cfg(not(any(test, feature = "testing")))]
     type AsyncRuntime = runtime::Runtime<runtime::Any>;
     #[cfg(any(test, feature = "testing"))]
@@ -59,12 +60,13 @@ impl openraft::RaftTypeConfig for Types {
     type ErrorSource = openraft::impls::BoxedErrorSource;
 }
 
-/// A member's place in its group: part of the membership, changed by entries only.
+/// A member's address, role and capabilities. They are part of the membership and change only through log
+/// entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Place {
     /// Where its peers reach it, `host:port`; empty where there are none.
     pub address: String,
-    /// What it is to be. Whether it votes already the membership says.
+    /// The assigned role. The membership's voter sets determine whether the member votes yet.
     pub role: Role,
     /// The newest format level that its release reads, as it said last.
     pub format_level: u32,
@@ -72,7 +74,7 @@ pub struct Place {
     pub topology: orion_api::admin::Topology,
 }
 
-/// A local snapshot of a group, as a file. What is in it is `group`'s affair.
+/// A local snapshot file. The `orion-group` crate defines its contents.
 #[derive(Clone, Debug)]
 pub struct SnapshotFile {
     /// Where it is.
@@ -90,10 +92,10 @@ pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Typ
 /// The outcome of a proposal as openraft reports it.
 pub type WriteResult = openraft::raft::ClientWriteResult<Types>;
 
-/// What the state machine answers for an entry.
+/// The state machine's result for an entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Applied {
-    /// An entry without an answer: a membership or a leader's first.
+    /// No result: a membership change, or a leader's first entry.
     #[default]
     Nothing,
     /// Done; for a commit the version that became visible.

@@ -1,5 +1,5 @@
-//! What is left to chance in openraft, held by a test: random numbers, which are the times until elections, are chosen by a simulation
-//! on this thread.
+//! A seedable, thread-local random number generator for openraft, which makes election timeouts deterministic
+//! in simulations.
 
 use super::runtime::RaftRng;
 use rand::rngs::SmallRng;
@@ -10,12 +10,12 @@ thread_local! {
     static CHOSEN: RefCell<Option<SmallRng>> = const { RefCell::new(None) };
 }
 
-/// On this thread from now on; with none they are any again.
+/// Seeds the generator of this thread. `None` restores unseeded randomness.
 pub fn choose(seed: Option<u64>) {
     CHOSEN.set(seed.map(SmallRng::seed_from_u64));
 }
 
-/// See the head.
+/// The generator that [`choose`] seeds.
 #[derive(Debug)]
 pub struct Chosen;
 

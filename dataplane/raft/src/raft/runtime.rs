@@ -1,4 +1,4 @@
-//! What openraft runs on: tokio, with tasks that others may help with ([`super::tasks`]).
+//! The async runtime for openraft: tokio, with tasks that a proposer can run inline ([`super::tasks`]).
 
 use super::tasks;
 use super::watch::Watched;
@@ -7,16 +7,16 @@ use openraft::{AsyncRuntime, OptionalSend};
 use std::marker::PhantomData;
 use std::time::Duration;
 
-/// What is left to chance: times until elections.
+/// The source of randomness for election timeouts.
 pub trait RaftRng: std::fmt::Debug + 'static {
-    /// Random numbers.
+    /// The generator type.
     type Rng: rand::Rng;
 
-    /// This thread's.
+    /// Returns the generator of this thread.
     fn rng() -> Self::Rng;
 }
 
-/// The chance that is served with.
+/// The unseeded generator used in production.
 #[cfg(not(any(test, feature = "testing")))]
 #[derive(Debug)]
 pub struct Any;
@@ -30,7 +30,7 @@ impl RaftRng for Any {
     }
 }
 
-/// See the head.
+/// tokio's runtime with inline-capable tasks, cheaper watch channels and the random source `C`.
 #[derive(Debug)]
 pub struct Runtime<C>(TokioRuntime, PhantomData<C>);
 

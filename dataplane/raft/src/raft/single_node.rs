@@ -1,4 +1,4 @@
-//! The network of a group with one member: there is nobody to send to.
+//! A stub network for a group with one member, which has no peers to call.
 
 use super::{Place, SnapshotFile, Types, Vote};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};

@@ -1,19 +1,21 @@
-//! openraft's tasks of one group, which a thread that waits for them may run too.
+//! Inline execution of one group's openraft tasks by the thread that is waiting for them.
 //!
-//! An entry goes through three tasks, one after the other: Raft's core, which has it made durable, the state machine, and
-//! the core again. tokio wakes another core of the machine whenever two of them are ready at once, and on an idle machine each
-//! such hand-over takes as long as everything that a short insert does besides its fdatasync. So whoever proposes an entry that is alone
-//! runs them where it is ([`Tasks::run_inline`]), and has its outcome without anybody being woken. It is the idea of flat combining
-//! (Hendler, Incze, Shavit, Tzafrir: "Flat combining and the synchronization-parallelism tradeoff", 2010), for tasks.
+//! An entry passes through three tasks in sequence: Raft's core, which makes it durable, the state machine,
+//! and the core again. tokio wakes another CPU whenever two tasks are ready. On an idle machine, each wake-up
+//! costs as much as all the work of a short insert except its fdatasync. The proposer of an uncontended entry
+//! therefore runs the tasks itself ([`Tasks::run_inline`]) and wakes no other thread. This is flat combining
+//! applied to tasks (Hendler, Incze, Shavit, Tzafrir: "Flat combining and the synchronization-parallelism
+//! tradeoff", 2010).
 //!
-//! Each task stays a task of tokio's, which runs it when nobody helps, and which openraft joins. Its future is in a
-//! [`Shared`] that both can poll:
+//! Each task remains a tokio task, which openraft joins and tokio runs at all other times. Its future is in a
+//! [`Shared`] that both sides can poll:
 //!
-//! - a wake-up notes that the task is ready, and goes on to tokio unless somebody helps;
-//! - who helps runs what is ready until nothing is, [`INLINE_ROUNDS_MAX`] times at most, and hands the rest to tokio.
+//! - A wake-up marks the task as ready, and reaches tokio only if no inline run is active.
+//! - An inline run polls ready tasks for up to [`INLINE_ROUNDS_MAX`] rounds and leaves the rest to tokio.
 //!
-//! INVARIANT: no wake-up is lost: readiness is written before it is asked whether somebody helps, and the end of the help before
-//! it is asked what is ready. Tested by `every_task_ends_whoever_runs_it`.
+//! INVARIANT: no wake-up is lost. A waker sets the ready flag before it checks for an inline run, and an
+//! inline run clears its own flag before it checks for ready tasks. Tested by
+//! `every_task_ends_whoever_runs_it`.
 
 use arc_swap::ArcSwap;
 use futures::task::AtomicWaker;
@@ -28,14 +30,14 @@ use std::task::{Context, Poll, Wake, Waker};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-/// How often who helps looks for what is ready. An entry needs three or four looks; there may be ever more to do, for others. No
-/// time, so that a simulation does the same each time.
+/// Maximum polling rounds of an inline run. An entry needs three or four, but other proposers can keep adding
+/// work. The limit is a count and not a time, so that simulations are deterministic.
 const INLINE_ROUNDS_MAX: usize = 16;
 
 thread_local! {
-    /// Whose task runs on this thread.
+    /// The group whose task is running on this thread.
     static CURRENT: RefCell<Option<Tasks>> = const { RefCell::new(None) };
-    /// Whom this thread helps.
+    /// The group that this thread is running inline.
     static RUNNING_INLINE: RefCell<Option<Tasks>> = const { RefCell::new(None) };
 }
 
@@ -44,14 +46,14 @@ thread_local! {
 pub struct Tasks(Arc<Group>);
 
 struct Group {
-    /// Somebody runs what is ready.
+    /// A thread is running the ready tasks inline.
     is_running_inline: AtomicBool,
     tasks: ArcSwap<Vec<Arc<dyn Task>>>,
-    /// Where they live.
+    /// The runtime that the tasks belong to.
     runtime: Handle,
 }
 
-/// A task, whatever it answers.
+/// A task with its output type erased.
 trait Task: Send + Sync {
     fn is_ready(&self) -> bool;
     /// Runs it once if it is ready.
@@ -60,19 +62,19 @@ trait Task: Send + Sync {
     fn hand_back(&self);
 }
 
-/// A future that tokio's task and who helps can poll.
+/// A future that both its tokio task and an inline run can poll.
 struct Shared<F: Future> {
     group: Tasks,
     is_ready: AtomicBool,
     stage: Mutex<Stage<F>>,
-    /// tokio's.
+    /// The waker of the tokio task.
     waker: AtomicWaker,
 }
 
 enum Stage<F: Future> {
     Running(Pin<Box<F>>),
     Ended(std::thread::Result<F::Output>),
-    /// What it answered was taken.
+    /// The output has been taken.
     Over,
 }
 
@@ -83,7 +85,7 @@ impl std::fmt::Debug for Tasks {
 }
 
 impl Tasks {
-    /// None yet. They will live on the runtime that this is called on.
+    /// Creates an empty set of tasks on the current runtime.
     pub fn new() -> Tasks {
         Tasks(Arc::new(Group {
             is_running_inline: AtomicBool::new(false),
@@ -103,9 +105,10 @@ impl Tasks {
         work()
     }
 
-    /// Does `begin`, and then runs here what it made ready, and what that made ready.
+    /// Calls `begin`, then runs the tasks that become ready on this thread.
     pub fn run_inline<T>(&self, begin: impl FnOnce() -> T) -> T {
-        // Raft's own callbacks propose too; they need no help, and two helpers would only be in each other's way.
+        // Raft's own callbacks also propose, and must not start a nested run. Only one thread runs inline at
+        // a time.
         let is_inside = CURRENT.with_borrow(Option::is_some);
         if is_inside || self.0.is_running_inline.swap(true, SeqCst) {
             return begin();
@@ -122,7 +125,7 @@ impl Tasks {
     /// False if nothing was ready.
     fn run_ready(&self) -> bool {
         let tasks = self.0.tasks.load();
-        // All of them: the next may be ready by what the one before did.
+        // Visit every task, because running one may make the next ready.
         let ran = tasks.iter().filter(|task| Arc::clone(task).run());
         ran.count() > 0
     }
@@ -144,7 +147,7 @@ impl Tasks {
     }
 }
 
-/// The end of a stay in [`Tasks::enter`].
+/// Restores the previous group when [`Tasks::enter`] returns.
 struct Left(Option<Tasks>);
 
 impl Drop for Left {
@@ -153,8 +156,8 @@ impl Drop for Left {
     }
 }
 
-/// Ends the help of this thread, if it helps: what is ready goes on as tokio's tasks. For a task that will take long: nobody
-/// waits for it then but who helps.
+/// Ends this thread's inline run, if any, and returns the ready tasks to tokio. A task calls it before slow
+/// work, so that the other tasks are not delayed. Returns whether a run was active.
 pub fn end_inline_run() -> bool {
     let Some(inline_tasks) = RUNNING_INLINE.take() else {
         return false;
@@ -174,7 +177,7 @@ impl Drop for InlineRun {
     }
 }
 
-/// Spawns a task, for openraft: of the group whose task spawns it, if there is one.
+/// Spawns a task for openraft. It joins the group of the spawning task, if there is one.
 pub(super) fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future + Send + 'static,
@@ -199,7 +202,7 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    /// Polls the future if it is ready; false if it was not, or if somebody else is at it.
+    /// Polls the future if it is ready. Returns false if it was not ready or another thread is polling it.
     fn poll(self: &Arc<Self>, poll: impl FnOnce(Pin<&mut F>, &mut Context<'_>) -> Poll<F::Output>) -> bool {
         let Some(mut stage) = self.stage.try_lock() else {
             return false;
@@ -228,13 +231,14 @@ where
         };
         let future = std::mem::replace(&mut *stage, Stage::Ended(ended));
         drop(stage);
-        // It may own what spawns or wakes.
+        // Dropping the future may spawn or wake tasks.
         self.group.enter(|| drop(future));
         self.waker.wake();
         true
     }
 
-    /// Who came meanwhile went away again, because this one was at it; and a help may have ended in the middle.
+    /// Unlocks the task and wakes it if it is ready. Another thread may have skipped it while it was locked,
+    /// or an inline run may have ended meanwhile.
     fn let_go(&self, stage: MutexGuard<'_, Stage<F>>) {
         drop(stage);
         if self.is_ready() && !self.group.0.is_running_inline.load(SeqCst) {
@@ -253,7 +257,7 @@ where
     }
 
     fn run(self: Arc<Self>) -> bool {
-        // Out of the budget of tokio's task that helps: with none left its channels would seem empty.
+        // Bypass the calling task's tokio budget. Once that is used up, channels would appear empty.
         self.is_ready() && self.poll(|future, context| pin!(tokio::task::unconstrained(future)).poll(context))
     }
 
@@ -296,7 +300,7 @@ where
         let task = &self.0;
         task.waker.register(context.waker());
         task.poll(|future, context| future.poll(context));
-        // Where somebody else is at it, they look once more when they are done, and wake this one.
+        // If another thread holds the lock, it checks again when it is done and wakes this task.
         let stage = task.stage.try_lock();
         let ended = stage.filter(|stage| matches!(**stage, Stage::Ended(_)));
         match ended.map(|mut stage| std::mem::replace(&mut *stage, Stage::Over)) {
@@ -307,7 +311,7 @@ where
     }
 }
 
-/// Also when the runtime ends before it: the future may own what keeps the group alive.
+/// Drops the future even if the runtime shuts down first, because the future may keep the group alive.
 impl<F> Drop for Own<F>
 where
     F: Future + Send + 'static,
@@ -332,7 +336,7 @@ mod tests {
 
     type Asked = (u64, mpsc::UnboundedSender<u64>);
 
-    /// Tasks that pass on what they are asked, the last one answers.
+    /// A chain of tasks in which each forwards a message and the last one replies.
     async fn chain(tasks: &Tasks, length: usize) -> mpsc::UnboundedSender<Asked> {
         tasks
             .scope(async {
@@ -356,7 +360,7 @@ mod tests {
             .await
     }
 
-    /// On one thread: whoever else is at a task takes its answer along.
+    /// Runs on one thread, because another thread that is polling a task would deliver the reply later.
     #[tokio::test]
     async fn who_helps_has_the_answer_when_it_returns() {
         let tasks = Tasks::new();
@@ -415,7 +419,7 @@ mod tests {
             spawn(async move {
                 while let Some(until) = receiver.recv().await {
                     end_inline_run();
-                    // As a large commit does, on the thread that helps.
+                    // Like a large commit during an inline run.
                     let _ = reply.send("begun");
                     let _ = until.recv();
                     let _ = reply.send("over");

@@ -1,10 +1,11 @@
-//! Watched values for openraft, which sets some fifteen of them for each entry, nearly always unwatched.
+//! A cheap watch channel for openraft, which updates about fifteen watched values per entry, usually with no
+//! waiter.
 //!
-//! tokio's channel takes eight locks for each new value, whether anybody waits or not: 13,000 instructions of an insert's 195,000. Here a bell
-//! rings only for those who wait, and for all in turn, so that a simulation does the same each time.
+//! tokio's channel takes eight locks for each update, even without waiters. [`Sender`] notifies only if a
+//! receiver is waiting, and wakes receivers in a fixed order, so that simulations are deterministic.
 //!
-//! INVARIANT: nobody sleeps through a value: the version is counted before it is asked who waits, and who waits is counted
-//! before the version is looked at. Tested by `who_waits_hears_of_the_last_value`.
+//! INVARIANT: no update is missed. A sender increments the version before it checks for waiters, and a
+//! receiver registers as a waiter before it reads the version. Tested by `who_waits_hears_of_the_last_value`.
 
 use openraft::async_runtime::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use openraft::{OptionalSend, OptionalSync};
@@ -14,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use tokio::sync::Notify;
 
-/// See the head.
+/// The watch channel implementation for openraft's runtime.
 pub struct Watched;
 
 /// Sets the value.
@@ -80,7 +81,7 @@ impl<T> Drop for Receiver<T> {
     }
 }
 
-/// Counts one who waits.
+/// Counts a waiting receiver until it is dropped.
 struct Waits<'a>(&'a AtomicUsize);
 
 impl Drop for Waits<'_> {

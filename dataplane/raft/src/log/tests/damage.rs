@@ -1,4 +1,4 @@
-//! Damage to the files: found out, never a silent truncation of what was acknowledged.
+//! Tests that damage to the files is detected and never silently drops acknowledged entries.
 
 use super::super::{Disk, Error, frame, recovery, segment};
 use super::{append, content, entries, open, read, segments, small};

@@ -1,4 +1,4 @@
-//! Disks that fail: nothing is acknowledged that is not durable.
+//! Tests with failing and full disks: the log acknowledges only durable writes.
 
 use super::{append, content, entries, open, read, small};
 use crate::log::LocalLog;
@@ -43,7 +43,7 @@ async fn a_failed_fsync_is_reported_and_nothing_is_accepted_after_it() {
             .await
             .expect_err("refused for all groups");
     }
-    // What was acknowledged is there; of the entry whose fsync failed nobody knows; nothing later is.
+    // Acknowledged entries exist, the entry whose fsync failed may exist, and no later entry does.
     let disk = open(dir.path());
     let found = read(&mut disk.group("a"), 0..100).await;
     let all = content(&entries(1, 0..5, 10));
@@ -56,7 +56,7 @@ async fn a_full_disk_refuses_proposals_and_heals_by_itself() {
     let fault = Fault::inject("log::spare", "return", dir.path());
     let disk = open(dir.path());
     let mut log = disk.group("a");
-    // Segments are smaller than the reserve, so that the first flush finds too little room.
+    // Segments are smaller than the reserve, so the first flush already finds too little space.
     append(&mut log, entries(1, 0..1, 10)).await.expect("durable");
     until("it says that it is full", || !disk.is_writable()).await;
     assert!(!log.is_writable());
@@ -64,7 +64,7 @@ async fn a_full_disk_refuses_proposals_and_heals_by_itself() {
         .await
         .expect("what is in flight still fits");
     drop(fault);
-    // Nothing is proposed while it is full, so nothing may be needed for it to heal.
+    // Nothing is proposed while the disk is full, so recovery must not depend on a write.
     until("it is writable again", || disk.is_writable()).await;
     for i in 2..200 {
         append(&mut log, entries(1, i..i + 1, 1000))
@@ -134,7 +134,7 @@ async fn raft_waits_only_for_a_disk_that_is_far_behind() {
     more.await.expect("queued");
 }
 
-/// The job that says what is purged is behind the frame that waits for the room.
+/// The purge job is queued behind the frame that waits for disk space.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_the_log_itself_filled_heals_by_a_purge() {
     for with_waiting in [false, true] {
@@ -162,9 +162,10 @@ async fn a_disk_that_the_log_itself_filled_heals_by_a_purge() {
         until("the flusher waits for room", waits).await;
         let state = log.get_log_state().await.expect("its state");
         let newest = state.last_log_id.expect("entries").index;
-        // Also entries that have no room yet, which a snapshot of the others may have.
+        // The purge may include entries that still wait for space, because another member's snapshot can
+        // cover them.
         let purged = if with_waiting { newest } else { 190 };
-        // Nobody frees anything else.
+        // No other space is freed.
         let purge = tokio::time::timeout(Duration::from_secs(20), log.purge_durably(log_id(1, 1, purged)));
         purge.await.expect("in time").expect("durable");
         drop((log, disk));
@@ -186,7 +187,7 @@ async fn a_disk_that_the_log_itself_filled_heals_by_a_purge() {
     }
 }
 
-/// Where a whole segment does not fit, writing goes on in a smaller one, and with room again in whole ones.
+/// If a full segment does not fit, the log uses smaller ones until space is available again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_without_room_for_a_whole_segment_gets_smaller_ones() {
     const MIB: u64 = 1 << 20;
@@ -222,7 +223,7 @@ async fn a_disk_without_room_for_a_whole_segment_gets_smaller_ones() {
         read(&mut log, 0..100).await,
         content(&entries(1, 0..30, MIB as usize))
     );
-    // Whole ones are kept for the next use, smaller ones give their room back.
+    // Full-size segments are kept for reuse, and smaller ones are deleted.
     log.purge(log_id(1, 1, 29)).await.expect("purged");
     until("small segments are removed", || {
         let files = std::fs::read_dir(dir.path()).expect("a folder").flatten();
@@ -235,7 +236,7 @@ async fn a_disk_without_room_for_a_whole_segment_gets_smaller_ones() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_follower_waits_for_the_leaders_disk() {
-    // In memory, where there is such a folder: only a quick disk is written to by who appends.
+    // Use a memory file system if there is one, because inline writes need a fast disk.
     let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
     let dir = dir.expect("a folder");
     let disk = open(dir.path());
@@ -258,7 +259,7 @@ async fn no_follower_waits_for_the_leaders_disk() {
     drop(held);
     appended.await.expect("no panic").expect("queued");
     flushed.await.expect("an answer").expect("durable");
-    // Whoever has nothing else to do makes it durable before the append returns, as soon as the flusher is at rest.
+    // Once the flusher is idle, an uncontended append is durable before it returns.
     let mut next = 2;
     for (is_replicated, proposals) in [(false, 1), (true, 0)] {
         log.set_replicated(is_replicated);

@@ -1,4 +1,4 @@
-//! What the log promises, through openraft's storage trait and through damage to its files.
+//! Tests of the log's guarantees, through openraft's storage traits and by damaging its files.
 
 mod damage;
 mod faults;
@@ -109,7 +109,7 @@ async fn what_was_appended_is_read_back_before_and_after_a_restart() {
     assert_eq!(state.last_purged_log_id, None);
 }
 
-/// A quorum may have had more than this member, which was told so.
+/// The commit index from the leader may be ahead of this member's durable entries.
 #[tokio::test]
 async fn what_is_committed_is_there_after_a_crash_between_segments() {
     for (committed, expected) in [(2, Some(log_id(1, 1, 2))), (9, None)] {
@@ -287,7 +287,7 @@ async fn purged_segments_are_used_again_and_the_disk_use_stays_bounded() {
             .map(|metadata| metadata.len())
             .sum()
     };
-    // 4 MiB through segments of 64 KiB, of which at most 32 KiB are not purged: one or two, and the spares.
+    // 4 MiB through segments of 64 KiB, of which at most 32 KiB are unpurged: one or two, plus blank ones.
     for round in 0..256u64 {
         append(&mut log, entries(1, round * 16..round * 16 + 16, 1000))
             .await
@@ -311,7 +311,7 @@ async fn purged_segments_are_used_again_and_the_disk_use_stays_bounded() {
     );
 }
 
-/// What was truncated was never purged, and keeps no segment all the same.
+/// Truncated entries are never purged, but must not keep a segment alive.
 #[tokio::test]
 async fn truncated_entries_keep_no_segments_of_others() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -360,8 +360,7 @@ async fn old_frames_in_a_segment_that_is_used_again_are_not_taken() {
                 .expect("durable");
         }
     }
-    // What an earlier life of the file would have left behind the newest frame: valid frames, with higher
-    // numbers and another salt.
+    // Simulate a reused file: after the newest frame come valid frames with higher numbers and another salt.
     let (newest, old) = (&segments(dir.path())[0], &segments(other.path())[0]);
     let (mut bytes, old) = (
         std::fs::read(newest).expect("it reads"),
@@ -460,7 +459,7 @@ async fn an_append_of_many_entries_is_cut_into_frames_and_told_at_the_end() {
         assert!(flushes >= 5, "{flushes} frames of 4 MiB");
         assert_eq!(read(&mut log, 0..100).await, content(&expected));
     }
-    // Closed: an open log may free a segment between the list and the look.
+    // Close the log first, because an open log may free a segment after it was listed.
     for path in segments(dir.path()) {
         let len = std::fs::metadata(&path).expect("a segment").len();
         assert!(len <= 8 << 20, "{len} bytes");
@@ -508,7 +507,7 @@ async fn closing_writes_what_is_queued_even_if_it_needs_more_segments() {
     );
 }
 
-/// A snapshot may hold what this disk has not written yet: what is purged then gets no place among what is kept.
+/// A snapshot may cover entries that this disk has not written yet. Once purged, they must not get positions.
 #[tokio::test]
 async fn what_comes_after_entries_that_were_purged_on_their_way_to_the_disk_is_kept() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -524,7 +523,7 @@ async fn what_comes_after_entries_that_were_purged_on_their_way_to_the_disk_is_k
         let flushes = &disk.counters().flushes;
         let before = flushes.load(Relaxed);
         log.append(many, IOFlushed::noop()).await.expect("queued");
-        // Places are given out right after a flush is counted.
+        // Positions are assigned right after a flush is counted.
         let deadline = Instant::now() + Duration::from_secs(20);
         while flushes.load(Relaxed) == before && Instant::now() < deadline {
             std::hint::spin_loop();

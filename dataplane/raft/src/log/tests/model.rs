@@ -1,4 +1,4 @@
-//! Random operations against a model, reopened at random.
+//! Compares the log with an in-memory model under random operations and restarts.
 
 use super::super::{Disk, GroupLog, LocalLog, Options};
 use super::{append, content, entry, read};
@@ -22,7 +22,7 @@ struct Model {
     term: u64,
     vote: Option<Vote>,
     committed: Option<LogId>,
-    /// What went to the disk with something else.
+    /// The commit index that was written along with another record.
     committed_saved: Option<LogId>,
     purged: Option<LogId>,
 }
@@ -49,7 +49,7 @@ impl Run {
                     .entries
                     .extend(new.iter().map(|entry| (entry.index(), entry.clone())));
                 model.committed_saved = model.committed;
-                // One of them is written where it is appended, if the flusher is at rest.
+                // A single proposal is written inline if the flusher is idle.
                 let proposals = random.random_range(0..3);
                 log.proposals()
                     .store(proposals, std::sync::atomic::Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! Connections that come in, once they speak TLS.
+//! The server side of the TLS handshake on the peer port.
 
 use super::{Tls, server_name};
 use crate::peer::accept::after_handshake;
@@ -16,7 +16,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::server::{Connected, TcpIncoming};
 
-/// Those of `incoming` with a certificate that the authority signed. Strangers are dropped.
+/// Yields the connections that present a node certificate signed by the CA, and drops the others.
 pub(in crate::peer) fn accepted(
     tls: Tls,
     incoming: TcpIncoming,
@@ -40,8 +40,8 @@ pub(in crate::peer) fn accepted(
     })
 }
 
-/// INVARIANT: only who shows a certificate for the nodes' name is one: the authority may sign others' too. Tested by
-/// `a_certificate_for_another_name_is_no_nodes`.
+/// INVARIANT: only a certificate for the shared node name identifies a node, because the CA may also sign
+/// other certificates. Tested by `a_certificate_for_another_name_is_no_nodes`.
 fn is_of_node(stream: &TlsStream<TcpStream>) -> bool {
     let shown = stream.get_ref().1.peer_certificates();
     shown.and_then(<[_]>::first).is_some_and(is_for_nodes)
@@ -55,7 +55,7 @@ fn is_for_nodes(certificate: &CertificateDer<'_>) -> bool {
 /// A connection of a peer.
 pub(in crate::peer) struct Encrypted(TlsStream<TcpStream>);
 
-/// Calls say whom they are from: nothing of the connection is asked for.
+/// Each call names its sender, so no connection information is needed.
 impl Connected for Encrypted {
     type ConnectInfo = ();
 

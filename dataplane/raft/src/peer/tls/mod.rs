@@ -1,16 +1,15 @@
-//! Mutual TLS between nodes: each shows a certificate of the group's authority, and checks the other's.
+//! Mutual TLS between nodes. Each node presents a certificate from the group's CA and verifies its peer's.
 //!
-//! Certificates end, so the three files are read again every few seconds. What they say counts for the connections that are made
-//! from then on; those that stand go on. The file of the authority may hold several certificates: to change the
-//! authority, let all nodes know the old and the new one, then give each a certificate of the new one, then take
-//! the old one away.
+//! Certificates expire, so [`Tls`] reloads the CA, certificate and key files every few seconds. Changes apply
+//! only to new connections. The CA file may hold several certificates. To rotate the CA, first make all nodes
+//! trust both, then give each node a certificate from the new CA, and finally remove the old one.
 //!
-//! INVARIANT: what the other nodes would not believe does not take the place of what they do: a file that is written in part, a
-//! key of another certificate, a certificate that is over, of an authority that the file does not name, or good for one end of
-//! a connection only. Tested by `files_that_do_not_serve_change_nothing`.
+//! INVARIANT: files that other nodes would reject never replace working ones. That covers a partly written
+//! file, a mismatched key, and a certificate that has expired, comes from an unlisted CA or is valid for only
+//! one end of a connection. Tested by `files_that_do_not_serve_change_nothing`.
 //!
-//! LIMIT: a connection that stands stays, though its certificate or its authority has ended meanwhile. Whom nobody is to
-//! hear any more, because a key was lost, is cut off by starting the nodes again.
+//! LIMIT: an established connection stays open after its certificate or CA becomes invalid. To cut off a
+//! compromised key, restart the nodes.
 
 mod accept;
 #[cfg(test)]
@@ -34,11 +33,11 @@ use tokio_util::sync::CancellationToken;
 
 pub(super) use accept::accepted;
 
-/// The name that the certificates of all nodes carry. Which node one speaks with is said and checked in each call; the
-/// certificate says that it is one of them.
+/// The name in every node's certificate. The certificate proves only that the peer is a node. Each call
+/// carries the node id, which is checked separately.
 const SERVER_NAME: &str = "orion-peer";
 
-/// What is spoken over it.
+/// The ALPN protocol id.
 const HTTP2: &[u8] = b"h2";
 
 /// Certificates of this node and of the authority, as their files have them now.
@@ -51,14 +50,14 @@ struct Shared {
     failures: AtomicU64,
 }
 
-/// Where they are, as PEM.
+/// Paths of the PEM files.
 struct Files {
     authority: PathBuf,
     certificate: PathBuf,
     key: PathBuf,
 }
 
-/// What is in them.
+/// Contents of the PEM files.
 #[derive(PartialEq, Eq)]
 struct Pems {
     authority: Vec<u8>,
@@ -66,10 +65,10 @@ struct Pems {
     key: Vec<u8>,
 }
 
-/// What follows from it.
+/// The TLS configuration built from the files.
 struct Certificates {
     pems: Pems,
-    /// What others are believed by.
+    /// Verifiers for peer certificates.
     as_servers: Arc<WebPkiServerVerifier>,
     as_clients: Arc<dyn ClientCertVerifier>,
     own: Vec<CertificateDer<'static>>,
@@ -83,25 +82,26 @@ impl std::fmt::Debug for Tls {
     }
 }
 
-/// Why certificates do not serve.
+/// Why the certificates are unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A file.
+    /// A file cannot be read or parsed.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The authority's certificates do not serve.
+    /// The CA certificates are unusable.
     #[error("the authority's certificates are not usable")]
     Authority(#[from] VerifierBuilderError),
-    /// The certificate and the key do not serve.
+    /// The certificate or the key is unusable.
     #[error("the certificates or the key are not usable")]
     Unusable(#[from] rustls::Error),
-    /// Nobody would believe it.
+    /// Other nodes would reject the certificate.
     #[error("other nodes would not accept the certificate")]
     Refused(#[source] rustls::Error),
 }
 
 impl Tls {
-    /// Reads the three files. A certificate that other nodes do not accept is taken: it may be renewed.
+    /// Reads the three files. A certificate that other nodes would reject is accepted here, because it may be
+    /// renewed later.
     pub fn read(authority: &Path, certificate: &Path, key: &Path) -> Result<Tls, TlsError> {
         let files = Files {
             authority: authority.to_owned(),
@@ -128,7 +128,7 @@ impl Tls {
         certificates::follow("peers", move || self.reload(), stop).await;
     }
 
-    /// Takes what the files say now; true if it is something else than before.
+    /// Reloads the files and returns true if they changed.
     fn reload(&self) -> Result<bool, TlsError> {
         let outcome = self.renew();
         if outcome.is_err() {
@@ -139,7 +139,7 @@ impl Tls {
 
     fn renew(&self) -> Result<bool, TlsError> {
         let pems = self.0.files.read()?;
-        // Also of the one that is in use: connections that stand do not notice its end.
+        // Check an unchanged certificate too, because established connections do not notice its expiry.
         certificates::check_time(&self.0.files.certificate, &pems.certificate)?;
         if pems == self.0.current.load().pems {
             return Ok(false);
@@ -150,12 +150,12 @@ impl Tls {
         Ok(true)
     }
 
-    /// How long this node's certificate is still good; zero when it is over or does not say.
+    /// Time until this node's certificate expires. Zero if it has expired or its expiry is unknown.
     pub fn ends_in(&self) -> Duration {
         certificates::ends_in(&self.0.current.load().own).unwrap_or_default()
     }
 
-    /// How often the files were read and did not serve.
+    /// Number of failed reloads.
     pub fn failures(&self) -> u64 {
         self.0.failures.load(Ordering::Relaxed)
     }
@@ -201,7 +201,8 @@ impl Files {
             .with_client_auth_cert(own.clone(), key)?;
         server.alpn_protocols = vec![HTTP2.to_vec()];
         client.alpn_protocols = vec![HTTP2.to_vec()];
-        // A session that is resumed shows no certificate, and would outlive its own. Tested by `each_connection_shows_its_certificate`.
+        // A resumed session presents no certificate and could outlive its expiry. Tested by
+        // `each_connection_shows_its_certificate`.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
         client.resumption = Resumption::disabled();
@@ -217,7 +218,7 @@ impl Files {
 }
 
 impl Certificates {
-    /// What every other node with the same authority does with the certificate, at either end of a connection.
+    /// Verifies this node's certificate as its peers would, both as a server and as a client.
     fn check(&self) -> Result<(), TlsError> {
         let Some((own, intermediates)) = self.own.split_first() else {
             return Ok(());

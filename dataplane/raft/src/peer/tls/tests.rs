@@ -1,4 +1,4 @@
-//! Files that change while they are followed, and handshakes.
+//! Tests of certificate reloading and TLS handshakes.
 
 use super::{Tls, accepted, server_name};
 use crate::peer::tests::certificates;
@@ -111,7 +111,7 @@ async fn each_connection_shows_its_certificate() {
 async fn handshakes_are_left_to_their_own_threads() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("its address");
-    // Nobody runs it: what it is given stays there.
+    // This runtime is never driven, so its tasks stay pending.
     let aside = Builder::new_current_thread().build().expect("a runtime");
     let dir = tempfile::tempdir().expect("a folder");
     let tls = certificates(dir.path(), "node");

@@ -1,11 +1,11 @@
-//! Nodes that meet: who they are, who is in a group, how one gets in.
+//! Messages for discovery and joining a group, and for the read-index and object-store checks.
 
 use orion_api::admin::{Role, Topology};
 
 /// A greeting. Answered by every node, also by one that has no group yet.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Hello {
-    /// The newest that the caller speaks: its [`PROTOCOL`](super::PROTOCOL).
+    /// The newest protocol version that the caller supports ([`PROTOCOL`](super::PROTOCOL)).
     #[prost(uint32, tag = "1")]
     pub protocol: u32,
     /// The caller's id.
@@ -31,7 +31,8 @@ impl Hello {
         (self.oldest_protocol, self.protocol)
     }
 
-    /// Says what to do unless it speaks one of another node's protocols.
+    /// Returns an error with upgrade advice unless this node supports one of the other node's protocol
+    /// versions.
     pub(crate) fn check_speaks(&self, (oldest, newest): (u32, u32)) -> Result<(), String> {
         if self.oldest_protocol <= newest && oldest <= self.protocol {
             return Ok(());
@@ -43,10 +44,10 @@ impl Hello {
     }
 }
 
-/// Who the called node is, and what it knows.
+/// The response to a [`Hello`]: the identity of the called node and its groups.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Known {
-    /// The same as the caller said of itself.
+    /// The called node's own greeting.
     #[prost(message, optional, tag = "1")]
     pub own: Option<Hello>,
     /// The groups that it is a member of.
@@ -66,7 +67,7 @@ pub struct KnownGroup {
     /// Its members.
     #[prost(message, repeated, tag = "3")]
     pub members: Vec<KnownMember>,
-    /// Which life of its log.
+    /// The incarnation of the group.
     #[prost(uint64, tag = "4")]
     pub incarnation: u64,
     // Tag 5 was used.
@@ -89,7 +90,8 @@ pub struct KnownMember {
     pub votes: bool,
 }
 
-/// A node wants to be a member. May be repeated until it is one; also how a member says that it has moved.
+/// A request to join a group. It may be repeated until it succeeds. Members also use it to report a new
+/// address.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Join {
     /// Its id.
@@ -98,14 +100,14 @@ pub struct Join {
     /// Where its peers reach it.
     #[prost(string, tag = "2")]
     pub address: String,
-    /// It wants to vote once it has caught up; else it is a read replica. Counts only at the first time: what a
-    /// member is the group says.
+    /// Whether the node wants to vote once it has caught up. It applies only to the first join; afterwards
+    /// the membership decides the role.
     #[prost(bool, tag = "3")]
     pub votes: bool,
     /// The newest log format that it can read.
     #[prost(uint32, tag = "4")]
     pub format_level: u32,
-    /// Who began the group, by the caller's object store, if it has looked.
+    /// The node that founded the group according to the caller's object store, if the caller has checked.
     #[prost(fixed64, optional, tag = "5")]
     pub founder: Option<u64>,
     /// If it does not vote, it is a learner and not a read replica.
@@ -142,13 +144,13 @@ impl Join {
     }
 }
 
-/// What became of a [`Join`].
+/// The response to a [`Join`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Joined {
-    /// It is what it wants to be, at this address.
+    /// The node is a member with the requested role and address.
     #[prost(bool, tag = "1")]
     pub done: bool,
-    /// Where it stands, for the log of the one who asks.
+    /// A progress description for the caller's log.
     #[prost(string, tag = "2")]
     pub detail: String,
 }
@@ -156,12 +158,12 @@ pub struct Joined {
 /// A follower wants to answer strong reads.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct ReadIndex {
-    /// By a round to a quorum, also where the leader's lease holds.
+    /// Confirm leadership with a quorum even if the lease holds.
     #[prost(bool, tag = "1")]
     pub by_quorum: bool,
 }
 
-/// Whoever has applied this has everything that was acknowledged before the question was asked.
+/// The response to a [`ReadIndex`]. Applying this index covers every write acknowledged before the request.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct ReadAt {
     /// Index in the group's log.
@@ -179,7 +181,7 @@ pub struct Stored {
     /// It has just written an object.
     #[prost(bool, tag = "1")]
     pub works: bool,
-    /// Of the node's page cache.
+    /// Size of the node's page cache.
     #[prost(uint64, tag = "2")]
     pub cached_bytes: u64,
 }

@@ -1,5 +1,4 @@
-//! A client's request on its way to the node that can answer it, and the reply on its way back: a head, then
-//! chunks of the body.
+//! Messages for forwarded client requests and their replies. Each is sent as a head followed by body chunks.
 
 use bytes::Bytes;
 
@@ -40,7 +39,7 @@ pub(crate) struct RequestHead {
     /// As the client wrote it: mostly path and query.
     #[prost(string, tag = "2")]
     pub(crate) uri: String,
-    /// Headers that mean something there.
+    /// The end-to-end headers.
     #[prost(message, repeated, tag = "3")]
     pub(crate) headers: Vec<Header>,
 }
@@ -65,7 +64,7 @@ pub(crate) struct ReplyHead {
     /// Headers for the client.
     #[prost(message, repeated, tag = "2")]
     pub(crate) headers: Vec<Header>,
-    /// It is an error, nothing was done, and whoever leads by now may do it.
+    /// The reply is an error and nothing was applied, so the request may be sent to the current leader.
     #[prost(bool, tag = "3")]
     pub(crate) not_done: bool,
 }

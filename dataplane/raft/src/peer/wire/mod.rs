@@ -1,8 +1,8 @@
-//! What travels between nodes, as protobuf.
+//! The protobuf messages that nodes exchange.
 //!
-//! Who a call is from, for and about stands in its metadata ([`FROM`], [`TO`], [`GROUP`]), not in every message of a stream.
-//! Fields are only ever added; what a release does not know it ignores. What changes the meaning of the rest needs a new
-//! [`PROTOCOL`].
+//! The sender, recipient and group of a call are in its metadata ([`FROM`], [`TO`], [`GROUP`]), so a stream
+//! does not repeat them in every message. Fields are only ever added, and unknown fields are ignored. A
+//! change to the meaning of existing fields needs a new [`PROTOCOL`].
 
 mod discovery;
 mod forward;
@@ -17,21 +17,21 @@ pub(crate) use raft::{
     Append, Appended, Malformed, SnapshotPart, SnapshotTaken, Transfer, Transferred, Voted,
 };
 
-/// The newest protocol that this release speaks. Two nodes use the newest that both speak; without one they refuse each other by
-/// name.
+/// The newest protocol version that this release supports. Two nodes use the newest common version. If there
+/// is none, they reject each other with an error that names the versions.
 pub(crate) const PROTOCOL: u32 = 1;
 
-/// The oldest that it speaks still: a release goes on with the one of the release before, or a group could not be replaced node by
-/// node.
+/// The oldest supported protocol version. Each release must support its predecessor's, to allow rolling
+/// upgrades.
 pub(crate) const OLDEST_PROTOCOL: u32 = 1;
 
 /// Metadata: node id of the caller, 16 hexadecimal digits.
 pub(crate) const FROM: &str = "orion-from";
-/// Metadata: node id of the node that is meant, 16 hexadecimal digits. Whoever is another one refuses.
+/// Metadata: node id of the recipient, 16 hexadecimal digits. Any other node rejects the call.
 pub(crate) const TO: &str = "orion-to";
 /// Metadata: name of the group that the call is about.
 pub(crate) const GROUP: &str = "orion-group";
-/// Metadata: which life of that group, as a decimal number. Members of different ones refuse each other.
+/// Metadata: incarnation of the group, in decimal. Members of different incarnations reject each other.
 pub(crate) const INCARNATION: &str = "orion-incarnation";
-/// Metadata: the oldest and the newest protocol that the caller speaks, as `1-2`. A caller that does not say speaks 1.
+/// Metadata: the caller's oldest and newest protocol version, as `1-2`. If it is absent, the version is 1.
 pub(crate) const PROTOCOLS: &str = "orion-protocols";

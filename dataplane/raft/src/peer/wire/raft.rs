@@ -1,4 +1,4 @@
-//! Raft's own calls, and how they become openraft's.
+//! Raft's protobuf messages, and their conversions to and from openraft's types.
 
 use crate::log::{LogIdMessage, VoteMessage, membership_from_bytes, membership_to_bytes};
 use crate::raft::{Entry, LogId, Types, Vote};
@@ -12,7 +12,7 @@ use openraft::raft::{
 use orion_core::entry::Proposal;
 use xxhash_rust::xxh3::Xxh3;
 
-/// A message that makes no sense: it was damaged on its way, or it is of a release that is too new.
+/// A message that cannot be decoded, because it was damaged in transit or comes from a newer release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the {0} of a peer makes no sense")]
 pub struct Malformed(pub &'static str);
@@ -147,10 +147,10 @@ impl TryFrom<Append> for AppendEntriesRequest<Types> {
 pub struct Appended {
     #[prost(oneof = "Outcome", tags = "1, 2, 3, 4")]
     outcome: Option<Outcome>,
-    /// Nobody there waits to learn what is committed (`peer/notices.rs`).
+    /// The member tolerates delayed commit notices (`peer/notices.rs`).
     #[prost(bool, tag = "5")]
     pub(crate) is_patient: bool,
-    /// Its log cannot grow. Said to heartbeats.
+    /// The member's log cannot grow. Set only in heartbeat responses.
     #[prost(bool, tag = "6")]
     pub(crate) is_full: bool,
 }
@@ -187,7 +187,8 @@ impl From<AppendResult<Types>> for Appended {
 }
 
 impl Appended {
-    /// What it means. To a heartbeat earlier releases answer that nothing was to be appended, whatever it came `after`.
+    /// Converts the response. Earlier releases reply `Nothing` to every heartbeat, so that outcome maps to
+    /// `after`.
     pub(crate) fn result(self, after: Option<LogId>) -> Result<AppendResult<Types>, Malformed> {
         Ok(match self.outcome.ok_or(Malformed("answer to an append"))? {
             Outcome::Durable(id) => Ok(Some(id.into())),
@@ -213,21 +214,22 @@ pub struct Ballot {
     vote: Option<VoteMessage>,
     #[prost(message, optional, tag = "2")]
     last: Option<LogIdMessage>,
-    /// A leader asked for this election. For earlier releases, which do not ask which one.
+    /// A leader requested this election. Kept for earlier releases, which do not read `transfer_from`.
     #[prost(bool, tag = "3")]
     transfer: bool,
     /// It only wants to know whether it would get the vote.
     #[prost(bool, tag = "4")]
     pub pre: bool,
-    /// The leader that asked for this election.
+    /// The leader that requested this election.
     ///
-    /// INVARIANT: only its own followers are free to vote: a ballot that comes late must not end the lease of a newer leader. Tested by
-    /// `a_late_ballot_of_a_hand_over_ends_no_newer_lease`.
+    /// INVARIANT: only that leader's followers are released to vote, so a late ballot cannot end the lease of
+    /// a newer leader. Tested by `a_late_ballot_of_a_hand_over_ends_no_newer_lease`.
     #[prost(message, optional, tag = "5")]
     transfer_from: Option<VoteMessage>,
 }
 
 impl Ballot {
+    /// Encodes a vote request, or a pre-vote request if `pre` is set.
     pub fn new(request: &VoteRequest<Types>, pre: bool) -> Ballot {
         Ballot {
             vote: Some((&request.vote).into()),
@@ -317,10 +319,10 @@ impl TryFrom<Transfer> for TransferLeaderRequest<Types> {
 /// The answer to a [`Transfer`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Transferred {
-    /// The leader that asked is not the leader any more, but this.
+    /// The member's current vote, if the sender is no longer its leader.
     #[prost(message, optional, tag = "1")]
     changed: Option<VoteMessage>,
-    /// The log is not durable as far as needed, but up to here; absent with `short` unset if all is well.
+    /// The last durable entry, if the log is not flushed far enough (`short`). Absent on success.
     #[prost(message, optional, tag = "2")]
     durable: Option<LogIdMessage>,
     #[prost(bool, tag = "3")]
