@@ -23,12 +23,12 @@ fn main() {
     let service = Service::builder()
         .name("Peer")
         .package("orion.peer.v1")
-        .comment("What the nodes of a group ask each other.")
+        .comment("RPCs between the nodes of a group.")
         .method(
             method(
                 "hello",
                 "Hello",
-                "Who are you, and what do you know?",
+                "Exchanges node identities and known groups.",
                 "Hello",
                 "Known",
             )
@@ -38,7 +38,7 @@ fn main() {
             method(
                 "append",
                 "Append",
-                "Entries, one request after the other, answered in order.",
+                "Streams entries. Responses are in request order.",
                 "Append",
                 "Appended",
             )
@@ -50,18 +50,18 @@ fn main() {
             method(
                 "heartbeat",
                 "Heartbeat",
-                "A single append, past all others.",
+                "Sends one append that bypasses the entry stream.",
                 "Append",
                 "Appended",
             )
             .build(),
         )
-        .method(method("vote", "Vote", "May I lead?", "Ballot", "Voted").build())
+        .method(method("vote", "Vote", "Requests a vote.", "Ballot", "Voted").build())
         .method(
             method(
                 "transfer",
                 "Transfer",
-                "Lead in my place.",
+                "Transfers leadership.",
                 "Transfer",
                 "Transferred",
             )
@@ -71,7 +71,7 @@ fn main() {
             method(
                 "snapshot",
                 "Snapshot",
-                "A local snapshot, in parts.",
+                "Streams a local snapshot.",
                 "SnapshotPart",
                 "SnapshotTaken",
             )
@@ -82,7 +82,7 @@ fn main() {
             method(
                 "read_index",
                 "ReadIndex",
-                "Up to where must a strong read wait?",
+                "Returns the index that a strong read must wait for.",
                 "ReadIndex",
                 "ReadAt",
             )
@@ -92,18 +92,18 @@ fn main() {
             method(
                 "try_store",
                 "TryStore",
-                "Can you write to the object store?",
+                "Checks that the peer can write to the object store.",
                 "TryStore",
                 "Stored",
             )
             .build(),
         )
-        .method(method("join", "Join", "Take me in as a member.", "Join", "Joined").build())
+        .method(method("join", "Join", "Requests membership.", "Join", "Joined").build())
         .method(
             method(
                 "forward",
                 "Forward",
-                "A client's request, for the node that can answer it.",
+                "Forwards a client request to the node that can serve it.",
                 "Part",
                 "Part",
             )

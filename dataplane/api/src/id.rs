@@ -110,7 +110,7 @@ pub struct NodeId(pub u64);
 
 /// The text is not a valid node id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no node id: it has 16 hexadecimal digits")]
+#[error("{0:?} is not a node id: expected 16 hexadecimal digits")]
 pub struct InvalidNodeId(String);
 
 impl std::str::FromStr for NodeId {
@@ -145,7 +145,7 @@ impl fmt::Display for NodeId {
 /// The text is not a valid database or group name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{what} name {name:?} must be 1 to {max} of a-z, 0-9, '-', '_' and '.', and begin with a letter or digit"
+    "{what} name {name:?} must be 1 to {max} characters of a-z, 0-9, '-', '_' and '.', and begin with a letter or digit"
 )]
 pub struct InvalidName {
     what: &'static str,

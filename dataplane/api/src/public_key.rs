@@ -26,7 +26,7 @@ const SMALL_ORDER: [&str; 7] = [
 /// The text is not a valid public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "not an Ed25519 public key: neither PEM nor url-safe base64 of 32 bytes, or a point of small order, for which anybody can sign"
+    "not an Ed25519 public key: expected PEM or URL-safe base64 of 32 bytes; small-order points are rejected because anyone can sign for them"
 )]
 pub struct InvalidPublicKey;
 

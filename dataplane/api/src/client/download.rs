@@ -70,19 +70,19 @@ impl Downloads {
 #[non_exhaustive]
 pub enum DownloadError {
     /// The URL is not under an allowed prefix.
-    #[error("nothing is read from there")]
+    #[error("the URL is not under an allowed prefix")]
     NotAllowed,
     /// The URL cannot be parsed.
-    #[error("this is no URL: {0}")]
+    #[error("invalid URL: {0}")]
     Url(url::ParseError),
     /// The remote server returned an error status.
-    #[error("its server answers {0}")]
+    #[error("the remote server returned {0}")]
     Refused(StatusCode),
     /// It is not UTF-8.
-    #[error("what lies there is not UTF-8")]
+    #[error("the file is not UTF-8")]
     NoText,
     /// The download failed, timed out or exceeded the size limit.
-    #[error("nobody answers within {} s, or with more than {} MiB", DOWNLOAD.as_secs(), FILE_BYTES_MAX >> 20)]
+    #[error("the download failed, took more than {} s or exceeded {} MiB", DOWNLOAD.as_secs(), FILE_BYTES_MAX >> 20)]
     Lost,
 }
 

@@ -49,13 +49,13 @@ pub enum Error {
     #[error(transparent)]
     Statement(#[from] hrana::Error),
     /// An earlier error has ended the stream; nothing was sent.
-    #[error("the stream was lost with an earlier error, and its transaction with it; begin anew")]
+    #[error("the stream and its transaction were lost after an earlier error; start a new transaction")]
     StreamLost,
     /// The response could not be written to its destination.
-    #[error("what the server sends cannot be written")]
+    #[error("cannot write the downloaded data")]
     Write(#[source] std::io::Error),
     /// The response violates the protocol.
-    #[error("the server does not speak this protocol: {0}")]
+    #[error("protocol error: {0}")]
     Protocol(String),
 }
 
@@ -110,7 +110,7 @@ impl Error {
                 code: None,
                 message: status
                     .canonical_reason()
-                    .unwrap_or("the server refuses")
+                    .unwrap_or("the server rejected the request")
                     .to_owned(),
             },
         }

@@ -86,7 +86,7 @@ impl Client {
             None => None,
             Some(token) => {
                 let mut value = HeaderValue::try_from(format!("Bearer {token}"))
-                    .map_err(|_| invalid("the token holds characters that no token has".into()))?;
+                    .map_err(|_| invalid("the token contains invalid characters".into()))?;
                 value.set_sensitive(true);
                 Some(value)
             }
@@ -143,7 +143,7 @@ impl Client {
         let body = self
             .send(Method::GET, url, HeaderMap::new(), Bytes::new())
             .await?;
-        String::from_utf8(body.into()).map_err(|_| Error::Protocol("the page is not UTF-8".into()))
+        String::from_utf8(body.into()).map_err(|_| Error::Protocol("the response is not UTF-8".into()))
     }
 
     async fn json<T: DeserializeOwned>(
@@ -269,9 +269,9 @@ fn parse_url(url: &str) -> Result<url::Url, Error> {
     let parsed = url::Url::parse(url).map_err(|error| invalid(error.to_string()))?;
     match parsed.scheme() {
         "http" | "https" if parsed.has_host() => Ok(parsed),
-        "http" | "https" => Err(invalid("it names no host".into())),
+        "http" | "https" => Err(invalid("it has no host".into())),
         other => Err(invalid(format!(
-            "only http:// and https:// are spoken here, not {other}://"
+            "only http:// and https:// are supported, not {other}://"
         ))),
     }
 }

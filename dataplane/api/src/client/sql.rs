@@ -40,7 +40,7 @@ impl SqlOptions {
         for (name, value) in fields {
             if let Some(value) = value {
                 let value = HeaderValue::try_from(value)
-                    .map_err(|_| Error::Protocol(format!("{name} cannot hold {value:?}")))?;
+                    .map_err(|_| Error::Protocol(format!("invalid value {value:?} for header {name}")))?;
                 headers.insert(HeaderName::from_static(name), value);
             }
         }
@@ -140,5 +140,5 @@ pub(super) fn first(results: Vec<Outcome>) -> Result<Response, Error> {
 }
 
 pub(super) fn unexpected(response: &Response) -> Error {
-    Error::Protocol(format!("a result of another type: {response:?}"))
+    Error::Protocol(format!("unexpected result type: {response:?}"))
 }

@@ -22,8 +22,8 @@ impl Trust {
         let more: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
         match more {
             Ok(more) if !more.is_empty() => Ok(Trust { more, only: None }),
-            Ok(_) => Err(Error::Protocol("it holds no certificate in PEM".into())),
-            Err(error) => Err(Error::Protocol(format!("it is not PEM: {error}"))),
+            Ok(_) => Err(Error::Protocol("no certificate in PEM format was found".into())),
+            Err(error) => Err(Error::Protocol(format!("invalid PEM: {error}"))),
         }
     }
 

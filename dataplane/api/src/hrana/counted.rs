@@ -55,7 +55,7 @@ fn count<E: Error>() -> Result<(), E> {
     let Some(left) = LEFT.get() else { return Ok(()) };
     let left = left.checked_sub(1).ok_or_else(|| {
         E::custom(format_args!(
-            "more than {REQUESTS_MAX} requests and steps, the most that one body may have: send them in several"
+            "the body has more than {REQUESTS_MAX} requests and steps; split it into several HTTP requests"
         ))
     })?;
     LEFT.set(Some(left));

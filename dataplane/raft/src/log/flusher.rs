@@ -94,7 +94,7 @@ pub(super) struct SubmissionQueue {
 
 impl std::fmt::Debug for SubmissionQueue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Desk")
+        f.debug_struct("SubmissionQueue")
             .field("queued", &self.queued)
             .finish_non_exhaustive()
     }
@@ -259,7 +259,7 @@ impl Flusher {
         let lacks_metas = self.end == HEADER as u64 && !self.metas.is_empty();
         if lacks_metas && let Err(error) = self.write_metas(self.metas_frame()) {
             self.core.poisoned.store(true, Ordering::Relaxed);
-            tracing::error!(error = %error_chain::text(&error), "the log's disk failed at the start");
+            tracing::error!(error = %error_chain::text(&error), "the log's disk failed during startup");
         }
     }
 
@@ -350,7 +350,7 @@ impl Flusher {
             // INVARIANT: after a failed write or fdatasync the state of the disk is unknown, and a later
             // successful fdatasync proves nothing. The log accepts no more writes.
             if !self.core.poisoned.swap(true, Ordering::Relaxed) {
-                tracing::error!(error = %error_chain::text(error), "the log's disk failed: this node accepts no more writes until it is started again");
+                tracing::error!(error = %error_chain::text(error), "the log's disk failed: this node accepts no more writes until it is restarted");
             }
         }
         self.frame.clear();
@@ -529,7 +529,7 @@ impl Flusher {
         if self.left() >= mark.len() as u64
             && let Err(error) = segment.file.write_all_at(&mark, self.end)
         {
-            tracing::warn!(path = %segment.path.display(), %error, "a log segment does not say that there is a next one");
+            tracing::warn!(path = %segment.path.display(), %error, "cannot write the continuation mark of a log segment");
         }
     }
 
@@ -620,7 +620,7 @@ impl Flusher {
                 // CRASH: each removal is durable before the next one. If only the older segment reappeared,
                 // recovery would report the gap as corruption.
                 if let Err(error) = super::segment::sync_parent(&segment.path) {
-                    tracing::warn!(%error, "purged segments of the log stay until its next write");
+                    tracing::warn!(%error, "cannot sync the log directory; purged segments are kept until the next write");
                     return;
                 }
             }
@@ -644,7 +644,7 @@ fn retry_while_disk_full<T>(core: &Core, mut attempt: impl FnMut() -> Result<T, 
         match attempt() {
             Err(Error::Full(path)) if !core.closing.load(Ordering::Relaxed) => {
                 if !core.waits_for_space.swap(true, Ordering::Relaxed) {
-                    tracing::error!(path = %path.display(), "the disk is full: what is in flight waits for room");
+                    tracing::error!(path = %path.display(), "the disk is full: in-flight writes are waiting for free space");
                 }
                 // This may be a request thread, so release its other tasks before blocking.
                 end_inline_run();

@@ -54,8 +54,10 @@ pub(super) async fn watch(core: Arc<Core>, submissions: Arc<SubmissionQueue>) {
         );
         core.hang.check(core.counters.flushes.load(Relaxed), is_writing);
         match (hung, core.hang.is_on()) {
-            (false, true) => tracing::error!("the log's disk hangs: a write has not ended within {HANG:?}"),
-            (true, false) => tracing::info!("the log's disk answers again"),
+            (false, true) => {
+                tracing::error!("the log's disk hangs: a write has not completed within {HANG:?}")
+            }
+            (true, false) => tracing::info!("the log's disk is responding again"),
             _ => {}
         }
     }

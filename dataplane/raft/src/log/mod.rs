@@ -84,7 +84,7 @@ pub use stored::{
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The file system failed.
-    #[error("{what} {path}")]
+    #[error("cannot {what} {path}")]
     Io {
         /// The operation that failed.
         what: &'static str,
@@ -95,7 +95,7 @@ pub enum Error {
         source: std::io::Error,
     },
     /// Another process holds the directory.
-    #[error("{0} is in use by another process: every data directory belongs to one server")]
+    #[error("{0} is in use by another process: each server needs its own data directory")]
     Locked(PathBuf),
     /// A segment is damaged or missing.
     #[error(
@@ -120,7 +120,7 @@ pub enum Error {
         detail: String,
     },
     /// The segment was written by a newer release.
-    #[error("{path} has log format {format}, which this release does not know")]
+    #[error("{path} has log format {format}, which this release does not support")]
     UnknownFormat {
         /// The segment.
         path: PathBuf,
@@ -130,14 +130,14 @@ pub enum Error {
     /// A log that must exist is missing. Starting with an empty one would forget votes and acknowledged
     /// entries.
     #[error(
-        "the log in {0} is gone: bring it back (is a file system not mounted?), or begin anew with an empty data directory, in which only `objects` may stay, if that is the object store; a group that has no other member comes back by `orion recover`"
+        "the log in {0} is missing: restore it (check that its file system is mounted), or start with an empty data directory, keeping only `objects` if that is the object store; if the group has no other member, restore it with `orion recover`"
     )]
     Missing(PathBuf),
     /// The disk is full. No acknowledged data is affected.
     #[error("the disk is full: {0}")]
     Full(PathBuf),
     /// The segment size is out of range. Offsets have 32 bits, and a segment must fit a frame.
-    #[error("log segments of {0} bytes: they must have at least 4 KiB and at most 1 GiB")]
+    #[error("invalid log segment size of {0} bytes: it must be at least 4 KiB and at most 1 GiB")]
     SegmentBytes(u64),
     /// A write failed before: nothing more is accepted until the node is started again.
     #[error("the log is closed after a failed write")]

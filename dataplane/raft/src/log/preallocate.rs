@@ -79,7 +79,7 @@ struct Blank {
 impl Blank {
     fn delete(self) {
         if let Err(error) = segment::empty(&self.path) {
-            tracing::debug!(error = %error_chain::text(&error), "a log segment is deleted at once");
+            tracing::debug!(error = %error_chain::text(&error), "cannot shrink a log segment gradually; deleting it in one step");
         }
         remove(&self.path);
     }
@@ -87,7 +87,7 @@ impl Blank {
 
 fn remove(path: &Path) {
     if let Err(error) = std::fs::remove_file(path) {
-        tracing::warn!(path = %path.display(), %error, "a log segment that is not needed any more stays");
+        tracing::warn!(path = %path.display(), %error, "cannot delete an unused log segment");
     }
 }
 
@@ -276,7 +276,7 @@ impl Preallocator {
                     if blank.len < self.len {
                         tracing::warn!(
                             bytes = blank.len,
-                            "the disk has no room for a whole log segment: this one is smaller"
+                            "not enough disk space for a full log segment; allocated a smaller one"
                         );
                     }
                     state.ready.push_back(blank);
@@ -286,7 +286,7 @@ impl Preallocator {
                 Err(_) if !state.ready.is_empty() => {}
                 Err(error) => {
                     if !state.failed {
-                        tracing::error!(error = %error_chain::text(&error), "the next log segment cannot be made: writes are refused until it can");
+                        tracing::error!(error = %error_chain::text(&error), "cannot allocate the next log segment: writes are refused until allocation succeeds");
                     }
                     state.failed = true;
                 }

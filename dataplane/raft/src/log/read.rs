@@ -18,7 +18,7 @@ pub(super) fn entries(core: &Core, group: u32, places: &[(u64, Position)]) -> Re
         let ((index, first), (_, last)) = (run[0], run[run.len() - 1]);
         let lost = |detail: String| Error::CorruptEntry { group, index, detail };
         let file = core.files.lock().get(&first.segment).cloned();
-        let file = file.ok_or_else(|| lost(format!("segment {:016x} is gone", first.segment)))?;
+        let file = file.ok_or_else(|| lost(format!("segment {:016x} is missing", first.segment)))?;
         buffer.resize((last.offset - first.offset + last.len) as usize, 0);
         let read = file.read_exact_at(&mut buffer, u64::from(first.offset));
         read.map_err(|error| lost(error.to_string()))?;

@@ -199,7 +199,7 @@ impl Recovered {
                 && frames == 0
                 && let Some(before) = self.segments.back()
             {
-                let detail = "an invalid frame, and valid ones in the next segment";
+                let detail = "an invalid frame is followed by valid frames in the next segment";
                 return Err(corrupt(before, self.end as usize, detail));
             }
             if frame.number != self.next_frame {
@@ -222,7 +222,11 @@ impl Recovered {
             ));
         }
         if !is_last && frames == 0 {
-            return Err(corrupt(segment, at, "a segment before the last holds nothing"));
+            return Err(corrupt(
+                segment,
+                at,
+                "the segment is empty but is not the last one",
+            ));
         }
         if is_last
             && bytes
@@ -282,7 +286,7 @@ impl Recovered {
                 return Err(corrupt(
                     segment,
                     offset,
-                    "a record that does not follow from those before it",
+                    "a record is inconsistent with the preceding records",
                 ));
             }
             if record.kind == Kind::Meta {

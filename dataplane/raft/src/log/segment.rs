@@ -118,7 +118,9 @@ impl Segment {
         // Tested by `a_segment_that_was_cut_is_corruption`.
         let whole = u32_at(&bytes, 12);
         if len < u64::from(whole) {
-            return Err(corrupt(&format!("it has {len} of its {whole} bytes")));
+            return Err(corrupt(&format!(
+                "the file is truncated to {len} of its {whole} bytes"
+            )));
         }
         let (sequence, salt) = (u64_at(&bytes, 16), u64_at(&bytes, 24));
         if path.file_name() != Some(file_name(sequence).as_ref()) {

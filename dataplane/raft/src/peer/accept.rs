@@ -54,7 +54,7 @@ fn with_pauses<T>(incoming: impl Stream<Item = io::Result<T>>) -> impl Stream<It
             .err()
             .filter(|error| !is_of_the_connection(error));
         if let Some(error) = failure.filter(|_| !has_failed) {
-            tracing::warn!(%error, "no connection of a peer can be taken for now");
+            tracing::warn!(%error, "cannot accept peer connections; retrying");
         }
         has_failed = failure.is_some();
         async move {

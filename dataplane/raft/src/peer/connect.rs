@@ -87,7 +87,7 @@ impl Caller {
             let (caller, failed) = (caller.clone(), Arc::clone(&failed));
             async move {
                 if failed.lock().is_some_and(|at| at.elapsed() < REMEMBERED) {
-                    return Err("no connection was made a moment ago".into());
+                    return Err("a connection attempt has just failed".into());
                 }
                 let began = Instant::now();
                 // Apply the timeout here, because tonic's own timeout error does not show that nothing was

@@ -113,7 +113,7 @@ fn slices(mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
 }
 
 fn malformed() -> Status {
-    Status::invalid_argument("a forwarded request or its reply makes no sense")
+    Status::invalid_argument("malformed forwarded request or reply")
 }
 
 /// Forwards a request over `link` and returns the reply.
@@ -153,13 +153,13 @@ pub async fn forward_request(link: &Link, request: Request<Body>) -> Result<Resp
     let mut reply = answer.map_err(failed)?.into_inner();
     let first = reply.message().await.map_err(|status| broken(status.message()))?;
     let Some(part::Kind::Reply(head)) = first.and_then(|part| part.kind) else {
-        return Err(broken("the reply has no head"));
+        return Err(broken("the reply has no headers"));
     };
     let status = u16::try_from(head.status)
         .ok()
         .and_then(|status| StatusCode::from_u16(status).ok());
     let (Some(status), Some(map)) = (status, header_map(head.headers)) else {
-        return Err(broken("the reply's head makes no sense"));
+        return Err(broken("the reply has a malformed status or headers"));
     };
     let mut response = Response::new(Body::from_stream(chunks(reply)));
     *response.status_mut() = status;

@@ -109,11 +109,11 @@ impl Links {
         }
         match self.link(Some(node), address) {
             Ok(link) => {
-                tracing::info!(peer = %node, address, "a peer is here");
+                tracing::info!(peer = %node, address, "learned a peer's address");
                 place.link = Some(Arc::new(link));
             }
             Err(error) => {
-                tracing::warn!(peer = %node, address, %error, "the address of a peer is not usable")
+                tracing::warn!(peer = %node, address, %error, "invalid peer address")
             }
         }
     }
@@ -167,9 +167,9 @@ impl Links {
         let own = known
             .own
             .as_ref()
-            .ok_or_else(|| call("it does not say who it is".into()))?;
+            .ok_or_else(|| call("the peer did not identify itself".into()))?;
         let speaks = self.own.check_speaks(own.protocols());
-        speaks.map_err(|why| call(format!("it is of release {}; {why}", own.release)))?;
+        speaks.map_err(|why| call(format!("the peer runs release {}; {why}", own.release)))?;
         self.learn_from_itself(NodeId(own.node), &own.address);
         Ok(known)
     }

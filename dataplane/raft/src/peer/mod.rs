@@ -124,11 +124,11 @@ pub enum Error {
         source: std::io::Error,
     },
     /// The certificates are unusable.
-    #[error("the certificates for peers")]
+    #[error("cannot load the peer certificates")]
     Tls(#[from] TlsError),
     /// The peer is reachable, but one side does not trust the other.
     #[error(
-        "no TLS with {address}: {why}; all members have certificates of one authority in cluster.tls, or none has"
+        "TLS handshake with {address} failed: {why}; set cluster.tls with certificates from the same CA on all members, or on none"
     )]
     Handshake {
         /// The address of the peer.
@@ -216,7 +216,7 @@ impl Peers {
         if let Err(error) = served {
             tracing::error!(
                 error = orion_core::error_chain::text(&error),
-                "peers are not answered any more"
+                "the peer server has stopped"
             );
         }
     }

@@ -155,7 +155,7 @@ impl Connection {
         link.ok_or_else(|| {
             let target = self.target;
             Unreachable::new(&AnyError::error(format!(
-                "it is not known where node {target} is"
+                "the address of node {target} is unknown"
             )))
         })
     }
@@ -194,7 +194,7 @@ impl Connection {
         let message = self.request(&link, parts);
         let taken = link.bulk.clone().snapshot(message).await;
         let SnapshotTaken { vote } = taken.map_err(|status| unreachable(&status))?.into_inner();
-        let vote = vote.ok_or_else(|| NetworkError::new(&Malformed("answer to a snapshot")))?;
+        let vote = vote.ok_or_else(|| NetworkError::new(&Malformed("snapshot response")))?;
         Ok(SnapshotResponse::new(vote.into()))
     }
 
@@ -326,7 +326,7 @@ impl RaftNetworkV2<Types> for Connection {
                 is_cut.store(true, Ordering::Relaxed);
             };
             let end = async move {
-                let why = "the log that the member lacks is to go";
+                let why = "the entries that the member needs are about to be purged";
                 let is_cut = was_cut.load(Ordering::Relaxed);
                 is_cut.then(|| Err(ended(refused(tonic::Status::out_of_range(why)))))
             };

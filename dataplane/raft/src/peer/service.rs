@@ -109,10 +109,10 @@ impl Service {
         speaks.map_err(Status::unimplemented)?;
         let own = NodeId(self.peers.own.node);
         if id(metadata, TO) != Some(own) {
-            let text = format!("this is node {own}, not the one that is meant");
+            let text = format!("this is node {own}, but the call is addressed to another node");
             return Err(Status::failed_precondition(text));
         }
-        id(metadata, FROM).ok_or_else(|| Status::invalid_argument("the call does not say who it is from"))
+        id(metadata, FROM).ok_or_else(|| Status::invalid_argument("the call has no sender node id"))
     }
 
     fn member(&self, metadata: &MetadataMap) -> Result<Arc<dyn Member>, Status> {
@@ -130,7 +130,9 @@ impl Service {
             .and_then(|text| number(text.to_str().ok()?));
         let own = member.incarnation().0;
         if theirs != Some(own) {
-            let text = format!("this node is in incarnation {own} of the group, the caller in another one");
+            let text = format!(
+                "this node is in incarnation {own} of the group, but the caller is in a different one"
+            );
             return Err(Status::failed_precondition(text));
         }
         Ok(member)
@@ -148,17 +150,19 @@ fn malformed(error: Malformed) -> Status {
 fn append_request(message: Result<Append, Status>) -> Option<AppendEntriesRequest<Types>> {
     match message {
         Ok(append) => AppendEntriesRequest::try_from(append)
-            .inspect_err(|error| tracing::warn!(%error, "a stream of entries is cut"))
+            .inspect_err(
+                |error| tracing::warn!(%error, "closing a replication stream after a malformed message"),
+            )
             .ok(),
         Err(status) => {
-            tracing::debug!(%status, "a stream of entries ended");
+            tracing::debug!(%status, "a replication stream ended");
             None
         }
     }
 }
 
 fn disk(error: std::io::Error) -> Status {
-    Status::unavailable(format!("the snapshot could not be kept: {error}"))
+    Status::unavailable(format!("cannot store the snapshot: {error}"))
 }
 
 #[tonic::async_trait]
@@ -244,7 +248,7 @@ impl Peer for Service {
         let mut vote = None;
         loop {
             let part = parts.message().await?;
-            let part = part.ok_or_else(|| malformed(Malformed("snapshot, which ends too early,")))?;
+            let part = part.ok_or_else(|| malformed(Malformed("snapshot (truncated)")))?;
             vote = vote.or(part.vote);
             incoming.write(part.bytes).await.map_err(disk)?;
             if part.last {
@@ -297,7 +301,7 @@ impl Peer for Service {
         let answering = self.peers.forwarded.token();
         if self.peers.forwarded.is_closed() {
             // Nothing was applied, so the caller can try another node.
-            return Err(Status::failed_precondition("this node stops"));
+            return Err(Status::failed_precondition("this node is shutting down"));
         }
         let answering_here = forward::answer(router, from, request.into_inner());
         // The request is cancelled if the forwarding node disconnects.

@@ -52,7 +52,7 @@ impl Stalls {
     pub(super) fn admit_pre_vote(&self) -> Result<(), Status> {
         match self.is_recent() {
             true => Err(Status::unavailable(
-                "this node has stalled, and listens for its leader first",
+                "this node has just stalled and is waiting to hear from its leader",
             )),
             false => Ok(()),
         }

@@ -117,7 +117,7 @@ pub enum Refused {
     #[error("the database is at another version")]
     Version,
     /// The chain hash is not the next link.
-    #[error("the chain of the database is another one")]
+    #[error("the database's chain hash does not match")]
     Chain,
     /// The name or the id is taken.
     #[error("the name is taken")]
@@ -129,7 +129,7 @@ pub enum Refused {
     #[error("the group has ended")]
     Ended,
     /// The object is not at the version that the change was made from.
-    #[error("somebody else changed the object meanwhile")]
+    #[error("the object was modified concurrently")]
     Object,
     /// A move has fenced the database, or has taken it away.
     #[error("the database is being moved to another group")]

@@ -28,11 +28,13 @@ pub(in crate::peer) fn accepted(
             match handshake.await.ok()? {
                 Ok(stream) if is_of_node(&stream) => Some(Encrypted(stream)),
                 Ok(_) => {
-                    tracing::debug!("a certificate of the authority that is no node's");
+                    tracing::debug!(
+                        "rejected a certificate from the trusted CA that is not a node certificate"
+                    );
                     None
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "a stranger, or a peer whose certificate is not good");
+                    tracing::debug!(%error, "TLS handshake failed on an incoming peer connection");
                     None
                 }
             }

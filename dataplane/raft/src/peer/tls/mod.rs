@@ -89,7 +89,7 @@ pub enum TlsError {
     #[error(transparent)]
     File(#[from] FileError),
     /// The CA certificates are unusable.
-    #[error("the authority's certificates are not usable")]
+    #[error("the CA certificates are not usable")]
     Authority(#[from] VerifierBuilderError),
     /// The certificate or the key is unusable.
     #[error("the certificates or the key are not usable")]
@@ -122,7 +122,7 @@ impl Tls {
             let error = error_chain::text(&error);
             tracing::error!(
                 error,
-                "no other node will speak with this one until its certificate is replaced"
+                "other nodes will reject this node until its certificate is replaced"
             );
         }
         certificates::follow("peers", move || self.reload(), stop).await;

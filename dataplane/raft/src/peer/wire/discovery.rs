@@ -38,7 +38,7 @@ impl Hello {
             return Ok(());
         }
         Err(format!(
-            "release {} speaks protocols {} to {}, and its peer {oldest} to {newest}: update by a release between them",
+            "release {} speaks protocols {} to {}, but its peer speaks {oldest} to {newest}: upgrade through an intermediate release",
             self.release, self.oldest_protocol, self.protocol
         ))
     }

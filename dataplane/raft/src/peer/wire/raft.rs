@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 /// A message that cannot be decoded, because it was damaged in transit or comes from a newer release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the {0} of a peer makes no sense")]
+#[error("malformed {0} from a peer")]
 pub struct Malformed(pub &'static str);
 
 /// Entries to append.
@@ -190,7 +190,7 @@ impl Appended {
     /// Converts the response. Earlier releases reply `Nothing` to every heartbeat, so that outcome maps to
     /// `after`.
     pub(crate) fn result(self, after: Option<LogId>) -> Result<AppendResult<Types>, Malformed> {
-        Ok(match self.outcome.ok_or(Malformed("answer to an append"))? {
+        Ok(match self.outcome.ok_or(Malformed("append response"))? {
             Outcome::Durable(id) => Ok(Some(id.into())),
             Outcome::Nothing(_) => Ok(after),
             Outcome::Conflict(id) => Err(AppendError::Conflict {
