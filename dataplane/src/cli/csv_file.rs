@@ -48,7 +48,7 @@ fn parse_separator(text: &str) -> Result<u8, &'static str> {
 
 fn parse_encoding(label: &str) -> Result<&'static Encoding, &'static str> {
     Encoding::for_label_no_replacement(label.as_bytes())
-        .ok_or("it is no encoding like windows-1252 or shift_jis")
+        .ok_or("unknown encoding; use a name such as windows-1252 or shift_jis")
 }
 
 type Input = Chain<Chain<Cursor<Vec<u8>>, Decoded<'static>>, &'static [u8]>;
@@ -124,13 +124,13 @@ impl CsvFile {
         );
         ensure!(
             !record.as_slice().contains(&0),
-            "line {line} has a zero byte, so this is no CSV file"
+            "line {line} has a zero byte, so this is not a CSV file"
         );
         let width = *self.width.get_or_insert(record.len());
         ensure!(
             record.len() == width,
-            "line {line} has {} fields, and the first row has {width}; --skip leaves out lines above the header, \
-             and --separator names the separator",
+            "line {line} has {} fields, but the first row has {width}\nhelp: use --skip to skip \
+             lines above the header, or --separator to set the separator",
             record.len()
         );
         let fields = record
@@ -138,7 +138,7 @@ impl CsvFile {
             .map(|field| str::from_utf8(field).map(str::to_owned));
         let fields = fields.collect::<Result<_, _>>().ok();
         let not_utf8 =
-            || format!("line {line} is not UTF-8; name the encoding, as in --encoding windows-1252");
+            || format!("line {line} is not UTF-8\nhelp: set the encoding, as in --encoding windows-1252");
         fields.with_context(not_utf8).map(Some)
     }
 }
@@ -180,7 +180,7 @@ fn detect_separator(sample: &[u8]) -> anyhow::Result<u8> {
     match ranks {
         [(true, width, _, a), (true, other, _, b), ..] if width == other => {
             let (a, b) = (char::from(a), char::from(b));
-            bail!("both {a:?} and {b:?} could be the separator; name it with --separator")
+            bail!("both {a:?} and {b:?} could be the separator\nhelp: choose one with --separator")
         }
         // One column: choose a separator that does not split the values, if there is one.
         [(false, 0, ..), ..] => Ok(ranks[ranks.len() - 1].3),
@@ -194,8 +194,8 @@ pub(super) fn create_table(table: &str, header: &[String]) -> anyhow::Result<Str
     let names = header.iter().filter(|name| !name.trim().is_empty()).count();
     ensure!(
         names > 1 || header.len() <= 2,
-        "the first row names at most one of {} columns, so it looks like a title; --skip leaves out lines above \
-         the header",
+        "the first row names at most one of {} columns, so it looks like a title\nhelp: use --skip \
+         to skip lines above the header",
         header.len()
     );
     let mut taken = HashSet::new();

@@ -22,7 +22,7 @@ pub(super) fn of(error: &anyhow::Error) -> String {
     error
         .downcast_ref::<Error>()
         .and_then(for_client)
-        .map_or_else(String::new, |hint| format!("\n  {hint}"))
+        .map_or_else(String::new, |hint| format!("\nhelp: {hint}"))
 }
 
 /// The hint for a client's error.
@@ -31,26 +31,25 @@ pub(super) fn for_client(error: &Error) -> Option<&'static str> {
         return for_tls(error);
     }
     if error.is_no_http() {
-        return Some("The answer is no HTTP: if the server has a certificate, its URL begins with https://.");
+        return Some("the response is not HTTP; if the server uses TLS, its URL begins with https://");
     }
     if let Error::Connect { .. } = error {
-        return Some(
-            "Is a server running there? Start one with `orion server`, or say where it is with ORION_URL.",
-        );
+        return Some("start a server with `orion server`, or set ORION_URL to the URL of a running one");
     }
     match error.kind() {
         Kind::Unauthenticated => {
-            Some("Set ORION_AUTH_TOKEN to a token; `orion token create --admin` makes one for everything.")
+            Some("set ORION_AUTH_TOKEN to a token; `orion token create --admin` creates one with full access")
         }
         // Only for a missing database. `Code::NotFound` is a missing object, group or path.
         Kind::NotFound if error.code() != Some(Code::NotFound) => {
-            Some("`orion db list` shows what is there, `orion db create <name>` makes a database.")
+            Some("`orion db list` lists the databases, and `orion db create <name>` creates one")
         }
-        Kind::CommitUnknown => {
-            Some("It may or may not have been done: look before you do it again, or use an idempotency key.")
-        }
-        kind if is_nothing_done(kind) => Some("Nothing was done; try again."),
-        Kind::Corrupt => Some("Data failed its checksum and was not served; look at the server's log."),
+        Kind::CommitUnknown => Some(
+            "the request may or may not have been applied; check before you retry, or use an \
+             idempotency key",
+        ),
+        kind if is_nothing_done(kind) => Some("nothing was applied; try again"),
+        Kind::Corrupt => Some("data failed its checksum and was not served; see the server's log"),
         _ => None,
     }
 }
@@ -58,12 +57,14 @@ pub(super) fn for_client(error: &Error) -> Option<&'static str> {
 fn for_tls(error: &rustls::Error) -> Option<&'static str> {
     match error {
         InvalidCertificate(UnknownIssuer | BadSignature) => Some(
-            "The server's certificate is not believed here: --ca-cert (ORION_CA_CERT) names the authority that signed it.",
+            "the server's certificate is not trusted; pass the CA that signed it with --ca-cert \
+             (ORION_CA_CERT)",
         ),
         InvalidCertificate(Other(_)) => Some(
-            "A server's certificate must not be an authority's, as that of `openssl req -x509` is without `-addext basicConstraints=CA:FALSE`.",
+            "the server's certificate must not be a CA certificate; with `openssl req -x509`, add \
+             `-addext basicConstraints=CA:FALSE`",
         ),
-        InvalidMessage(_) => Some("The server speaks no TLS at this port: its URL begins with http://."),
+        InvalidMessage(_) => Some("the server does not use TLS on this port; its URL begins with http://"),
         _ => None,
     }
 }

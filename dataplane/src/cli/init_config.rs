@@ -34,7 +34,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
     };
     let mut file = open
         .open(path)
-        .with_context(|| format!("cannot write {path:?} (-f replaces a file)"))?;
+        .with_context(|| format!("cannot write {path:?} (use --force to overwrite an existing file)"))?;
     file.write_all(template().as_bytes())?;
     Ok(())
 }

@@ -82,11 +82,11 @@ impl<'a> Script<'a> {
         }
         ensure!(
             !line.contains(&0),
-            "it has a zero byte, where SQLite stops reading"
+            "the line has a zero byte, at which SQLite would stop reading"
         );
         let line = String::from_utf8(line);
         Ok(Some(line.map_err(|_| {
-            anyhow::anyhow!("it is not UTF-8; save the file with the encoding UTF-8")
+            anyhow::anyhow!("the line is not UTF-8\nhelp: save the file as UTF-8")
         })?))
     }
 

@@ -196,7 +196,7 @@ pub(super) fn describe(options: &Describe, out: &mut impl Write) -> anyhow::Resu
 /// `orion delete`.
 pub(super) fn delete(options: &Delete, out: &mut impl Write) -> anyhow::Result<()> {
     let kinds = Admission::new()?;
-    let wished: Vec<Manifest> = match &options.kind {
+    let targets: Vec<Manifest> = match &options.kind {
         Some(of) => {
             let kind = kind(&kinds, of)?;
             let manifest = |name: &String| Manifest {
@@ -209,7 +209,7 @@ pub(super) fn delete(options: &Delete, out: &mut impl Write) -> anyhow::Result<(
         None => manifests(&options.files)?.into_iter().rev().collect(),
     };
     let (runtime, client) = options.server.connect()?;
-    runtime.block_on(each(wished, async |manifest| {
+    runtime.block_on(each(targets, async |manifest| {
         let (kind, name) = named(&kinds, &manifest)?;
         if options.kind.is_none() {
             // A manifest for another API or namespace describes a different object of the same name.
@@ -233,7 +233,7 @@ async fn wait_until_gone(client: &Client, kind: &Kind, name: &str) -> anyhow::Re
         };
         if Instant::now() >= end {
             bail!(
-                "{} is marked, and not gone after {} s: {}",
+                "{} is marked for deletion, but still exists after {} s: {}",
                 title(kind, name),
                 GONE_WITHIN.as_secs(),
                 text(&left["status"]["message"])
@@ -284,7 +284,7 @@ fn manifests(files: &[PathBuf]) -> anyhow::Result<Vec<Manifest>> {
         }
     }
     if all.is_empty() {
-        bail!("there are no manifests in what was given");
+        bail!("the input contains no manifests");
     }
     all.sort_by_key(|manifest| match manifest.object["kind"].as_str() {
         Some("ReplicationGroup") => 0,
@@ -315,7 +315,7 @@ fn below(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
 /// Parses the YAML documents of a text. A document that is a list yields its items.
 fn documents(text: &str, origin: &str) -> anyhow::Result<Vec<Manifest>> {
     let documents: Vec<Option<Value>> =
-        serde_saphyr::from_multiple(text).with_context(|| format!("{origin} is no YAML or JSON"))?;
+        serde_saphyr::from_multiple(text).with_context(|| format!("{origin} is not valid YAML or JSON"))?;
     let mut all = Vec::new();
     for (number, document) in documents.into_iter().flatten().enumerate() {
         let is_list = document["kind"]
@@ -339,15 +339,20 @@ fn documents(text: &str, origin: &str) -> anyhow::Result<Vec<Manifest>> {
 
 /// Kind and name of a manifest's object.
 fn named<'a>(kinds: &'a Admission, manifest: &'a Manifest) -> anyhow::Result<(&'a Kind, &'a str)> {
-    let of = manifest.object["kind"].as_str().context("it has no kind")?;
+    let of = manifest.object["kind"]
+        .as_str()
+        .context("the manifest has no kind")?;
     let name = manifest.object["metadata"]["name"].as_str();
-    Ok((kind(kinds, of)?, name.context("it has no metadata.name")?))
+    Ok((
+        kind(kinds, of)?,
+        name.context("the manifest has no metadata.name")?,
+    ))
 }
 
 fn kind<'a>(kinds: &'a Admission, name: &str) -> anyhow::Result<&'a Kind> {
     kinds.kind(name).with_context(|| {
         let names: Vec<&str> = kinds.kinds().iter().map(|kind| kind.name.as_str()).collect();
-        format!("there is no kind {name:?} here; there are {}", names.join(", "))
+        format!("unknown kind {name:?}; the kinds are {}", names.join(", "))
     })
 }
 

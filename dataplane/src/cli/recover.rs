@@ -158,7 +158,8 @@ pub(super) fn run(options: Options, out: &mut impl Write) -> anyhow::Result<()> 
         let mut notes = std::io::stderr();
         writeln!(
             notes,
-            "Nothing was changed. If every disk of the group is lost, or is never used again: the same with --group-is-lost."
+            "Nothing was changed. If every disk of the group is lost or will never be used again, \
+             repeat the command with --group-is-lost to recover."
         )?;
     }
     Ok(())
@@ -172,9 +173,9 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     {
         return Err(archive::Error::NeverBegun(config.group.clone()).into());
     }
-    let mut patient = config.object_store.clone();
-    patient.retry = patient.retry.with_long_retries();
-    let store = Store::open(&patient)?;
+    let mut store_config = config.object_store.clone();
+    store_config.retry = store_config.retry.with_long_retries();
+    let store = Store::open(&store_config)?;
     let bases = Arc::new(Bases::new(store.clone(), base::Options::default()));
     let handle = tokio::runtime::Handle::current();
     let pages = Pages::new(PageCache::new(CACHE_BYTES), bases, handle, TIMEOUT);
@@ -221,7 +222,9 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
         must_be_gone(config, &replayed, newest, options.gone_from_dns).await?;
         anyhow::ensure!(
             is_taken || !recovery.is_written(newest).await?,
-            "the log archive of the group grows: a member of it is alive, wherever it is; stop it first (--force recovers all the same; what it acknowledges after that is lost)"
+            "a member of the group is alive, because its log archive is still growing; nothing was \
+             recovered; find that member and stop it first (--force recovers anyway, and loses the \
+             writes that the member acknowledges afterwards)"
         );
     }
     let outcome = recovery.run().await?;
@@ -238,7 +241,10 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
 fn must_have_no_log(config: &Config) -> anyhow::Result<()> {
     anyhow::ensure!(
         Disk::is_unused(&config.data_dir.join("log")),
-        "{} has a log: start the server with it, or, if it is not of this group's newest life or never joined the group, stop the server and use an empty data directory, in which `objects` stays if that is the object store (--force recovers all the same; what only that disk has is lost then)",
+        "the data directory {} has a log; nothing was recovered; start the server with this directory \
+         instead; if the log is from an older incarnation or its node never joined the group, stop \
+         the server and use an empty data directory, but keep `objects` in it if that is the object \
+         store (--force recovers anyway, and loses the writes that only this disk has)",
         config.data_dir.display()
     );
     Ok(())
@@ -257,7 +263,8 @@ async fn must_be_gone(
     let version = tokio::time::timeout(CONNECT, asked.text("/version")).await;
     anyhow::ensure!(
         !matches!(version, Ok(Ok(_))),
-        "a server runs at {url}: stop it first (--force recovers all the same; what an old member acknowledges after that is lost)"
+        "a server is running at {url}; nothing was recovered; stop it first (--force recovers anyway, \
+         and loses the writes that an old member acknowledges afterwards)"
     );
     let mut addresses = replayed.state.addresses();
     let cluster = config.cluster.as_ref();
@@ -269,7 +276,7 @@ async fn must_be_gone(
     let own = peer::own(NodeId(rand::random::<u64>() | 1), String::new(), FORMAT_LEVEL);
     let threads = peer::Threads::current();
     let caller = cluster.map_or(peer::Caller::new(None), Cluster::caller);
-    let patience = caller.handshake();
+    let timeout = caller.handshake();
     let peers = Peers::new(own, caller, PathBuf::new(), threads)?;
     for address in addresses {
         let Ok(known) = peers.links.greet(&address).await else {
@@ -277,11 +284,13 @@ async fn must_be_gone(
             // certificate, or may be blocked from reaching it.
             let is_there = match gone_from_dns {
                 true => still_resolves(&address, resolves).await?,
-                false => answers(&address, patience).await,
+                false => answers(&address, timeout).await,
             };
             anyhow::ensure!(
                 !is_there,
-                "an old member may be alive: {address} is there, and does not say what it is (--force recovers all the same; what an old member acknowledges after that is lost)"
+                "an old member may be alive: {address} still exists, but did not identify itself; \
+                 nothing was recovered; make sure that it is gone first (--force recovers anyway, and \
+                 loses the writes that an old member acknowledges afterwards)"
             );
             continue;
         };
@@ -290,7 +299,9 @@ async fn must_be_gone(
         };
         anyhow::ensure!(
             !known.groups.iter().any(is_old),
-            "a member of the group answers at {address}: stop it first (--force recovers all the same; what an old member acknowledges after that is lost)"
+            "a member of the group answers at {address}; nothing was recovered; stop it first \
+             (--force recovers anyway, and loses the writes that an old member acknowledges \
+             afterwards)"
         );
     }
     Ok(())
@@ -298,13 +309,13 @@ async fn must_be_gone(
 
 /// Whether the address sends any byte in reply to an HTTP/2 preface. A node always does, even if it rejects
 /// the connection. A proxy without a backend closes the connection and sends nothing.
-async fn answers(address: &str, patience: Duration) -> bool {
+async fn answers(address: &str, timeout: Duration) -> bool {
     let asked = async {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(HELLO).await?;
         stream.read_u8().await
     };
-    matches!(tokio::time::timeout(patience, asked).await, Ok(Ok(_)))
+    matches!(tokio::time::timeout(timeout, asked).await, Ok(Ok(_)))
 }
 
 /// Whether the name still resolves after [`FORGOTTEN`]. DNS caches the name of a deleted pod for some
@@ -321,8 +332,8 @@ async fn still_resolves(address: &str, resolves: fn(&str) -> std::io::Result<boo
         if matches!(answer, Ok(false)) || tokio::time::Instant::now() > until {
             return answer.map_err(|error| {
                 anyhow::anyhow!(
-                    "DNS cannot tell whether the old member {address} is gone: {error}; nothing was changed, so \
-                     run the recovery again when DNS answers"
+                    "DNS cannot tell whether the old member {address} is gone: {error}; nothing was \
+                     recovered; run the recovery again when DNS works"
                 )
             });
         }
@@ -397,15 +408,19 @@ async fn report(
 
 fn ends(replayed: &Replayed) -> String {
     match &replayed.end {
-        End::Newest => "nothing was archived after it".into(),
-        End::Seal(operation) => format!("it was sealed by recovery {operation}"),
+        End::Newest => "this is the newest entry in the archive".into(),
+        End::Seal(operation) => format!("the archive was sealed by recovery {operation}"),
         End::Gap { found } => format!(
-            "GAP: entries {} to {} are missing, and what is behind them is lost",
+            "GAP: entries {} to {} are missing from the archive, so they and all later entries are lost",
             replayed.next,
             found - 1
         ),
-        End::Damaged(what) => format!("DAMAGED: {what}; it and what is behind it are lost"),
-        End::Planned => "an earlier attempt at this recovery had nothing behind it".into(),
+        End::Damaged(what) => {
+            format!("DAMAGED: {what}; the entries in that object and all later entries are lost")
+        }
+        End::Planned => {
+            "an earlier attempt at this recovery ended here, so later entries are left out".into()
+        }
     }
 }
 
@@ -432,7 +447,7 @@ fn rows(report: &Report) -> Rows {
     for name in &report.lost {
         rows.add(line(
             name,
-            "LOST: its pages are not in the object store any more".into(),
+            "LOST: the object store no longer has its pages".into(),
         ));
     }
     rows

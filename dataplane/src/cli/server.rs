@@ -55,7 +55,7 @@ fn serve(
 /// pages sparsely, which wastes memory.
 fn small_pages() {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        tracing::debug!(%error, "huge pages stay on");
+        tracing::debug!(%error, "cannot disable transparent huge pages");
     }
 }
 

@@ -154,8 +154,8 @@ fn write_new(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
 
 fn read_key(path: &Path) -> anyhow::Result<SigningKey> {
     let text = orion_api::text::read(path)
-        .with_context(|| format!("cannot read the key {path:?}; `orion token keys` makes one"))?;
-    SigningKey::parse(&text).with_context(|| format!("{path:?} cannot be used"))
+        .with_context(|| format!("cannot read the private key {path:?} (`orion token keys` creates one)"))?;
+    SigningKey::parse(&text).with_context(|| format!("{path:?} is not a valid private key"))
 }
 
 #[cfg(test)]

@@ -139,7 +139,8 @@ impl RawToken {
         }
         let is_printable = self.token.bytes().all(|byte| matches!(byte, b' '..=b'~'));
         if !is_printable || self.token.trim() != self.token {
-            let reason = "a token must be printable ASCII, without a space or a line break at its ends, or no header can carry it";
+            let reason = "a token must be printable ASCII without leading or trailing white space, so \
+                 that it fits in an HTTP header";
             return Err(Error::value("auth.tokens", reason));
         }
         Ok(())

@@ -42,8 +42,7 @@ impl RawCluster {
         let Some(listen) = self.listen else {
             let has_others = self.advertise.is_some() || !self.peers.is_empty() || self.tls.is_some();
             if has_others || self.role != Role::Voter {
-                let message =
-                    "is missing: without an address for the other nodes this one is alone in its group";
+                let message = "is required when other `cluster` keys are set; without it the node runs alone";
                 return Err(Error::value("cluster.listen", message));
             }
             return Ok(None);
@@ -57,7 +56,7 @@ impl RawCluster {
         let advertise = match self.advertise {
             Some(address) => address,
             None if listen.ip().is_unspecified() => {
-                let message = format!("is missing: other nodes cannot reach this one at {listen}");
+                let message = format!("is required, because other nodes cannot connect to {listen}");
                 return Err(Error::value("cluster.advertise", message));
             }
             None => listen.to_string(),
@@ -69,7 +68,8 @@ impl RawCluster {
         // Without TLS, any client that reaches the peer port could read and write everything.
         if self.tls.is_none() && !listen.ip().is_loopback() && !self.insecure {
             let message = format!(
-                "is missing, and others than this machine reach {listen}: give certificates, or say `insecure: true` where only the group's nodes can reach it"
+                "is required, because other machines can reach {listen}; configure certificates, or \
+                 set `insecure: true` if only the group's nodes can reach that address"
             );
             return Err(Error::value("cluster.tls", message));
         }

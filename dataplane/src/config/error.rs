@@ -14,10 +14,10 @@ pub enum Error {
         source: std::io::Error,
     },
     /// Not YAML, an unknown key, or a value of the wrong type; the text says where.
-    #[error("the configuration is not as it must be: {0}")]
+    #[error("invalid configuration: {0}")]
     Parse(Box<serde_saphyr::Error>),
     /// A key is written twice, as when a section is appended to a file that has it.
-    #[error("the configuration has `{key}` for a second time in line {line}: write all of it in one place")]
+    #[error("the configuration has `{key}` for a second time in line {line}; merge the two into one")]
     Twice {
         /// The key.
         key: String,

@@ -80,8 +80,8 @@ impl RawHttp {
     pub(super) fn certificate(&self) -> Result<Option<Certificate>, Error> {
         let tls = self.tls.as_ref();
         if tls.is_some_and(|tls| tls.certificate.as_os_str().is_empty()) {
-            let message =
-                "names no certificate: give `certificate` and `key`, or leave it out for plain HTTP";
+            let message = "names no certificate; set `certificate` and `key`, or remove the section to serve \
+                 plain HTTP";
             return Err(Error::value("http.tls", message));
         }
         let read = tls.map(|tls| Certificate::read(&tls.certificate, &tls.key));

@@ -264,7 +264,8 @@ fn plain_url(key: &'static str, url: Url) -> Result<Url, Error> {
     match url.password().or(url.query()).or(url.fragment()) {
         Some(_) => Err(Error::value(
             key,
-            "must have no password, `?` or `#`; credentials come from credentials_dir or the environment",
+            "must not contain a password, `?` or `#`; credentials come from credentials_dir or the \
+             environment",
         )),
         None => Ok(url),
     }
@@ -278,7 +279,7 @@ impl ObjectStore {
                 let path = std::path::absolute(data_dir.join("objects"))
                     .map_err(|error| Error::value("data_dir", error))?;
                 Url::from_directory_path(path)
-                    .map_err(|()| Error::value("data_dir", "it is no path of a file:// URL"))?
+                    .map_err(|()| Error::value("data_dir", "cannot be converted to a file:// URL"))?
             }
         };
         let mut config = store::Config::new(plain_url("object_store.url", url)?);
@@ -450,7 +451,8 @@ impl RawMaterialize {
         if materialize.database_overlay_bytes < materialize.flush_bytes {
             return Err(Error::value(
                 "materialize.database_overlay_bytes",
-                "must be at least `materialize.flush_bytes`: writes would wait for what is not due",
+                "must be at least `materialize.flush_bytes`, or writes would wait for a flush that \
+                 never starts",
             ));
         }
         Ok(materialize)
@@ -473,7 +475,10 @@ fn more_groups(home: &GroupName, names: &[String]) -> Result<Vec<GroupName>, Err
     for name in names {
         let group: GroupName = name.parse().map_err(|error| Error::value("more_groups", error))?;
         if group == *home || groups.contains(&group) {
-            return Err(Error::value("more_groups", format!("{group} is there twice")));
+            return Err(Error::value(
+                "more_groups",
+                format!("group {group} is listed twice"),
+            ));
         }
         groups.push(group);
     }
@@ -500,7 +505,10 @@ pub(super) fn http_url(key: &'static str, text: &str) -> Result<Url, Error> {
 pub(super) fn at_least(key: &'static str, value: u64, least: u64) -> Result<u64, Error> {
     match value >= least {
         true => Ok(value),
-        false => Err(Error::value(key, format!("{value} is less than {least}"))),
+        false => Err(Error::value(
+            key,
+            format!("{value} is less than the minimum of {least}"),
+        )),
     }
 }
 

@@ -16,138 +16,279 @@ pub fn template() -> String {
     let archive = orion_group::archive::Options::default();
     let retry = store::Retry::default();
     format!(
-        r#"# Configuration of `orion server`. Every key is optional; the values here are the defaults.
-# Unknown keys are refused. A size in bytes may have a unit, such as 1GiB or 500MB.
+        r#"# Configuration of `orion server`. Every key is optional, and unknown keys are rejected.
+# The values shown are the defaults. Keys that are commented out show examples.
+# A size in bytes may have a unit, such as 1GiB or 500MB.
+# Changes need a restart, unless a comment says that the key is reloaded.
 
-# Log, snapshots and temporary files of this process alone. One process a directory.
+# The directory for this node's log, snapshots, caches and temporary files.
+# Only one process may use a directory.
 data_dir: {data_dir}
 
-# Address of SQL, admin API, /metrics, /livez and /readyz.
+# The address and port for SQL requests, the admin API, /metrics, /livez and /readyz.
 listen: {listen}
 
-# What clients are told to connect to, if not the address above.
+# The URL that is advertised to clients, if it differs from the listen address.
 # public_url: http://orion.example.com
 
-# Database of requests that name none; made at the start. "" for none.
+# The database for requests that name none. It is created at startup. Use "" for none.
 default_database: {database}
 
-# The group that this node makes at its first start, or joins.
+# The node's home group, which it creates or joins at its first start.
+# New databases are created in this group by default.
 group: {group}
-# Others, each with a log and a leader of its own: `orion db create <name> --group <group>` makes databases there.
+
+# Further groups that this node creates or joins. Each has its own log and leader.
+# Create databases in them with `orion db create <name> --group <group>`.
 more_groups: []
 
-# Where this node runs. The views placement_nodes and database_placement show it.
+# Where this node runs. The views placement_nodes and database_placement show these labels.
 # topology: {{cloud: aws, region: eu-central-1, zone: eu-central-1a}}
 
-# Scripts that databases begin with (source.sqlDump.url of a Database that `orion apply` takes) are read below these URLs only:
-# whoever may apply a manifest could have this server ask whatever it reaches.
+# The URL prefixes from which the server may download a database's initial SQL script
+# (source.sqlDump.url in a Database manifest). All other URLs are rejected. Otherwise anyone who
+# can apply a manifest could make the server send requests to any host that it reaches.
 source_urls: []
 
-# The data's lasting home: file://, s3://bucket/prefix, gs://bucket/prefix, az://container/prefix
-# or memory:// (everything is lost at the end).
+# The object store that holds the databases and the log archive.
 object_store:
-  # url: file:///var/lib/orion/objects   # without it: `objects` in the data directory
-  # endpoint: http://127.0.0.1:9000      # another server than the provider's own, without the bucket
+  # The location, as file:///path, s3://bucket/prefix, gs://bucket/prefix or az://container/prefix.
+  # With memory:// all data is lost when the server stops.
+  # The default is the directory `objects` in data_dir.
+  # url: file:///var/lib/orion/objects
+
+  # The URL of a compatible server to use instead of the cloud provider's, without the bucket.
+  # endpoint: http://127.0.0.1:9000
+
+  # The region of the bucket.
   # region: eu-central-1
-  path_style: false                      # S3: the bucket in the path, as most other servers want it
-  allow_http: false                      # speak without TLS to an http:// endpoint
-  # ca_bundle: /etc/orion/ca.pem         # more certificates to trust
-  # credentials_dir: /var/run/secrets/s3 # files named like AWS_ACCESS_KEY_ID; without it: the environment
-  attempts: {attempts}                            # after the first
+
+  # Put the S3 bucket in the path instead of the host name. Most S3-compatible servers need this.
+  path_style: false
+
+  # Allow an http:// endpoint, which has no TLS.
+  allow_http: false
+
+  # Additional CA certificates to trust (PEM).
+  # ca_bundle: /etc/orion/ca.pem
+
+  # A directory with one file for each credential, named like the environment variable (such as
+  # AWS_ACCESS_KEY_ID). By default the credentials come from the environment.
+  # credentials_dir: /var/run/secrets/s3
+
+  # How many times a failed request is retried after the first attempt.
+  attempts: {attempts}
+
+  # The timeout of one attempt.
   attempt_timeout_ms: {attempt_ms}
+
+  # The timeout of a request with all of its retries. At least attempt_timeout_ms.
   total_timeout_ms: {total_ms}
 
-# Pages kept in memory, of all databases.
+# The size of the in-memory page cache, which all databases share. At least 1MiB.
 page_cache_bytes: {page_cache}
 
-# Pages of a remote object store that memory has no room for, on the disk of data_dir, as far as 3 GiB of that stay free. A
-# hundredth of it is taken of memory. 0 for none.
+# The size of the cache in data_dir for pages of a remote object store that do not fit in memory.
+# The cache leaves 3 GiB of the disk free, and needs about 1% of its size in memory.
+# Use 0 to disable it.
 disk_cache_bytes: {disk_cache}
 
-# A cold database of up to half of this is read whole from a remote object store; so much in five seconds. 0 for a slow link.
+# How many bytes may be prefetched from a remote object store every five seconds. A cold database of
+# up to half this size is read in full. Use 0 to disable prefetching, as on a slow link.
 prefetch_bytes: {prefetch}
 
-# Of a database that was created without limits of its own.
+# Resource limits. The first five are defaults for each database, and `orion db set-limits`
+# overrides them.
 limits:
+  # The maximum size of a database. At least 64KiB.
   size_bytes: {size}
-  transaction_bytes: {transaction}           # changed pages of one transaction
-  statement_time_ms: {statement_ms}                # of all statements of one request together
+
+  # The maximum size of the pages that one transaction changes. At least 64KiB.
+  transaction_bytes: {transaction}
+
+  # The maximum time for all statements of one request together.
+  statement_time_ms: {statement_ms}
+
+  # The maximum size of the results of one request. At least 4KiB.
   result_bytes: {result}
-  streams: {streams}                           # with an open transaction, temporary tables or the like
-  databases: {databases}                     # of a group; a further one is refused. Read again every few seconds
-  cpu_percent: {cpu_percent}   # of the node's cores, while other databases are active; 0 for no quota
-  # Of the whole node:
-  background_io_bytes_per_second: {background_io}   # snapshots, log preallocation and a file:// store; 0 for no limit
-  stuck_threads: {stuck_threads}   # /livez fails when stuck statements hold more threads than this; 0 for never
+
+  # The maximum number of streams of a database that hold state, such as an open transaction or
+  # temporary tables.
+  streams: {streams}
+
+  # The maximum number of databases in a group. Reloaded every few seconds.
+  databases: {databases}
+
+  # The percentage of the node's cores that one database may use while other databases are active.
+  # Use 0 for no quota.
+  cpu_percent: {cpu_percent}
+
+  # The node's maximum rate of background writes to local disks, which are snapshots, log
+  # preallocation and a file:// object store. At least 1MiB, or 0 for no limit.
+  background_io_bytes_per_second: {background_io}
+
+  # /livez fails when statements that cannot be interrupted hold more threads than this.
+  # Use 0 to disable the check.
+  stuck_threads: {stuck_threads}
+
+  # The maximum number of streams that hold state, over all databases of the node.
   streams_total: {streams_total}
-  body_bytes_total: {bodies}            # requests that arrive or run; past it larger ones wait, then ORION_OVERLOADED
-  reply_bytes_total: {replies}           # results that are made, or not yet read by their clients; likewise
-  heap_bytes_total: {heap}           # memory of SQLite for large statements, by default at most a quarter of all; a database has at most half of it
-  # connections_max: {connections}               # without it: {connections}, or as many as `ulimit -Hn` has room for
 
-# How clients connect, and what they may take their time for: past that a connection is closed.
+  # The node's memory for request bodies that are being received or processed. When it is used up,
+  # large requests wait and then fail with ORION_OVERLOADED.
+  body_bytes_total: {bodies}
+
+  # The node's memory for results that are being built or that clients have not read yet. When it is
+  # used up, large results wait and then fail with ORION_OVERLOADED. At least result_bytes.
+  reply_bytes_total: {replies}
+
+  # The node's memory for SQLite to run large statements. One database may use at most half of it.
+  # The default is at most a quarter of the memory of the machine or container. At least 64MiB.
+  heap_bytes_total: {heap}
+
+  # The maximum number of client connections. The default is {connections}, or fewer if the hard limit on
+  # file descriptors (`ulimit -Hn`) does not allow that many.
+  # connections_max: {connections}
+
+# Client connections. The server closes a connection that exceeds one of the timeouts.
 http:
-  # tls:                                 # serve https:// in place of http://; read again while the node runs
-  #   certificate: /etc/orion/tls.crt    # PEM, with the certificates between it and its authority
+  # Serve HTTPS instead of HTTP. Both files are PEM, and are reloaded while the node runs.
+  # The certificate file also holds the intermediate certificates.
+  # tls:
+  #   certificate: /etc/orion/tls.crt
   #   key: /etc/orion/tls.key
-  # base_url: http://node1.example.com:8091   # where clients reach this node alone: its streams go straight there.
-  #                                             Without it other nodes pass them on
-  idle_timeout_ms: {http_idle_ms}                # without a request
-  head_timeout_ms: {head_ms}                 # from the first byte of a request's head to the last
-  stall_timeout_ms: {stall_ms}                # without a byte, while a body is sent or a reply is read
-  bytes_per_second_min: {rate}           # and so fast on the whole
 
+  # The URL at which clients reach this particular node. Clients then send the requests of a stream
+  # directly to it. Without this key, other nodes forward them.
+  # base_url: http://node1.example.com:8091
+
+  # How long a connection may stay open without a request.
+  idle_timeout_ms: {http_idle_ms}
+
+  # How long a client may take from the first to the last byte of a request's headers.
+  head_timeout_ms: {head_ms}
+
+  # How long a client may make no progress while it sends a body or reads a reply.
+  stall_timeout_ms: {stall_ms}
+
+  # The minimum average rate at which a client must send a body or read a reply.
+  bytes_per_second_min: {rate}
+
+# Timeouts of transactions and commits.
 transactions:
-  idle_timeout_ms: {idle_ms}                  # an open transaction waits so long for its next request
+  # How long an open transaction waits for its next request before it is rolled back.
+  idle_timeout_ms: {idle_ms}
+
+  # How long a transaction may stay open before it is rolled back. At least idle_timeout_ms.
   total_timeout_ms: {open_ms}
-  commit_deadline_ms: {commit_ms}               # for the writer's turn (TRANSACTION_BUSY), then for the commit (ORION_COMMIT_UNKNOWN)
 
-# When committed pages go to the object store. Each time costs requests; what has not gone is in the log.
+  # How long a write waits for the database's write lock before it fails with TRANSACTION_BUSY,
+  # and then for its commit before it fails with ORION_COMMIT_UNKNOWN.
+  commit_deadline_ms: {commit_ms}
+
+# When committed pages are materialized, that is, written to the object store. Until then they are
+# durable in the log and are served from the database's overlay. Each flush costs requests.
 materialize:
-  flush_bytes: {flush}                   # of one database, at which it is due
-  age_seconds: {age}                       # of its oldest commit, at which it is due
-  database_overlay_bytes: {overlay}       # at which its writes wait
-  node_overlay_bytes: {node_overlay}          # of all, at which writes wait; from 3/4 on the largest are due
-  snapshot_log_bytes: {snapshot}           # of log, after which there is a local snapshot; four times as many at most
-  dropped_retention_seconds: {retention}      # a dropped database's objects are purged after that
+  # Flush a database when its overlay reaches this size. At least 4KiB.
+  flush_bytes: {flush}
 
-# The log in the object store: with it `orion recover` brings a group back that lost all disks.
+  # Flush a database when the oldest commit in its overlay reaches this age.
+  age_seconds: {age}
+
+  # Writes to a database wait while its overlay has this size. At least 1MiB and flush_bytes.
+  database_overlay_bytes: {overlay}
+
+  # Writes wait while all overlays of the node together have this size. From three quarters of it,
+  # the largest overlays are flushed. At least database_overlay_bytes.
+  node_overlay_bytes: {node_overlay}
+
+  # Take a local snapshot after this many bytes of log, so that older entries can be purged.
+  # While the overlays are large, the interval grows to at most four times this size.
+  snapshot_log_bytes: {snapshot}
+
+  # How long the objects of a dropped database are kept before they are purged.
+  dropped_retention_seconds: {retention}
+
+# The log archive, a copy of the log in the object store. `orion recover` needs it to restore a
+# group that has lost all of its disks.
 archive:
+  # Whether the log is archived.
   enabled: true
-  interval_ms: {archive_ms}                      # about what is lost then
-  log_bytes_max: {archive_log}              # of log, kept while the object store is away; past it the archive has a gap
+
+  # How often new log entries are archived. A recovery loses about this much of the latest writes.
+  interval_ms: {archive_ms}
+
+  # How much unarchived log is kept while the object store is unavailable. Beyond this size the log
+  # is purged anyway, which leaves a gap in the archive. At least 1MiB.
+  log_bytes_max: {archive_log}
+
+  # How long old log entries and snapshots are kept in the archive. At least 1.
   retention_hours: {archive_hours}
 
-# Who may do what. Without keys and tokens everybody may do everything. Keys and tokens are read again every few seconds.
+# Authentication. If none of public_keys, public_key_files and tokens is set, every request is
+# allowed. If one of them is set, even to an empty list, requests need a valid token.
+# Keys and tokens are reloaded every few seconds.
 auth:
-  # public_keys: []                      # PEM or base64, as `orion token keys` makes them; an empty list lets nobody in
-  # public_key_files: []                 # paths of such files; a file may have several PEM blocks
-  # audience: []                         # accepted values of a token's `aud`; a token with another one is refused
-  metrics_public: true                   # /metrics asks for no token; false: for an admin's
-  # tokens: []                           # - {{token: …, access: ro or rw, admin: true or false}}
+  # The public keys that verify signed tokens, as PEM or base64. `orion token keys` creates a pair.
+  # public_keys: []
 
-# One of several nodes that replicate a group. Without `listen` the node is alone in its group. All nodes of a group have the
-# same object store, and the same `group`; they may start in any order.
+  # The paths of files with public keys. A file may hold several PEM blocks.
+  # public_key_files: []
+
+  # The accepted values of a token's `aud` claim. A token with another value is rejected.
+  # audience: []
+
+  # Whether /metrics is served without a token. If false, it needs an admin token.
+  metrics_public: true
+
+  # Static tokens for all databases, each of at least 16 printable ASCII characters. An entry has
+  # the form {{token: <text>, access: ro or rw, admin: true or false}}. The defaults are rw and false.
+  # tokens: []
+
+# Replication between several nodes. Without `listen` in this section the node runs alone.
+# All nodes of a group need the same object store and the same `group`. They may start in any order.
 cluster:
-  # listen: 0.0.0.0:8092                 # for the other nodes: no one else needs to reach it
-  # advertise: node1.example.com:8092    # where they reach this node; without it: the address above
+  # The address and port for traffic between nodes. Only the other nodes need to reach it.
+  # listen: 0.0.0.0:8092
+
+  # The host and port at which the other nodes reach this one. The default is the address above.
+  # It is required if that address is 0.0.0.0 or [::].
+  # advertise: node1.example.com:8092
+
+  # The addresses of the other nodes, as host and port. The list may include this node.
   # peers: [node2.example.com:8092, node3.example.com:8092]
-  role: voter                            # voter, or read_replica: it does not vote, and serves reads
-  # tls:                                 # certificates for `orion-peer`, of one authority; read again while the node runs
+
+  # Either voter or read_replica. A read replica serves reads, but does not vote or lead.
+  role: voter
+
+  # Mutual TLS between the nodes. Every node needs a certificate for the name `orion-peer` from the
+  # same CA. The files are PEM, and are reloaded while the node runs.
+  # tls:
   #   authority: /etc/orion/peers/ca.pem
   #   certificate: /etc/orion/peers/node.pem
   #   key: /etc/orion/peers/node-key.pem
-  # peer_timeout_ms: 500                 # for the answer to a probe; 3000 at both ends where members are 100 ms and more apart
-  # insecure: true                       # without certificates: whoever reaches `listen` is taken for a node of the group
 
-# A new release writes formats that an older one cannot read only when all nodes of the group run it; with `manual` only after
-# `orion db groups set-format-level` too: until then the older release can be started again.
+  # How long a node waits for a peer to respond to a probe, from 100 to 5000. The default is 500.
+  # Set 3000 on both sides if members are 100 ms or more apart.
+  # peer_timeout_ms: 500
+
+  # Allow a non-loopback `listen` address without TLS. Anyone who can reach that address is then
+  # trusted as a node of the group, and can read and write all data. The default is false.
+  # insecure: true
+
+# Upgrades to a release that writes newer data formats.
 upgrade:
-  finalize: automatic                    # or manual
+  # With `automatic`, a group switches to the new formats as soon as all of its nodes run the new
+  # release. With `manual`, it also waits for `orion db groups set-format-level`.
+  # You can go back to the older release only before the switch.
+  finalize: automatic
 
-# On standard error. `filter` as of RUST_LOG, `format` text or json.
+# The server's log messages, which go to standard error.
 log:
+  # Which messages are logged, in the syntax of RUST_LOG.
   filter: {filter}
+
+  # Either text, or json for one JSON object on each line.
   format: text
 "#,
         data_dir = defaults::DATA_DIR,

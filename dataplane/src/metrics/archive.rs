@@ -23,37 +23,44 @@ pub(super) fn encode(node: &Node, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
     gauge(
         encoder,
         "orion_archive_loss_window_milliseconds",
-        "What would be lost with all disks: time since everything was archived, 0 if nothing waits",
+        "Age of the writes that would be lost with all disks: time since the log was last fully \
+         archived, or 0 if nothing is waiting",
         windows.max().unwrap_or_default().as_millis() as u64,
     )?;
     let counters: [(&str, &str, Read); 7] = [
         (
             "orion_archive_objects",
-            "Objects of log entries written",
+            "Objects with log entries written to the archive",
             |archived| &archived.objects,
         ),
-        ("orion_archive_bytes", "Their bytes", |archived| &archived.bytes),
-        ("orion_archive_failures", "Attempts that failed", |archived| {
-            &archived.failures
-        }),
+        (
+            "orion_archive_bytes",
+            "Bytes of log entries written to the archive",
+            |archived| &archived.bytes,
+        ),
+        (
+            "orion_archive_failures",
+            "Failed attempts to write to the archive",
+            |archived| &archived.failures,
+        ),
         (
             "orion_archive_gaps",
-            "Times that the log was let go before it was archived",
+            "Gaps in the archive, where the log was purged before it was archived",
             |archived| &archived.gaps,
         ),
         (
             "orion_archive_snapshots",
-            "Snapshots written, all of whose parts arrived",
+            "Complete snapshots written to the archive",
             |archived| &archived.snapshots,
         ),
         (
             "orion_archive_deleted_objects",
-            "Objects deleted because they were older than the retention",
+            "Archive objects deleted because they were older than archive.retention_hours",
             |archived| &archived.deleted,
         ),
         (
             "orion_archive_merged_objects",
-            "Old objects merged into larger ones",
+            "Archive objects merged into larger ones",
             |archived| &archived.merged,
         ),
     ];

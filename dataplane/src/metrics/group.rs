@@ -32,7 +32,8 @@ impl Group {
     fn members(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let (name, help) = (
             "orion_group_member_lacks_entries",
-            "Entries that the leader has and another member has not confirmed",
+            "Replication lag: log entries that the leader has and a member has not confirmed, \
+             reported by the leader only",
         );
         let metric = ConstGauge::new(0u64);
         let mut family = encoder.encode_descriptor(name, help, None, metric.metric_type())?;
@@ -58,7 +59,7 @@ impl Group {
     fn deferrals(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let (name, help) = (
             "orion_group_deferred_proposals",
-            "Proposals that waited because no majority had answered for a moment",
+            "Proposals that were delayed because a quorum had briefly not responded",
         );
         let metric = ConstCounter::new(0u64);
         let mut family = encoder.encode_descriptor(name, help, None, metric.metric_type())?;
@@ -76,13 +77,13 @@ impl Group {
         gauge(
             encoder,
             "orion_peer_certificate_expires_seconds",
-            "Seconds until this node's certificate for other members ends; 0 when it is over",
+            "Seconds until this node's peer certificate expires, or 0 if it has expired",
             tls.ends_in().as_secs(),
         )?;
         counter(
             encoder,
             "orion_peer_certificate_failures",
-            "Times that the files of the certificates were read again and did not serve",
+            "Failed reloads of the peer certificate files",
             tls.failures(),
         )
     }
@@ -91,7 +92,10 @@ impl Group {
         let Some(peers) = self.node.peers() else {
             return Ok(());
         };
-        let (name, help) = ("orion_peer_sent_bytes", "Bytes of messages to other members");
+        let (name, help) = (
+            "orion_peer_sent_bytes",
+            "Bytes sent to other members, by kind: log entries or snapshots",
+        );
         let metric = ConstCounter::new(0u64);
         let mut family = encoder.encode_descriptor(name, help, None, metric.metric_type())?;
         for (kind, bytes) in [

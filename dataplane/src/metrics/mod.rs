@@ -36,27 +36,29 @@ pub(crate) fn router(
     let histograms = [
         (
             "orion_commit_seconds",
-            "From the proposal of an entry to its outcome",
+            "Time from the proposal of a log entry until its outcome is known",
             counters.commit_seconds.clone(),
         ),
         (
             "orion_commit_entry_requests",
-            "Requests merged into an entry",
+            "Requests that group commit merged into one log entry",
             counters.entry_requests.clone(),
         ),
     ];
     for (name, help, histogram) in histograms {
         registry.register(name, help, histogram);
     }
-    let help = "Requests that ended with an error of the database layer, by code";
+    let help = "Requests that failed with an error of the database layer, by code";
     registry.register("orion_database_errors", help, counters.errors.clone());
-    let help = "Requests for another node that ended with a status of 500 or above, as when nobody leads";
+    let help = "Requests for another node that failed with a status of 500 or above, for example because the \
+         group had no leader";
     registry.register(
         "orion_forwarding_errors",
         help,
         counters.forwarding_errors.clone(),
     );
-    let help = "Requests that were answered with an error, by code; those of statements are not among them";
+    let help =
+        "Requests that received an HTTP error response, by code, not counting errors of SQL statements";
     registry.register("orion_http_errors", help, http.errors.0.clone());
     let (bodies, replies) = (Arc::clone(&http.bodies), Arc::clone(http.service.replies()));
     registry.register_collector(Box::new(group::Group {
@@ -114,52 +116,52 @@ impl Numbers {
         counter(
             encoder,
             "orion_log_flushes",
-            "Frames written, each with one fdatasync",
+            "Frames written to the log, each with one fdatasync",
             log.flushes.load(Relaxed),
         )?;
         counter(
             encoder,
             "orion_log_written_bytes",
-            "Bytes of frames",
+            "Bytes of frames written to the log",
             log.bytes.load(Relaxed),
         )?;
         counter(
             encoder,
             "orion_log_entries",
-            "Entries in frames",
+            "Entries written to the log",
             log.entries.load(Relaxed),
         )?;
         let nanos = log.flush_nanos.load(Relaxed);
         counter(
             encoder,
             "orion_log_flush_microseconds",
-            "Time in write and fdatasync",
+            "Time spent in write and fdatasync on the log",
             nanos / 1000,
         )?;
         gauge(
             encoder,
             "orion_log_disk_bytes",
-            "Bytes of all segments",
+            "Disk space used by the segments of the log",
             self.node.disk().disk_bytes(),
         )?;
         let is_writable = u64::from(self.node.disk().is_writable());
         gauge(
             encoder,
             "orion_log_writable",
-            "0 while the disk has no room for another segment",
+            "1 if the log can be written, 0 while the disk has no space for another segment",
             is_writable,
         )?;
         gauge(
             encoder,
             "orion_log_hangs",
-            "1 while a write has not ended for five seconds",
+            "1 while a write to the log has been blocked for five seconds or more, otherwise 0",
             u64::from(self.node.disk().hangs()),
         )?;
         let is_serving = u64::from(self.node.is_ready());
         gauge(
             encoder,
             "orion_node_ready",
-            "1 while strong reads and writes are served",
+            "1 while the node can serve strong reads and writes, otherwise 0",
             is_serving,
         )
     }
@@ -170,19 +172,19 @@ impl Numbers {
         counter(
             encoder,
             "orion_database_writes",
-            "Units run on a writer",
+            "Units of work run on the write connection of a database",
             counters.units.load(Relaxed),
         )?;
         counter(
             encoder,
             "orion_database_reads",
-            "Units run on a reader",
+            "Units of work run on a read-only connection of a database",
             counters.reads.load(Relaxed),
         )?;
         counter(
             encoder,
             "orion_database_writes_given_up",
-            "Units undone because their client left or they took too long",
+            "Units of work rolled back because their client disconnected or they took too long",
             counters.given_up.load(Relaxed),
         )?;
         counter(
@@ -200,13 +202,14 @@ impl Numbers {
         counter(
             encoder,
             "orion_sql_kept_off_loops",
-            "Times that short work went to an SQL thread because its database had stalled the event loops",
+            "Times that short work moved to an SQL thread because its database had stalled the event \
+             loops",
             counters.kept_off.load(Relaxed),
         )?;
         counter(
             encoder,
             "orion_sql_heavy_tasks",
-            "Statements that used so much CPU that they had to give way to others",
+            "Statements that used so much CPU time that they were classed as heavy and throttled",
             node.threads.throttled_tasks(),
         )?;
         counter(
@@ -225,31 +228,32 @@ impl Numbers {
         gauge(
             encoder,
             "orion_reader_connections",
-            "SQLite connections that only read, busy or idle",
+            "Open read-only SQLite connections, busy or idle",
             counters.readers.load(Relaxed) as u64,
         )?;
         gauge(
             encoder,
             "orion_databases_open",
-            "Databases in use",
+            "Databases that are open on this node",
             node.databases.open_count() as u64,
         )?;
         gauge(
             encoder,
             "orion_streams_open",
-            "Open streams",
+            "Open Hrana streams on this node",
             self.http.service.stream_count() as u64,
         )?;
         gauge(
             encoder,
             "orion_sql_threads_busy",
-            "SQL threads that run something",
+            "SQL threads that are running a task",
             node.threads.busy() as u64,
         )?;
         gauge(
             encoder,
             "orion_sql_threads_stuck",
-            "SQL threads that are left to a statement that is long past its time, and that SQLite cannot end",
+            "SQL threads held by a statement that is far past its time limit and that SQLite cannot \
+             interrupt",
             node.threads.written_off() as u64,
         )?;
         let dirty = node.groups.dirty();
@@ -261,57 +265,58 @@ impl Numbers {
         gauge(
             encoder,
             "orion_overlay_bytes",
-            "Committed, not yet in the object store",
+            "Bytes of committed pages that are not yet materialized in the object store",
             node.groups.overlay_bytes(),
         )?;
         gauge(
             encoder,
             "orion_commit_unpublished_bytes",
-            "Pages of large commits that are on their way through Raft",
+            "Bytes of large commits that are still being replicated",
             node.databases.counters().unpublished_bytes(),
         )?;
         gauge(
             encoder,
             "orion_overlay_databases",
-            "Databases with such changes",
+            "Databases with committed pages that are not yet materialized in the object store",
             dirty.len() as u64,
         )?;
         let corrupt = dirty.iter().filter(|database| database.is_corrupt.load(Relaxed));
         gauge(
             encoder,
             "orion_databases_corrupt",
-            "Those of them that this leader cannot store, because their objects are damaged or gone",
+            "Databases that this leader cannot materialize because their objects are damaged or missing",
             corrupt.count() as u64,
         )?;
         gauge(
             encoder,
             "orion_databases_unmergeable",
-            "Databases whose tables this leader cannot merge: probably damaged, and corrupt if that goes on",
+            "Databases whose base this leader cannot compact, which indicates damage and leads to \
+             corruption if it persists",
             node.groups.unmergeable() as u64,
         )?;
         gauge(
             encoder,
             "orion_materialization_lag_milliseconds",
-            "Age of the oldest such change",
+            "Age of the oldest commit that is not yet materialized in the object store",
             lag,
         )?;
         let (hits, misses) = node.pages().cache.counts();
         counter(
             encoder,
             "orion_page_cache_hits",
-            "Look-ups that found the page",
+            "Page lookups served from the in-memory page cache",
             hits,
         )?;
         counter(
             encoder,
             "orion_page_cache_misses",
-            "Look-ups that did not",
+            "Page lookups that missed the in-memory page cache",
             misses,
         )?;
         gauge(
             encoder,
             "orion_page_cache_bytes",
-            "Bytes in the page cache",
+            "Bytes in the in-memory page cache",
             node.pages().cache.bytes(),
         )
     }
@@ -322,25 +327,29 @@ impl Numbers {
         let gauges = [
             (
                 "orion_disk_cache_bytes",
-                "Bytes of the disk that pages are cached in",
+                "Disk space used by the disk cache",
                 counts.bytes,
             ),
             (
                 "orion_disk_cache_room_bytes",
-                "What that may grow to, beside the log",
+                "Size to which the disk cache may grow, given the space that the log needs",
                 counts.capacity_bytes,
             ),
         ];
         let counters = [
-            ("orion_disk_cache_hits", "Pages that came from there", counts.hits),
+            (
+                "orion_disk_cache_hits",
+                "Pages read from the disk cache",
+                counts.hits,
+            ),
             (
                 "orion_disk_cache_misses",
-                "Pages that the object store was asked for",
+                "Pages that missed the disk cache and were requested from the object store",
                 counts.misses,
             ),
             (
                 "orion_disk_cache_errors",
-                "Reads and writes that the disk failed",
+                "Failed reads and writes of the disk cache",
                 counts.errors,
             ),
         ];
@@ -356,15 +365,21 @@ impl Numbers {
         let metrics = self.node.store().metrics();
         type Read = fn(orion_storage::store::Count) -> u64;
         let kinds: [(&str, &str, Read); 3] = [
-            ("orion_object_store_requests", "Requests begun", |count| {
-                count.requests
-            }),
-            ("orion_object_store_errors", "Requests that failed", |count| {
-                count.errors
-            }),
-            ("orion_object_store_bytes", "Bytes of content", |count| {
-                count.bytes
-            }),
+            (
+                "orion_object_store_requests",
+                "Requests sent to the object store, by operation and area",
+                |count| count.requests,
+            ),
+            (
+                "orion_object_store_errors",
+                "Failed requests to the object store, by operation and area",
+                |count| count.errors,
+            ),
+            (
+                "orion_object_store_bytes",
+                "Payload bytes sent to or received from the object store, by operation and area",
+                |count| count.bytes,
+            ),
         ];
         for (name, help, read) in kinds {
             let metric = ConstCounter::new(0u64);
@@ -385,7 +400,7 @@ impl Numbers {
 
 /// The codes are SQLite's primary result codes and a few of Orion's, about forty in all.
 fn errors(encoder: &mut DescriptorEncoder<'_>, by_code: &BTreeMap<&'static str, u64>) -> fmt::Result {
-    let (name, help) = ("orion_statement_errors", "Statements that failed, by code");
+    let (name, help) = ("orion_statement_errors", "SQL statements that failed, by code");
     let kind = ConstCounter::new(0u64).metric_type();
     let mut family = encoder.encode_descriptor(name, help, None, kind)?;
     for (code, many) in by_code {

@@ -24,29 +24,29 @@ impl Collector for Transport {
         gauge(
             encoder,
             "orion_http_connections",
-            "Connections now",
+            "Open client connections",
             self.connections.count() as u64,
         )?;
         gauge(
             encoder,
             "orion_http_connections_busy",
-            "Those of them that are within a request",
+            "Client connections with a request in progress",
             self.connections.busy() as u64,
         )?;
         for (name, help, value) in [
             (
                 "orion_http_connections_accepted",
-                "Connections taken",
+                "Client connections accepted",
                 &counters.accepted,
             ),
             (
                 "orion_http_connections_refused",
-                "Connections that heard that there is no place",
+                "Client connections refused because the connection limit was reached",
                 &counters.refused,
             ),
             (
                 "orion_http_connections_closed_idle",
-                "Connections closed because nothing was asked, for too long or while others needed a place",
+                "Idle connections closed after http.idle_timeout_ms, or to admit new connections",
                 &counters.idle,
             ),
             (
@@ -56,7 +56,7 @@ impl Collector for Transport {
             ),
             (
                 "orion_http_accept_failures",
-                "Times that the system had no descriptor or memory for a connection",
+                "Connections that could not be accepted for lack of file descriptors or memory",
                 &counters.failed,
             ),
         ] {
@@ -68,11 +68,13 @@ impl Collector for Transport {
 }
 
 /// Encodes a memory pool's usage, and how often a reservation had to wait or was refused.
-fn encode_pool(encoder: &mut DescriptorEncoder<'_>, of: &str, encode_pool: &MemoryPool) -> fmt::Result {
-    let (waited, refused) = encode_pool.counts();
+fn encode_pool(encoder: &mut DescriptorEncoder<'_>, of: &str, pool: &MemoryPool) -> fmt::Result {
+    let (waited, refused) = pool.counts();
     let name = |what: &str| format!("orion_http_{of}_{what}");
-    let help = "Bytes held, without those of small ones";
-    gauge(encoder, &name("bytes"), help, encode_pool.used())?;
-    counter(encoder, &name("waits"), "Times that one waited for room", waited)?;
-    counter(encoder, &name("refusals"), "Times that one got no room", refused)
+    let help = format!("Bytes reserved in the {of} memory pool, not counting the first 16 KiB of each {of}");
+    gauge(encoder, &name("bytes"), &help, pool.used())?;
+    let help = format!("Times that a {of} waited for memory (limits.{of}_bytes_total)");
+    counter(encoder, &name("waits"), &help, waited)?;
+    let help = format!("Times that a {of} was refused memory (limits.{of}_bytes_total)");
+    counter(encoder, &name("refusals"), &help, refused)
 }

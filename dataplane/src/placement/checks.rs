@@ -180,7 +180,8 @@ pub(super) fn check_capacity(target: &Hosted) -> Vec<Refusal> {
     }
     let limit = target.databases_max.load(Ordering::Relaxed);
     if group.catalog.served() + group.catalog.moves.arrivals() >= limit {
-        let message = format!("group \"{name}\" has no room, because its `limits.databases` is {limit}");
+        let message =
+            format!("group \"{name}\" has no room, because it has reached its `limits.databases` of {limit}");
         refusals.push(Refusal::new(NoRoom, message));
     }
     refusals

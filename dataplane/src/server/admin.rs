@@ -345,8 +345,9 @@ impl Admin for NodeAdmin {
     async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error> {
         let turn = Arc::clone(&self.copies).acquire_owned();
         let Ok(Ok(turn)) = tokio::time::timeout(super::MEMORY_WAIT, turn).await else {
-            let message =
-                format!("this node is at {COPIES_AT_ONCE} other exports; ask again when one has ended");
+            let message = format!(
+                "this node is already running {COPIES_AT_ONCE} exports; try again when one has finished"
+            );
             return Err(Error::new(Code::Overloaded, message));
         };
         self.find_in_all_groups(&name).await?;
@@ -361,7 +362,7 @@ impl Admin for NodeAdmin {
         });
         // The reply has started, so the client sees only a truncated body. Log the cause here.
         let pages = pages.inspect_err(move |error| {
-            tracing::warn!(database = %name, error = error_chain::text(error), "an export ends half-way");
+            tracing::warn!(database = %name, error = error_chain::text(error), "an export failed before it was complete");
         });
         Ok(Copy {
             bytes,
@@ -493,7 +494,7 @@ impl Admin for NodeAdmin {
         group.check_leads().map_err(|why| membership(&name, why))?;
         if !group.is_voter(change.node) {
             let message = format!(
-                "node {} does not vote in this group, and so cannot lead it",
+                "node {} does not vote in this group, so it cannot be the leader",
                 change.node
             );
             return Err(Error::new(Code::MembershipConflict, message));
@@ -505,7 +506,7 @@ impl Admin for NodeAdmin {
             false => Err(Error::new(
                 Code::Unavailable,
                 format!(
-                    "node {} did not take over; it must answer, and have caught up",
+                    "node {} did not take over as leader; it must be reachable and caught up",
                     change.node
                 ),
             )),

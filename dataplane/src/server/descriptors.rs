@@ -26,7 +26,7 @@ pub(super) fn raise() -> u64 {
     if limit.current != limit.maximum
         && let Err(error) = setrlimit(Resource::Nofile, wish)
     {
-        tracing::warn!(%error, "the limit of file descriptors stays at {:?}", limit.current);
+        tracing::warn!(%error, "cannot raise the file descriptor limit, which stays at {:?}", limit.current);
     }
     // None is no limit.
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)

@@ -323,7 +323,7 @@ fn disk_error(error: io::Error) -> Error {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Error::new(
             Code::RequestTooLarge,
-            "the leader's disk has no room for a copy of the file",
+            "the leader's disk has no space for a copy of the file",
         ),
         _ => Error::new(
             Code::Unavailable,

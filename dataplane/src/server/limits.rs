@@ -21,7 +21,8 @@ pub(super) fn check(limits: &Limits) -> Result<(), Error> {
         Some((name, _)) => Err(Error::new(
             Code::InvalidRequest,
             format!(
-                "limits.{name} must be at least 1; null, or `orion db set-limits --reset`, is for the node's default"
+                "limits.{name} must be at least 1; to use the node's default, set it to null or run \
+                 `orion db set-limits --reset`"
             ),
         )),
     }

@@ -32,15 +32,16 @@ pub(super) async fn keep<L>(
             {
                 tracing::warn!(
                     ?file,
-                    "a key is gone, and its tokens are refused: take it from auth.public_key_files before the next start"
+                    "a key file is missing or empty, so its tokens are rejected; remove it from \
+                     auth.public_key_files before the next start"
                 );
             }
             missing.clone_from(&read.missing_key_files);
         }
-        let trouble = match read {
+        let problem = match read {
             Ok(Ok(read)) => match take(read) {
                 Ok(true) => {
-                    tracing::info!("the keys of tokens have changed");
+                    tracing::info!("reloaded the token keys");
                     String::new()
                 }
                 Ok(false) => String::new(),
@@ -50,12 +51,12 @@ pub(super) async fn keep<L>(
             // The runtime is shutting down.
             Err(_) => return,
         };
-        if trouble != said && !trouble.is_empty() {
+        if problem != said && !problem.is_empty() {
             tracing::warn!(
-                error = trouble,
-                "the configuration was not read again; the keys stay as they were"
+                error = problem,
+                "cannot reload the configuration; the previous keys stay in use"
             );
         }
-        said = trouble;
+        said = problem;
     }
 }

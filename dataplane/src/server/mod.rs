@@ -48,7 +48,7 @@ pub enum Error {
     #[error(transparent)]
     Node(#[from] node::Error),
     /// The default database could not be created.
-    #[error("the default database")]
+    #[error("cannot create the default database")]
     DefaultDatabase(#[from] node::LifecycleError),
     /// The address cannot be listened on.
     #[error("cannot listen on {address}; is another server running there?")]
@@ -61,7 +61,8 @@ pub enum Error {
     },
     /// `limits.connections_max` exceeds what the file descriptor limit allows.
     #[error(
-        "limits.connections_max: {wish} is more than {capacity}, all that {descriptors} file descriptors have room for; raise the hard limit (ulimit -Hn) or lower the key"
+        "limits.connections_max is {wish}, but {descriptors} file descriptors allow only {capacity} \
+         connections; raise the hard limit (ulimit -Hn) or lower the setting"
     )]
     Descriptors {
         /// The configured number of connections.
@@ -72,13 +73,13 @@ pub enum Error {
         capacity: usize,
     },
     /// The threads that serve connections cannot be started.
-    #[error("the threads for connections")]
+    #[error("cannot start the threads that serve connections")]
     Threads(#[source] std::io::Error),
     /// Signals cannot be received.
-    #[error("signals")]
+    #[error("cannot install signal handlers")]
     Signals(#[source] std::io::Error),
     /// A second interrupt arrived during the shutdown.
-    #[error("the stop was cut short; what was acknowledged is in the log, and may not be in its archive")]
+    #[error("the shutdown was interrupted; acknowledged writes are in the log, but may not be archived yet")]
     StopCutShort,
 }
 
@@ -125,7 +126,7 @@ where
         biased;
         started = Server::start(config, stop.clone()) => started?,
         signal = signals.first() => {
-            tracing::info!("{signal}: the start is given up");
+            tracing::info!("{signal}: startup cancelled");
             return Ok(());
         }
     };
@@ -288,7 +289,7 @@ impl Server {
         let url = &self.url;
         let state = match self.config.cluster {
             None => "is ready",
-            Some(_) => "listens; /readyz says when it is in its group",
+            Some(_) => "is listening; /readyz reports when it has joined its group",
         };
         println!("Orion {} {state}", env!("CARGO_PKG_VERSION"));
         println!("  endpoint      {url}");
@@ -297,7 +298,7 @@ impl Server {
         match &self.config.cluster {
             None => println!("  group         {} (this node leads)", self.config.group),
             Some(cluster) => println!(
-                "  group         {}, for other nodes at {}",
+                "  group         {} (peer address {})",
                 self.config.group, cluster.advertise
             ),
         }
@@ -309,7 +310,7 @@ impl Server {
         }
         if let Auth::Enabled(_) = self.config.auth {
             println!(
-                "  auth          a token is needed; `orion token create` makes one, ORION_AUTH_TOKEN holds it"
+                "  auth          token required; create one with `orion token create` and set ORION_AUTH_TOKEN"
             );
         }
         println!("Connect:");
@@ -337,7 +338,7 @@ impl Server {
             .await
             .is_err()
         {
-            tracing::warn!("some requests did not end in time");
+            tracing::warn!("some requests did not finish before the shutdown deadline");
         }
         self.node.stop().await;
         drop(self.loops);
@@ -386,12 +387,17 @@ fn front(
                 return Err(why.to_owned());
             }
             if !ready.is_ready() {
-                return Err("this node is not in its group, is cut off from it or lags behind it or its log archive, its disk is full or hangs, or the group has no leader now".to_owned());
+                return Err(
+                    "this node is not ready: it has not joined its group, is cut off from it, lags behind \
+                     the group or its log archive, has a full or hanging disk, or the group has no \
+                     leader"
+                        .to_owned(),
+                );
             }
             // Readiness does not wait for a default database that was dropped.
             let was_made = |name: &str| ready.databases.exists(name) || !ready.named(name).is_empty();
             match default.as_ref().filter(|name| !was_made(name)) {
-                Some(name) => Err(format!("the default database {name} is not there yet")),
+                Some(name) => Err(format!("the default database {name} has not been created yet")),
                 None => Ok(()),
             }
         }),
@@ -492,7 +498,7 @@ async fn make_default(node: Arc<Node>, name: String) {
                 Err(error) => tracing::warn!(
                     database = name,
                     error = error_chain::text(&error),
-                    "the default database was not made"
+                    "cannot create the default database; retrying"
                 ),
             }
         }

@@ -77,7 +77,7 @@ pub(super) async fn run(
         let all: anyhow::Result<()> = results.into_iter().collect();
         all.with_context(|| {
             format!(
-                "{left} of {} databases did not move; repeat the command",
+                "{left} of {} databases did not move (repeat the command to retry them)",
                 databases.len()
             )
         })?;

@@ -166,7 +166,7 @@ pub(super) async fn ask(
 }
 
 fn member_role(text: &str) -> Result<(NodeId, Role), String> {
-    let (id, name) = text.split_once('=').ok_or("write <node id>=<role>")?;
+    let (id, name) = text.split_once('=').ok_or("expected <node id>=<role>")?;
     Ok((node(id)?, role(name)?))
 }
 
@@ -192,7 +192,9 @@ fn role(text: &str) -> Result<Role, String> {
         "voter" => Ok(Role::Voter),
         "learner" => Ok(Role::Learner),
         "read_replica" => Ok(Role::ReadReplica),
-        other => Err(format!("{other:?} is none of voter, learner, read_replica")),
+        other => Err(format!(
+            "unknown role {other:?}; the roles are voter, learner and read_replica"
+        )),
     }
 }
 

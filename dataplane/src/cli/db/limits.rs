@@ -33,12 +33,10 @@ pub(super) struct LimitOptions {
 
 impl LimitOptions {
     pub(super) fn change(&self, reset: &[LimitName]) -> anyhow::Result<LimitsChange> {
-        let of = |wish: Option<u64>, name| match (wish, reset.contains(&name)) {
-            (Some(_), true) => Err(anyhow::anyhow!(
-                "a limit is both set and reset; say one of the two"
-            )),
+        let of = |value: Option<u64>, name| match (value, reset.contains(&name)) {
+            (Some(_), true) => Err(anyhow::anyhow!("a limit cannot be both set and reset")),
             (None, false) => Ok(None),
-            (wish, _) => Ok(Some(wish)),
+            (value, _) => Ok(Some(value)),
         };
         Ok(LimitsChange {
             size_bytes: of(self.size_bytes, LimitName::SizeBytes)?,

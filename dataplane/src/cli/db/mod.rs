@@ -160,7 +160,7 @@ enum Command {
 
 fn read_policy(text: &str) -> Result<ReadPolicy, String> {
     text.parse().map_err(|()| {
-        "it is none of strong, revocation_safe, session, bounded_staleness and local".to_owned()
+        "the read policies are strong, revocation_safe, session, bounded_staleness and local".to_owned()
     })
 }
 
@@ -177,7 +177,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
 /// name.
 async fn drop_database(client: &Client, name: &DatabaseName) -> anyhow::Result<Database> {
     if let Some(of_url) = client.database().and_then(|name| name.parse().ok()) {
-        let why = "the URL ends with neither a database nor the path of a server; nothing was dropped";
+        let why = "nothing was dropped, because the URL's path names neither a database nor a server";
         client.get_database(&of_url).await.context(why)?;
     }
     // An empty change goes to the leader. Another member may lag and return an earlier database of this name.
@@ -202,20 +202,21 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             group,
             limits,
         } => {
-            let wish = CreateDatabase {
+            let requested = CreateDatabase {
                 name: name.clone(),
                 idempotency_key: idempotency_key.clone(),
                 limits: limits.into(),
                 group: group.clone(),
             };
-            format.print(&client.create_database(&wish).await?, fields, out)
+            format.print(&client.create_database(&requested).await?, fields, out)
         }
         Command::Get { name } => format.print(&client.get_database(name).await?, fields, out),
         Command::Placement { name } => {
             let database = client.get_database(name).await?;
             anyhow::ensure!(
                 database.state != DatabaseState::Released,
-                "database \"{name}\" has moved to group \"{}\"; ask a server of that group",
+                "database \"{name}\" has moved to group \"{}\"\nhelp: send the command to a server \
+                 of that group",
                 database.group
             );
             let group = client.get_group(&database.group).await?;
@@ -227,12 +228,12 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             group,
             limits,
         } => {
-            let wish = CreateDatabase {
+            let requested = CreateDatabase {
                 limits: limits.into(),
                 group: group.clone(),
                 ..CreateDatabase::named(name.clone())
             };
-            format.print(&transfer::import(client, wish, source).await?, fields, out)
+            format.print(&transfer::import(client, requested, source).await?, fields, out)
         }
         Command::Export { name, file } => transfer::export(client, name, file).await,
         Command::Checksum { name } => format.print(&client.checksum(name).await?, fields, out),
@@ -269,7 +270,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
                 read_policy: *read_policy,
                 dropped_retention_ms: match (dropped_retention_ms, reset_dropped_retention) {
                     (None, false) => None,
-                    (wish, _) => Some(*wish),
+                    (requested, _) => Some(*requested),
                 },
                 ..ChangeDatabase::default()
             };
@@ -290,9 +291,9 @@ fn public_keys(text: &str) -> anyhow::Result<Vec<String>> {
         return Ok(vec![key.to_base64()]);
     }
     let file = orion_api::text::read(text)
-        .with_context(|| format!("{text:?} is neither a key nor a file that can be read"))?;
+        .with_context(|| format!("{text:?} is neither a public key nor a readable file"))?;
     let keys = PublicKey::parse_all(&file).with_context(|| {
-        format!("{text:?} has no public key in it; `orion token keys` writes that to a file .pub")
+        format!("{text:?} has no public key (use the .pub file that `orion token keys` writes)")
     })?;
     Ok(keys.iter().map(PublicKey::to_base64).collect())
 }

@@ -304,7 +304,7 @@ pub(super) async fn wait(
         }
         tokio::time::sleep(POLL).await;
         let next = patiently(|| client.get_operation(&name, id)).await;
-        operation = next.with_context(|| format!("move {id} goes on, but it cannot be watched"))?;
+        operation = next.with_context(|| format!("move {id} continues, but its progress cannot be read"))?;
     }
     Ok(operation)
 }
@@ -352,7 +352,7 @@ fn show_phase(operation: &Operation) {
     let doing = match operation.phase {
         MovePhase::Planned => "the groups prepare while the database serves",
         MovePhase::Fenced => "writes wait while the last changes are flushed",
-        _ => "the database changes hands",
+        _ => "ownership passes to the target group",
     };
     let reason = operation
         .reason

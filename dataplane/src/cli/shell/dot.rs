@@ -10,18 +10,18 @@ pub(super) const HELP: &str = "\
 .create NAME         create a database
 .databases           list databases
 .dump [TABLE ...]    print the database as SQL, or the tables that match LIKE patterns
-.headers on|off      print column names in the modes list and csv
-.help                this
+.headers on|off      print column names in list and csv mode
+.help                show this help
 .import FILE TABLE   read a CSV file; options: --separator C, --skip LINES, --encoding NAME
-.metrics             numbers of the node
-.mode [MODE]         table, list, line, csv or json
-.quit                leave (also .exit, Ctrl-D)
+.metrics             show the node's metrics
+.mode [MODE]         show or set the output mode: table, list, line, csv or json
+.quit                exit (also .exit, Ctrl-D)
 .read FILE           run the SQL and the dot commands of a file
 .schema [TABLE]      print CREATE statements
-.system [VIEW]       groups and nodes, or a view of the _orion database
+.system [VIEW]       show groups and nodes, or a view of the _orion database
 .tables              list tables and views
 .timer on|off        print how long statements take
-.use NAME            go to another database (also .database)
+.use NAME            switch to another database (also .database)
 SQL ends with ;      a line may hold several statements
 ";
 
@@ -62,7 +62,7 @@ pub(super) fn parse(line: &str) -> Result<Dot, String> {
             let import = CsvImport::try_parse_from(arguments).map(Dot::Import);
             return import.map_err(|error| error.to_string().trim_start_matches("error: ").trim().to_owned());
         }
-        (_, [_, extra, ..]) => return Err(format!("{name} does not take {extra:?} too")),
+        (_, [_, extra, ..]) => return Err(format!("{name} does not take the extra argument {extra:?}")),
         (_, arguments) => arguments.first().cloned(),
     };
     let needed = |what: &str| argument.clone().ok_or_else(|| format!("{name} needs {what}"));
@@ -85,7 +85,7 @@ pub(super) fn parse(line: &str) -> Result<Dot, String> {
         ".tables" => Dot::Tables,
         ".timer" => Dot::Timer(is_on()?),
         ".use" | ".database" => Dot::Use(needed("a database")?),
-        other => return Err(format!("there is no {other:?}; .help lists what there is")),
+        other => return Err(format!("unknown command {other:?}; .help lists the commands")),
     };
     let takes_none = matches!(
         dot,

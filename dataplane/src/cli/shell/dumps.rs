@@ -61,8 +61,9 @@ impl Session {
         if self.dump.is_loading() && !belongs {
             anyhow::ensure!(
                 self.is_autocommit() || is_commit || is_rollback,
-                "this transaction began like a dump, so foreign keys are off, but no dump has this statement; \
-                 begin it with BEGIN to keep them on, or send PRAGMA foreign_keys=OFF before it"
+                "this transaction began like a dump, so foreign keys are off, but this statement is \
+                 not part of a dump\nhelp: start it with a plain BEGIN to keep them on, or run \
+                 PRAGMA foreign_keys=OFF before it"
             );
             self.end_dump().await?;
         }

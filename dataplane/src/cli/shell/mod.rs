@@ -126,18 +126,19 @@ async fn run_script(session: &mut Session, script: Script<'_>, out: &mut impl Wr
     let next = match session.progress() {
         Progress::NothingRan => None,
         Progress::Committed => {
-            Some("That statement did nothing, and what was committed before it stays: go on from there.")
+            Some("that statement had no effect, and earlier commits are kept; continue from that statement")
         }
         Progress::InTransaction => Some(
-            "Its transaction was rolled back, and what was committed before that stays: go on from where it begins.",
+            "its transaction was rolled back, and earlier commits are kept; continue from the start \
+             of that transaction",
         ),
     };
     ran.map_err(|error| match (super::is_closed_pipe(&error), next) {
         // A closed pipe counts as success for commands that only print, but here statements were skipped.
-        (true, _) => anyhow::anyhow!("the output was closed; what follows in the script did not run"),
+        (true, _) => anyhow::anyhow!("the output was closed, so the rest of the script did not run"),
         // The usual hint to retry would make the user run the whole script again.
         (false, Some(next)) if hint::did_nothing(&error) => {
-            anyhow::anyhow!("line {reached}: {error:#}\n  {next}")
+            anyhow::anyhow!("line {reached}: {error:#}\nhelp: {next}")
         }
         (false, _) if reached > 1 => error.context(format!("line {reached}")),
         (false, _) => error,
@@ -168,7 +169,7 @@ async fn entered(session: &mut Session, text: &str, out: &mut impl Write) -> any
     let ended = ended.unwrap_or_else(|| {
         session.leave_scripts();
         let lost = session.lose_stream();
-        anyhow::bail!("interrupted, and a write may be done or not: {lost}")
+        anyhow::bail!("interrupted, so a write may or may not have been applied: {lost}")
     });
     ended.inspect_err(|_| session.discard_pending())
 }

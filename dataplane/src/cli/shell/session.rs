@@ -194,7 +194,7 @@ impl Session {
         }
         anyhow::ensure!(
             !is_damaged,
-            "whoever made this dump found an error in the database; nothing of it was loaded"
+            "the program that made this dump found an error in the database; nothing of it was loaded"
         );
         Ok(Flow::GoOn)
     }
@@ -215,7 +215,7 @@ impl Session {
         self.leave().await;
         match was_open {
             true => Err(anyhow::Error::msg(
-                "a transaction was open at the end; it was rolled back",
+                "a transaction was still open at the end of the input, and was rolled back",
             )),
             false => Ok(()),
         }
@@ -411,7 +411,7 @@ impl Session {
     pub(super) fn check_not_lost(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.transaction != Transaction::Lost,
-            "the transaction ended with its connection; nothing runs before ROLLBACK or BEGIN"
+            "the transaction was lost with its connection, so nothing runs before ROLLBACK or BEGIN"
         );
         Ok(())
     }
@@ -420,7 +420,7 @@ impl Session {
     fn check_no_transaction(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.transaction == Transaction::None,
-            "a transaction is open here: COMMIT or ROLLBACK it first"
+            "a transaction is open; COMMIT or ROLLBACK it first"
         );
         Ok(())
     }
@@ -454,5 +454,5 @@ impl Session {
 }
 
 fn of_another_type() -> Error {
-    Error::Protocol("a result of another type".into())
+    Error::Protocol("the server returned a result of an unexpected type".into())
 }

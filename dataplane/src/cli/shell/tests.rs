@@ -393,8 +393,8 @@ async fn a_script_whose_stream_cannot_be_closed_has_run() {
 #[tokio::test]
 async fn a_script_that_fails_half_way_is_not_to_be_run_again() {
     for (first, advice) in [
-        ("CREATE TABLE t(a)", "go on from there."),
-        ("BEGIN", "go on from where it begins."),
+        ("CREATE TABLE t(a)", "continue from that statement"),
+        ("BEGIN", "continue from the start of that transaction"),
     ] {
         let (_, ended) = shell(&format!(".use deposed\n{first};\nSELECT 7;\n")).await;
         let error = ended.expect_err("refused");

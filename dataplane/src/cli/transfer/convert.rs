@@ -36,7 +36,7 @@ impl FileKind {
             _ if head == SQLITE_HEADER => {
                 ensure!(
                     !has_csv_options,
-                    "it is an SQLite file, and the options for CSV do not apply"
+                    "it is an SQLite file, so the CSV options do not apply"
                 );
                 FileKind::Sqlite
             }
@@ -45,7 +45,8 @@ impl FileKind {
             "sql" | "dump" => FileKind::Script,
             _ if head.is_empty() => FileKind::Sqlite,
             _ => bail!(
-                "it is not a database of SQLite, or it is encrypted; name an SQL dump *.sql and a CSV file *.csv"
+                "it is not a database of SQLite, or it is encrypted\nhelp: give an SQL dump the \
+                 extension .sql, and a CSV file the extension .csv"
             ),
         })
     }
@@ -138,7 +139,7 @@ fn load_script(database: &Connection, source: &Source) -> anyhow::Result<()> {
         .context("the last statement")?;
     ensure!(
         database.is_autocommit(),
-        "it ends within a transaction, so it may have been cut short"
+        "the script ends inside a transaction, so it may be truncated"
     );
     Ok(())
 }

@@ -11,7 +11,7 @@ use std::path::Path;
 
 /// Writes one version of a database to a new file. The file gets its name only when it is complete.
 pub(in crate::cli) async fn export(client: &Client, name: &DatabaseName, path: &Path) -> anyhow::Result<()> {
-    anyhow::ensure!(!path.exists(), "{} is there already", path.display());
+    anyhow::ensure!(!path.exists(), "{} already exists", path.display());
     // INVARIANT: no stale journal is next to the new file. SQLite would apply it, and so write pages of an
     // old database into the export. Tested by `nothing_is_exported_beside_the_journal_of_another_file`.
     for ending in ["-wal", "-journal"] {
@@ -19,7 +19,7 @@ pub(in crate::cli) async fn export(client: &Client, name: &DatabaseName, path: &
         left.as_mut_os_string().push(ending);
         anyhow::ensure!(
             !left.exists(),
-            "{} is left of another database: remove it, or choose another name",
+            "{} is left over from another database\nhelp: remove it, or export to another file name",
             left.display()
         );
     }
@@ -37,7 +37,8 @@ pub(in crate::cli) async fn export(client: &Client, name: &DatabaseName, path: &
             // The usual hint about an unknown outcome makes no sense for a read.
             Err(error) if error.kind() == Kind::CommitUnknown => {
                 anyhow::bail!(
-                    "{}; no file was made: run it again, and if it ends so again the server's log says why",
+                    "the export failed, and no file was created: {}\nhelp: run it again; if it fails \
+                     again, see the server's log for the cause",
                     orion_core::error_chain::text(&error)
                 )
             }

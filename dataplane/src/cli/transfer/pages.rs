@@ -55,7 +55,9 @@ impl Snapshot {
         let mut log = path.canonicalize()?;
         log.as_mut_os_string().push("-wal");
         let copy = match (is_wal, log.metadata().is_ok_and(|log| log.len() > 0)) {
-            (true, true) => Some(with_log(&source, path).context("no copy of it could be made")?),
+            (true, true) => {
+                Some(with_log(&source, path).context("cannot make a temporary copy of the file")?)
+            }
             // While a reader that began with an empty log is open, no checkpoint writes the file.
             (true, false) => None,
             // Here a reader blocks all writers. A copy is quick, but needs free space next to the file.
@@ -83,7 +85,7 @@ fn with_log(source: &Connection, path: &Path) -> anyhow::Result<File> {
     // Without a journal SQLite needs the name no more, and an interrupt then leaves no file.
     let copy = copy.into_file();
     let ended = Backup::new(source, &mut target)?.step(-1)?;
-    anyhow::ensure!(ended == StepResult::Done, "it is locked");
+    anyhow::ensure!(ended == StepResult::Done, "the file is locked");
     Ok(copy)
 }
 
@@ -108,7 +110,7 @@ pub(super) async fn import(
         let import = match repeated(async || client.start_import(&start).await).await {
             Err(error) if takes_no_pages(&error) => {
                 return Ok(Outcome::NotPossible(format!(
-                    "the server takes no pages: {error}"
+                    "the server does not accept pages: {error}"
                 )));
             }
             started => started?,
@@ -132,9 +134,10 @@ pub(super) async fn import(
         let name = &database.name;
         return match signals.unless(cancel(client, &import, database)).await {
             Ok(()) if cause.is_some_and(takes_no_pages) => Ok(Outcome::NotPossible(error.to_string())),
-            Ok(()) => Err(error.context("nothing of it was kept")),
+            Ok(()) => Err(error.context("nothing was imported")),
             Err(why) => Err(error.context(format!(
-                "it may still complete; see `orion db get {name}` ({why})"
+                "the import may still complete; check with `orion db get {name}` (cancelling it \
+                 failed: {why})"
             ))),
         };
     }

@@ -21,21 +21,24 @@ const PART_BYTES: usize = 4 << 20;
 /// dropped.
 pub(super) async fn import(
     client: &Client,
-    mut wish: CreateDatabase,
+    mut request: CreateDatabase,
     path: &Path,
     signals: &mut Signals,
 ) -> anyhow::Result<Database> {
     let operation = Uuid::new_v4();
     // The unique key makes the request fail if the database already exists.
-    wish.idempotency_key.get_or_insert_with(|| operation.to_string());
-    let made = repeated(async || client.create_database(&wish).await).await?;
+    request
+        .idempotency_key
+        .get_or_insert_with(|| operation.to_string());
+    let made = repeated(async || client.create_database(&request).await).await?;
     let database = client.with_database(made.name.as_str());
     if let Err(error) = signals.unless(fill(&database, &made, path, operation)).await {
         let dropped = repeated(async || client.drop_database_by_id(&made.name, made.id).await).await;
         return Err(match dropped {
-            Ok(_) => error.context("nothing of the file was kept"),
+            Ok(_) => error.context("nothing was imported"),
             Err(why) => error.context(format!(
-                "{0} is half-way: run `orion db drop {0}` before the next attempt ({why})",
+                "database {0} is partly imported; run `orion db drop {0}` before the next attempt \
+                 (dropping it failed: {why})",
                 made.name
             )),
         });

@@ -38,7 +38,7 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
     } = observed;
     let before = object.status.clone().unwrap_or_default();
     let generation = object.metadata.generation;
-    let wished = |role: Role| -> u32 {
+    let desired = |role: Role| -> u32 {
         let sets = object.spec.member_sets.iter().filter(|set| set.role == role);
         sets.map(|set| set.replicas).sum()
     };
@@ -51,11 +51,11 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
     };
     let differences: Vec<String> = [Role::Voter, Role::Learner, Role::ReadReplica]
         .into_iter()
-        .filter(|role| there(*role) != wished(*role) as usize)
+        .filter(|role| there(*role) != desired(*role) as usize)
         .map(|role| {
             format!(
-                "{} of role {role:?} are wished, {} are there",
-                wished(role),
+                "the spec has {} of role {role:?}, but the group has {}",
+                desired(role),
                 there(role)
             )
         })
@@ -69,14 +69,14 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
             condition::PLACEMENT_SATISFIED,
             Status::True,
             reason::AS_WISHED,
-            "as many members as are wished",
+            "the group has the members that the spec asks for",
         ),
         false => Finding::new(
             condition::PLACEMENT_SATISFIED,
             Status::False,
             reason::NOT_SUPPORTED,
             format!(
-                "{}; without a cluster members are servers that you start or stop (`orion db groups`)",
+                "{}; without Kubernetes, start or stop the servers yourself and use `orion db groups`",
                 differences.join(", ")
             ),
         ),
@@ -102,7 +102,7 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
         observed_generation: generation,
         message,
         conditions: timed(findings, &before.conditions, generation, now),
-        ready: Some(format!("{voters_ready}/{}", wished(Role::Voter))),
+        ready: Some(format!("{voters_ready}/{}", desired(Role::Voter))),
         leader: group.leader.map(|leader| Leader {
             pod: None,
             node_id: Some(leader.to_string()),
@@ -127,7 +127,7 @@ fn drain(group: &Group, databases: usize) -> Finding {
     drain_finding(&group.drain.clone().unwrap_or_else(|| DrainStatus {
         remaining: databases as u64,
         moving: 0,
-        waiting: is_too_old.then(|| "the group writes a format level without moves".to_owned()),
+        waiting: is_too_old.then(|| "the group's format level does not support moves".to_owned()),
     }))
 }
 
@@ -137,12 +137,16 @@ fn readiness(group: &Group, members: &[Member]) -> Finding {
         .filter(|member| member.state == Some(MemberState::Unreachable));
     let silent: Vec<&str> = silent.map(|member| member.pod.as_str()).collect();
     let (status, reason, message) = match (group.leader, silent.is_empty()) {
-        (None, _) => (Status::False, reason::QUORUM_LOST, "nobody leads it".to_owned()),
-        (Some(_), true) => (Status::True, reason::AS_WISHED, "it serves".to_owned()),
+        (None, _) => (
+            Status::False,
+            reason::QUORUM_LOST,
+            "the group has no leader".to_owned(),
+        ),
+        (Some(_), true) => (Status::True, reason::AS_WISHED, "the group is serving".to_owned()),
         (Some(_), false) => (
             Status::False,
             reason::MEMBERS_NOT_READY,
-            format!("the leader gets no answer from {}", silent.join(", ")),
+            format!("the leader cannot reach {}", silent.join(", ")),
         ),
     };
     Finding::new(condition::READY, status, reason, message)

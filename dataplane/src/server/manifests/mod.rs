@@ -135,7 +135,8 @@ impl Manifests {
             && new["spec"]["groupRef"]["name"] != group.name.as_str()
         {
             return Err(invalid(format!(
-                "spec.groupRef: {} would still be made in the group {}; delete it, and apply it again",
+                "spec.groupRef: {} is still to be created in the group {}; delete it, and apply it \
+                 again",
                 title(&key),
                 group.name
             )));
@@ -169,7 +170,7 @@ impl Manifests {
             new.to_string().len() as u64,
         ) {
             let message = format!(
-                "the objects of the group {} have {OBJECT_BYTES_MAX} bytes, which is the limit",
+                "the objects of the group {} have reached the limit of {OBJECT_BYTES_MAX} bytes",
                 group.name
             );
             return Err(Error::new(Code::Quota, message));
@@ -351,9 +352,7 @@ impl Manifests {
         };
         let is_kept = |kind: &&Kind| [GROUPS, DATABASES, MOVES].contains(&kind.plural.as_str());
         admission.kind(name).filter(is_kept).ok_or_else(|| {
-            let message = format!(
-                "there are no objects of a kind {name:?} here; there are {GROUPS}, {DATABASES} and {MOVES}"
-            );
+            let message = format!("unknown kind {name:?}; the kinds are {GROUPS}, {DATABASES} and {MOVES}");
             Error::new(Code::NotFound, message)
         })
     }

@@ -68,7 +68,7 @@ impl Manifest {
                 _ => false,
             };
             if !are_texts {
-                return Err(format!("metadata.{field} must be a map of texts"));
+                return Err(format!("metadata.{field} must be a map of strings"));
             }
         }
         let mut spec = manifest["spec"].take();
@@ -133,7 +133,8 @@ pub(crate) fn check_is_for_here(manifest: &Value, kind: &Kind) -> Result<(), Str
     let (version, of_kind) = (said("apiVersion"), said("kind"));
     if version != API_VERSION || of_kind != kind.name {
         return Err(format!(
-            "it must have apiVersion {API_VERSION:?} and kind {:?}, not {version:?} and {of_kind:?}",
+            "the manifest must have apiVersion {API_VERSION:?} and kind {:?}, not {version:?} and \
+             {of_kind:?}",
             kind.name
         ));
     }
@@ -146,7 +147,7 @@ fn check_namespace(path: &str, value: &Value) -> Result<(), String> {
         Value::Null => Ok(()),
         Value::String(name) if name == NAMESPACE => Ok(()),
         other => Err(format!(
-            "{path}: there are no namespaces without a cluster; leave out {other}"
+            "{path}: there are no namespaces without Kubernetes; remove {other}"
         )),
     }
 }

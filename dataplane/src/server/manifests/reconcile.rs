@@ -156,7 +156,7 @@ impl Reconciler {
                 // The object has changed meanwhile, which triggers another reconcile.
                 Err(error) if error.code == Code::ObjectConflict => {}
                 Err(error) => {
-                    tracing::warn!(object = title(&key), %error, "it was not carried out; it will be tried again");
+                    tracing::warn!(object = title(&key), %error, "reconcile failed; retrying");
                     waiting.insert(key);
                 }
             }

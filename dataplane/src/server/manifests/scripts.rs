@@ -137,7 +137,7 @@ impl Scripts {
             let seen = match ran {
                 Some(Ok(seen)) => seen,
                 Some(Err(error)) => {
-                    tracing::info!(database = %made.name, %error, "its script did not run; it will be tried again");
+                    tracing::info!(database = %made.name, %error, "the database's initial script did not run; retrying");
                     SourceSeen::Untried
                 }
                 None => SourceSeen::Untried,
@@ -170,7 +170,7 @@ impl Scripts {
         if target.id() != made.id {
             return Err(Error::new(
                 Code::DatabaseNotFound,
-                "another database has its name",
+                "another database has taken the name",
             ));
         }
         match load {
@@ -216,7 +216,9 @@ fn uid(database: &Database) -> &str {
 fn not_read(why: &DownloadError) -> String {
     match why {
         DownloadError::NotAllowed => {
-            "this server reads no scripts from there; source_urls of its configuration says from where it does".into()
+            "this server may not download scripts from that URL; add its prefix to source_urls in the \
+             configuration"
+                .into()
         }
         why => format!("sqlDump.url: {why}"),
     }
