@@ -1,4 +1,4 @@
-//! Reads scripts and other text files of any size, in the encodings and with the line ends of `orion_api::text`.
+//! Reads scripts and other text files of any size, with the encodings and line ends of `orion_api::text`.
 
 use anyhow::ensure;
 use encoding_rs::{Encoding, UTF_8};

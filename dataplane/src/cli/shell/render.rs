@@ -148,8 +148,7 @@ fn quoted(cell: String) -> String {
     }
 }
 
-/// An object with its members in the order of the columns, and all of them: a map would sort them and keep one
-/// of those with the same name.
+/// A JSON object with every column, in order. A map would sort the columns and drop duplicate names.
 fn object(names: &[&str], row: &[Value]) -> String {
     let members: Vec<String> = names
         .iter()
