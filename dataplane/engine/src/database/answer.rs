@@ -1,12 +1,12 @@
-//! Answers that wait for a version to be applied.
+//! Reply callbacks that wait for a version to be applied.
 
 use super::{Error, Position};
 
-/// Called once, with where the database is when the request's effects are visible, or with what went wrong.
-/// Runs on Raft's task: it must not block.
+/// Called once, with the position at which the request's effects are visible or with an error. It runs on
+/// Raft's task, so it must not block.
 pub(super) type Answer = Box<dyn FnOnce(Result<Position, Error>) + Send>;
 
-/// Those who wait for the same layer.
+/// The callbacks that wait for the same layer.
 #[derive(Default)]
 pub(super) struct Answers(Vec<Answer>);
 

@@ -1,5 +1,5 @@
-//! What a connection of a database reads and commits to: the published snapshot, or with the writer's turn
-//! the head.
+//! Connects an SQLite connection to its database. A [`ConnectionBackend`] reads the published snapshot. While
+//! it holds the write lock, it reads the head instead and commits to it.
 
 use super::Error;
 use super::inline::Stalls;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Backend of one connection.
+/// The VFS backend of one connection.
 pub(super) struct ConnectionBackend {
     queue: Arc<Queue>,
     has_write_lock: AtomicBool,
@@ -24,25 +24,25 @@ pub(super) struct ConnectionBackend {
     slept_micros: AtomicU64,
     /// Present while a task runs on an SQL thread.
     meter: Mutex<Option<CpuMeter>>,
-    /// Views must not wait for the object store.
+    /// The connection runs inline, so its views must not wait for the object store.
     is_inline: AtomicBool,
-    /// A write was refused because something came between where its transaction began and it.
+    /// A write was rejected because the database changed after its transaction started.
     is_overtaken: AtomicBool,
-    /// A commit found no room beside those of other databases.
+    /// A commit was rejected by the node-wide limit on unpublished pages.
     is_overloaded: AtomicBool,
     began: Mutex<Began>,
-    /// Why no transaction may begin.
+    /// If set, no transaction may start, for this reason.
     unconfirmed: Mutex<Option<String>>,
 }
 
-/// Where the connection's present transaction began.
+/// The state on which the connection's current transaction started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Began {
-    /// None began in this unit.
+    /// The current unit has started no transaction.
     Nowhere,
-    /// On a published version.
+    /// A published version.
     Published(Version, Footprint),
-    /// On the writer's newest step.
+    /// The newest commit of the head.
     Head { generation: u64, commit_count: u64 },
 }
 
@@ -61,17 +61,17 @@ impl ConnectionBackend {
         })
     }
 
-    /// What the connections to its database share.
+    /// The quotas that all connections to the database share.
     pub(super) fn quotas(&self) -> &Quotas {
         &self.queue.quotas
     }
 
-    /// Those of its database.
+    /// The database's record of event loop stalls.
     pub(super) fn stalls(&self) -> &Stalls {
         &self.queue.stalls
     }
 
-    /// Gives or takes the writer's turn. Only while nothing runs on the connection.
+    /// Sets whether the connection holds the write lock. Call this only while the connection is not running.
     pub(super) fn set_write_lock(&self, has_write_lock: bool) {
         self.has_write_lock.store(has_write_lock, Ordering::Release);
         if !has_write_lock {
@@ -79,22 +79,24 @@ impl ConnectionBackend {
         }
     }
 
-    /// Says whether transactions that begin from now on may wait for the object store.
+    /// Sets whether new transactions run inline, where they must not wait for the object store.
     pub(super) fn set_inline(&self, is_inline: bool) {
         self.is_inline.store(is_inline, Ordering::Relaxed);
     }
 
-    /// With a reason, the open transaction goes on and no other one begins. Answers the reason before.
+    /// With `Some(reason)`, the open transaction may continue but no new one may start. Returns the previous
+    /// reason.
     pub(super) fn set_unconfirmed(&self, why: Option<String>) -> Option<String> {
         std::mem::replace(&mut self.unconfirmed.lock(), why)
     }
 
-    /// A unit begins outside of a transaction: what was read before is not what it sees. Some statements read nothing.
+    /// Called when a unit starts outside a transaction. Forgets the version that was last read, because some
+    /// statements read nothing and would otherwise report it.
     pub(super) fn begin_unit(&self) {
         *self.began.lock() = Began::Nowhere;
     }
 
-    /// The newest published version that the unit read, if it did not read the head.
+    /// The newest published version that the unit read, unless it read the head.
     pub(super) fn read_version(&self) -> Option<Version> {
         match *self.began.lock() {
             Began::Published(version, _) => Some(version),
@@ -102,7 +104,7 @@ impl ConnectionBackend {
         }
     }
 
-    /// What that version keeps in memory.
+    /// The memory footprint of that version.
     pub(super) fn footprint(&self) -> Option<Footprint> {
         match *self.began.lock() {
             Began::Published(_, footprint) => Some(footprint),
@@ -110,12 +112,12 @@ impl ConnectionBackend {
         }
     }
 
-    /// Whether a write was refused, since the last call, because something came before it.
+    /// Whether a write was rejected as stale since the last call.
     pub(super) fn take_overtaken(&self) -> bool {
         self.is_overtaken.swap(false, Ordering::Relaxed)
     }
 
-    /// Whether one was refused, since the last call, for want of room beside those of other databases.
+    /// Whether a commit was rejected by the limit on unpublished pages since the last call.
     pub(super) fn take_overloaded(&self) -> bool {
         self.is_overloaded.swap(false, Ordering::Relaxed)
     }
@@ -137,14 +139,15 @@ impl ConnectionBackend {
         }
     }
 
-    /// On an SQL thread: opens its connection. That reads the schema, which may be long.
+    /// Opens the connection. This must run on an SQL thread, because reading the schema can take long.
     pub(super) fn open(self: &Arc<Self>, mut options: sql::Options) -> Result<Connection, Error> {
         options.observer = Some(self.queue.observer());
         let opened = self.spend(|| Connection::open(Arc::clone(self) as _, options));
         opened.map_err(|error| Error::sql(&error))
     }
 
-    /// Runs `work` on this SQL thread, charged to the database's CPU quota and within the statement time limit.
+    /// Runs `work` on this SQL thread, charged to the database's CPU quota and within the statement time
+    /// limit.
     pub(super) fn spend<T>(&self, work: impl FnOnce() -> T) -> T {
         self.spend_for(None, work)
     }
@@ -166,8 +169,8 @@ impl ConnectionBackend {
 
     /// Charges for the time slice that has ended, if any, and sleeps while the database is over its quota.
     ///
-    /// INVARIANT: a request sleeps for at most half of its time limit, so throttling alone never fails a query
-    /// that needs less than the other half. Tested by `throttling_leaves_a_query_half_of_its_time`.
+    /// INVARIANT: a request sleeps for at most half of its time limit, so throttling alone never fails a
+    /// query that needs less than the other half. Tested by `throttling_leaves_a_query_half_of_its_time`.
     /// INVARIANT: the holder of the write lock sleeps for at most a tenth of the time that other writes may
     /// wait for it. Tested by `the_holder_of_the_write_lock_sleeps_for_a_bounded_time`.
     fn throttle(&self) {
@@ -238,7 +241,7 @@ impl Backend for ConnectionBackend {
         self.queue.throttle.charge_commit(bytes.sum());
         let mut began = self.began.lock();
         let added = overrun::unless_dismissed(|| self.queue.add_commit(*began, batch, self.read_mode()));
-        // Nobody hears why.
+        // A dismissed task has no client, so the kind of error does not matter.
         let added = added.unwrap_or(Err(Refusal::ReadOnly));
         let (view, now) = added.map_err(|why| self.refused(why))?;
         *began = now;

@@ -1,12 +1,13 @@
-//! The parts of a transaction that is too large for one entry, on their way into the log.
+//! Proposes a transaction that is too large for one Raft entry as a series of chunks ([`Part`]).
 //!
-//! A few are in the air at a time, so that the entries of other databases, and heartbeats, are behind those few and not behind
-//! all of a transaction of 256 MiB.
+//! A [`ChunkedCommit`] keeps only a few chunks in flight. Heartbeats and entries of other databases then wait
+//! behind those few, instead of behind a whole transaction of 256 MiB.
 //!
-//! INVARIANT: parts are proposed in their order, and the commit when all are applied: one that overtook a part (`group/deferred.rs`)
-//! would be refused, and the parts with it. Tested by `a_convoy_ends_when_all_parts_are_applied`.
-//! INVARIANT: a part that is refused ends the convoy: the commit is never proposed, so nothing of the transaction is ever seen. Tested by
-//! `a_convoy_ends_with_the_first_part_that_is_refused`.
+//! INVARIANT: chunks are proposed in order, and the commit only after all of them are applied. A commit that
+//! overtook a chunk (`deferred.rs` in `orion-group`) would be rejected together with its chunks. Tested by
+//! `a_convoy_ends_when_all_parts_are_applied`.
+//! INVARIANT: after a chunk is rejected, the commit is never proposed, so no part of the transaction becomes
+//! visible. Tested by `a_convoy_ends_with_the_first_part_that_is_refused`.
 
 use super::Error;
 use super::queue::{Queue, not_proposed, outcome_to_result};
@@ -17,10 +18,10 @@ use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Parts in the air: one is made durable while the next one is sent.
+/// Two chunks in flight allow one to be synced while the next one is sent.
 const CHUNKS_IN_FLIGHT_MAX: usize = 2;
 
-/// Where a convoy is.
+/// The progress of one chunked commit.
 pub(super) struct ChunkedCommit {
     queue: Arc<Queue>,
     state: Mutex<State>,
@@ -30,19 +31,19 @@ type End = dyn FnOnce(Result<(), Error>) + Send;
 
 struct State {
     parts: std::vec::IntoIter<Part>,
-    /// Parts that may be proposed.
+    /// How many more chunks may be proposed now.
     permits: usize,
-    /// Somebody proposes parts, and goes on with whatever comes to be permitted.
+    /// A thread is proposing chunks. It also uses the permits that are returned meanwhile.
     is_proposing: bool,
-    /// From then on nothing more is proposed.
+    /// Once this is set, no more chunks are proposed.
     failed: Option<Error>,
-    /// Called once: when all parts are applied, or one is not.
+    /// Called once, when all chunks are applied or one has failed.
     end: Option<Box<End>>,
 }
 
 impl ChunkedCommit {
-    /// Proposes the parts; the queue counts those that were applied, and `end` hears when that is all of them, or why the
-    /// transaction cannot go on.
+    /// Starts proposing the chunks. The queue counts the applied ones. `end` is called when all are applied,
+    /// or with the error that stopped the transaction.
     pub(super) fn start(
         queue: Arc<Queue>,
         parts: Vec<Part>,
@@ -73,7 +74,7 @@ impl ChunkedCommit {
             state.permits -= 1;
             let proposal = Proposal::new(Kind::Pages(part));
             let chunked = Arc::clone(self);
-            // An outcome may come before this returns.
+            // The callback may run before `propose` returns, so release the lock.
             let proposed = MutexGuard::unlocked(&mut state, || {
                 let outcome = move |outcome| chunked.arrived(outcome);
                 self.queue.group.propose(proposal, outcome)
@@ -88,7 +89,7 @@ impl ChunkedCommit {
             None if state.parts.as_slice().is_empty() && state.permits == CHUNKS_IN_FLIGHT_MAX => Ok(()),
             None => return,
         };
-        // What is left of a transaction that failed is of no use.
+        // Free the remaining chunks of a failed transaction.
         state.parts = Vec::new().into_iter();
         let end = state.end.take();
         drop(state);
@@ -105,7 +106,7 @@ impl ChunkedCommit {
                 state.permits += 1;
             }
             Outcome::Applied(_) => state.failed = outcome_to_result(&self.queue.group, outcome).err(),
-            // Without its parts the commit could only be refused: it is not proposed, if it was not yet.
+            // The commit will not be proposed, so the transaction is certainly not applied.
             Outcome::NotLeader | Outcome::Unknown => {
                 let message = "this node does not lead the group any more; nothing was applied";
                 state.failed = Some(Error::not_leader(&self.queue.group, message));
@@ -115,12 +116,12 @@ impl ChunkedCommit {
     }
 }
 
-/// A first part of a transaction that has no other: whoever applies it drops the parts of the one before.
+/// An empty first chunk. A member that applies it drops the chunks that it has collected for the database.
 #[derive(Clone)]
 pub(super) struct Abandonment(Box<Part>);
 
 impl Abandonment {
-    /// For the transaction of these parts, if there are any.
+    /// Returns the abandonment for the transaction of `parts`, or `None` if there are no chunks.
     pub(super) fn of(parts: &[Part]) -> Option<Abandonment> {
         let first = parts.first()?;
         Some(Abandonment(Box::new(Part {
@@ -132,9 +133,11 @@ impl Abandonment {
         })))
     }
 
-    /// Members are to drop the parts. Where this is not taken, the database's next commit or a new leader's first entry does the same.
+    /// Tells the members to drop the chunks. If this proposal fails, the database's next commit or a new
+    /// leader's first entry has the same effect.
     ///
-    /// INVARIANT: also where only the commit failed: on a full disk they would be in the snapshot that is to make room. Tested by
+    /// INVARIANT: this also happens if only the final commit failed. On a full disk, the chunks would
+    /// otherwise enlarge the snapshot that is meant to free space. Tested by
     /// `the_parts_of_a_commit_that_is_refused_are_dropped`.
     pub(super) fn propose(self, group: &Group) {
         let _ = group.propose(Proposal::new(Kind::Pages(*self.0)), drop);

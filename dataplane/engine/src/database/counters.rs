@@ -1,4 +1,4 @@
-//! What the databases of the node count, for metrics. Labels are bounded: never a database's name.
+//! Metrics of all databases of the node. Label values are bounded, so they never include a database name.
 
 use super::pins::Pins;
 use super::throttle::Contention;
@@ -28,7 +28,7 @@ pub struct Counters {
     pub reads: AtomicU64,
     /// Units that were undone on a writer, because their client left or they took too long.
     pub given_up: AtomicU64,
-    /// Times that work went to an SQL thread because its database had stalled those that serve connections.
+    /// How often work went to an SQL thread because its database had stalled event loops.
     pub kept_off: AtomicU64,
     /// Obsolete, always 0.
     pub small: AtomicU64,
@@ -38,9 +38,9 @@ pub struct Counters {
     pub throttled_micros: AtomicU64,
     /// Whether the CPU quotas apply.
     pub(super) contention: Arc<Contention>,
-    /// What open transactions keep of old versions.
+    /// The old versions that open transactions keep in memory.
     pub(super) pins: Arc<Pins>,
-    /// What large commits have on their way.
+    /// The memory of large commits that are not applied yet.
     pub(super) unpublished: Arc<Unpublished>,
     /// Seconds from the proposal of an entry to its outcome.
     pub commit_seconds: Histogram,
@@ -54,7 +54,7 @@ pub struct Counters {
     pub keys_conflicts: AtomicU64,
     /// Requests that ended with an error of the database layer.
     pub errors: Family<CodeLabel, Counter>,
-    /// Requests that were for another node, and found none or failed there.
+    /// Requests that had to be forwarded, and found no target or failed there.
     pub forwarding_errors: Counter,
     /// Connections that only read, busy or idle.
     pub readers: Arc<AtomicUsize>,
@@ -62,15 +62,17 @@ pub struct Counters {
     pub writers: Arc<AtomicUsize>,
 }
 
-/// Connections from which on none keeps pages while it rests, and that of a stream is not kept for the next one.
+/// From this many connections on, idle ones keep no cached pages and stream connections are not reused.
 const MANY_CONNECTIONS: usize = 1000;
 
-/// LIMIT: shared evenly by the connections that there are when one comes to rest; beyond its part it keeps no pages, which the node's page cache has too.
-/// Those that rested when there were fewer have more: with a thousand about four times this. Tested by `many_idle_connections_keep_few_pages`.
+/// LIMIT: the heap for idle connections, divided evenly among the connections that exist when one becomes
+/// idle. A connection above its part drops its cached pages, which the node's page cache also has.
+/// Connections that became idle earlier keep more: with a thousand, the total is about four times this.
+/// Tested by `many_idle_connections_keep_few_pages`.
 const IDLE_HEAP_BYTES: u64 = 64 << 20;
 
 impl Counters {
-    /// What is passed on to another node has not failed.
+    /// Counts an error, unless the request is forwarded to another node.
     pub(super) fn count_error(&self, error: &super::Error) {
         if error.elsewhere.is_none() {
             let code = error.code.as_str();
@@ -78,7 +80,7 @@ impl Counters {
         }
     }
 
-    /// Bytes of the pages that large commits have on their way through Raft.
+    /// Bytes of pages in large commits that are not applied yet.
     pub fn unpublished_bytes(&self) -> u64 {
         self.unpublished.bytes()
     }
@@ -96,7 +98,7 @@ impl Counters {
         self.connections() > MANY_CONNECTIONS
     }
 
-    /// With how much of the heap a connection keeps its pages while nobody uses it.
+    /// The heap size up to which an idle connection keeps its cached pages.
     pub(super) fn idle_heap_bytes(&self) -> u64 {
         match self.has_many_connections() {
             true => 0,
@@ -105,7 +107,7 @@ impl Counters {
     }
 }
 
-/// Counts what it is kept with, until that is dropped.
+/// A guard that increments a counter until it is dropped.
 #[derive(Debug)]
 pub(super) struct Counted(Arc<AtomicUsize>);
 

@@ -1,7 +1,7 @@
-//! The databases of this node that are in use.
+//! [`Databases`], the table of databases that are open on this node.
 //!
-//! A database that nobody used for a while is let go: its connections are closed, and what is left of it is
-//! its entry in the group's catalog.
+//! A database that has been idle for a while is closed, together with its connections. Only its entry in the
+//! group's catalog remains.
 
 use super::RequestOptions;
 use super::counters::Counters;
@@ -35,14 +35,16 @@ pub struct Databases {
     views: OnceLock<Arc<Database>>,
 }
 
-/// Time without a request after which a database's readers, or its writer, are closed, while the node has nearly as many as it keeps.
+/// The idle time after which a database's readers or writer are closed while the node is near its limit on
+/// them.
 const IDLE_WHERE_SCARCE: Duration = Duration::from_secs(5);
 
-/// Checkpoints that are open for reading take several requests to open again: they stay so many times as long as connections.
+/// Open checkpoints stay this many times longer than connections, because reopening one takes several
+/// requests.
 const IDLE_BASES_TIMES: u32 = 10;
 
 impl Databases {
-    /// None open yet.
+    /// Creates an empty table.
     pub fn new(
         groups: Arc<Groups>,
         threads: Arc<SqlThreads>,
@@ -125,7 +127,7 @@ impl Databases {
         self.groups.placement_changed()
     }
 
-    /// Who is not in all of its groups yet knows neither all databases nor all of their keys.
+    /// Fails until the node has joined all of its groups. Before that, it may lack databases and token keys.
     pub fn check_joined(&self) -> Result<(), Error> {
         let groups = self.groups.all();
         if groups.iter().all(|group| group.catalog.secret().is_known()) {
@@ -135,19 +137,20 @@ impl Databases {
         Err(Error::new(Code::Unavailable, message))
     }
 
-    /// Every database is known here whose creation was acknowledged.
+    /// Whether this node knows every database whose creation was acknowledged.
     pub fn is_current(&self) -> bool {
         self.groups.are_current()
     }
 
-    /// Waits until all is known here of databases that was acknowledged before the call, in whichever group.
+    /// Waits until this node knows all catalog changes, in all groups, that were acknowledged before the
+    /// call.
     pub async fn catch_up(&self) -> Result<(), Error> {
         try_join_all(self.groups.all().iter().map(Databases::catch_up_with))
             .await
             .map(drop)
     }
 
-    /// The same of one group.
+    /// Like [`Self::catch_up`], for one group.
     pub async fn catch_up_with(group: &Arc<Group>) -> Result<(), Error> {
         match tokio::time::timeout(RequestOptions::READ_TIMEOUT, group.catch_up(false)).await {
             Ok(Ok(())) => Ok(()),
@@ -173,8 +176,8 @@ impl Databases {
         )
     }
 
-    /// Makes the database of the views, with these tables. It is in no catalog, so that nothing is ever
-    /// proposed, materialized or dropped for it.
+    /// Creates the database of the system views. It is in no catalog, so it is never proposed to,
+    /// materialized or dropped.
     pub(crate) fn set_views(&self, home: &Arc<Group>, tables: Arc<[Table]>) {
         let views = self.database(Arc::clone(home), &Arc::new(group::Database::of_views()));
         views.set_tables(tables);
@@ -214,7 +217,7 @@ impl Databases {
         self.open.lock().len()
     }
 
-    /// Lets go of old versions, and where connections are scarce of those that nobody used for `time`.
+    /// Releases old versions. If connections are scarce, also closes those that have been idle for `time`.
     fn release_resources(&self, time: Duration) {
         let are_scarce = |count: &AtomicUsize, most: usize| count.load(Ordering::Relaxed) > most / 4 * 3;
         let readers = are_scarce(&self.counters.readers, self.options.readers_node_max);
@@ -231,7 +234,7 @@ impl Databases {
         }
     }
 
-    /// Lets go of what is idle, until `stop`.
+    /// Periodically closes idle databases and connections, until `stop`.
     pub(crate) async fn close_idle(self: Arc<Databases>, stop: CancellationToken) {
         let idle_after = self.options.idle_after;
         let short = IDLE_WHERE_SCARCE.min(idle_after);
@@ -246,8 +249,8 @@ impl Databases {
             }
             let idle: Vec<Arc<Database>> = {
                 let mut open = self.open.lock();
-                // One reference is the table's: nobody else has the database at hand, and nobody can get it
-                // while the table is locked.
+                // If the table holds the only reference, the database is unused, and the table's lock keeps
+                // it so.
                 open.extract_if(|_, database| {
                     Arc::strong_count(database) == 1 && database.is_idle(idle_after)
                 })

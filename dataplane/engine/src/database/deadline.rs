@@ -1,8 +1,8 @@
-//! A deadline for answers that counts only time in which the process ran.
+//! Deadlines that count only the time during which the process was running.
 //!
-//! Where the whole process stood still (SIGSTOP, a paused machine), timers are over before the answers that came
-//! meanwhile are looked at: a commit that is durable would be answered as one whose outcome is not known. So the
-//! time is waited for in parts, and a standstill, however long, costs one of them.
+//! After the whole process was paused (SIGSTOP, a suspended machine), timers fire before the replies that
+//! arrived meanwhile are processed. A durable commit would then be reported as having an unknown outcome. So
+//! a deadline is divided into [`PARTS`] slices, and a pause of any length uses only one of them.
 
 use std::future::Future;
 use std::pin::pin;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 pub(super) const PARTS: u32 = 8;
 
-/// What `answer` comes to; none if it is not there in time.
+/// Awaits `answer`. Returns `None` on timeout.
 pub(super) async fn within<F: Future>(time: Duration, answer: F) -> Option<F::Output> {
     let mut answer = pin!(answer);
     for _ in 0..PARTS {
@@ -21,10 +21,10 @@ pub(super) async fn within<F: Future>(time: Duration, answer: F) -> Option<F::Ou
     None
 }
 
-/// The deadline of a commit. The parts of a large transaction that it is behind are not held against it.
+/// The deadline of a commit. Time spent behind the chunks of a large transaction does not count.
 pub(super) struct OfCommit {
     waited: u32,
-    /// Parts of large transactions so far.
+    /// The number of chunks applied so far.
     arrived: u64,
 }
 
@@ -33,7 +33,8 @@ impl OfCommit {
         OfCommit { waited: 0, arrived }
     }
 
-    /// Asked after each of the [`PARTS`] of the time. The first does not count: the commit may have set out at its end.
+    /// Called after each of the [`PARTS`] slices. The first does not count, because the commit may have been
+    /// proposed at its end.
     pub(super) fn has_passed(&mut self, arrived: u64) -> bool {
         if std::mem::replace(&mut self.arrived, arrived) != arrived {
             self.waited = 0;

@@ -1,5 +1,5 @@
-//! Why the database layer did not run a unit, or cannot say what became of it. Errors of single
-//! statements are not here: they are results of the unit.
+//! Errors of the database layer: a unit did not run, or its outcome is unknown. Errors of individual
+//! statements are part of the unit's results instead.
 
 use orion_api::{Code, Kind};
 use orion_group::group::Group;
@@ -10,11 +10,11 @@ use orion_sqlite::vfs::ReadError;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Error {
-    /// Names it.
+    /// The error code for clients.
     pub code: Code,
-    /// Explains it.
+    /// The explanation for humans.
     pub message: String,
-    /// Nothing was done here, and another node may do it.
+    /// Where to forward the request. If this is set, nothing was done on this node.
     pub elsewhere: Option<ForwardTo>,
 }
 
@@ -45,7 +45,7 @@ impl Error {
         }
     }
 
-    /// The writer's turn did not come in time.
+    /// The wait for the write lock timed out.
     pub(super) fn busy() -> Error {
         let message = "other writers of this database took too long, or the node is too busy; nothing was done, try again";
         Error::new(Code::TransactionBusy, message)
@@ -58,7 +58,7 @@ impl Error {
 }
 
 impl Error {
-    /// What the SQL layer said where no statement can be blamed: opening a connection, for instance.
+    /// Converts an SQL error that belongs to no statement, such as a failure to open a connection.
     pub(super) fn sql(error: &orion_sqlite::sql::Error) -> Error {
         use orion_sqlite::sql::Kind;
         let code = match error.kind() {

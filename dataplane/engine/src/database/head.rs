@@ -1,18 +1,20 @@
-//! The writer's end of a database: what is committed in SQLite but not yet applied by the group.
+//! The writer's view of a database, including commits that SQLite has made and the group has not applied.
+//!
+//! A writer must not wait for Raft between transactions, so the [`Head`] stacks those commits in layers:
 //!
 //! ```text
-//! published snapshot  ←  flights (proposed, oldest first)  ←  fresh (not yet proposed)
+//! published snapshot  ←  in-flight proposals (oldest first)  ←  pending batch (not yet proposed)
 //! ```
-//! Each SQLite commit is a *step* and goes into `pending`; per page the last image wins. Proposing turns
-//! `pending` into a *flight*: one entry, one version. When the group applied it, it is part of the published
-//! snapshot and the flight is let go. Whoever holds the writer's turn reads all three layers; everybody
-//! else reads the published snapshot.
+//! Each SQLite commit is merged into `pending`, where the last image of a page wins. Proposing turns
+//! `pending` into an [`InFlightProposal`], which is one entry and one version. Once the group has applied it,
+//! it is part of the published snapshot and its layer is released. The holder of the write lock reads all
+//! layers. All other connections read the published snapshot.
 //!
-//! INVARIANT: whatever ran on top of a step is answered only when that step is applied: an [`Answer`] is
-//! kept with the newest layer that its request could see.
-//! INVARIANT: after a proposal that was not applied nothing is proposed until every flight has its outcome;
-//! then all layers above the published snapshot are dropped, and `generation` tells connections to forget
-//! what they cached.
+//! INVARIANT: a request that ran on top of a commit gets its reply only after that commit is applied. Its
+//! [`Answer`] is stored with the newest layer that it could see.
+//! INVARIANT: after a proposal fails, nothing is proposed until all proposals in flight have completed. Then
+//! all layers above the published snapshot are dropped, and `generation` tells connections to clear their
+//! caches.
 //! Both are tested by `a_failing_disk_answers_everybody_and_loses_nothing_that_was_acknowledged`.
 
 use super::Error;
@@ -28,16 +30,16 @@ use orion_storage::overlay::{Pages, Prior, ReadMode, Snapshot, remove_above};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
-/// What an entry says of a page besides its content takes at most so many bytes.
+/// The maximum overhead of one page in an entry, in bytes.
 pub(super) const PAGE_HEAD: u64 = 32;
 
-/// Pages of one layer.
+/// The changed pages of one or more commits.
 #[derive(Clone, Debug)]
 pub(super) struct Layer {
     pub(super) images: OrdMap<PageNo, Image>,
-    /// Fewest pages of any step in it: what is below shines through only up to here.
+    /// The smallest page count after any of its commits. Lower layers are visible only up to this page.
     limit: u32,
-    /// A step in it made the database shorter.
+    /// One of its commits truncated the database.
     has_cut: bool,
     extent: Extent,
 }
@@ -47,9 +49,9 @@ impl Layer {
         self.extent.page_count
     }
 
-    /// Writes zeros for pages that one step cut off and a later one brought back unwritten. The entry tells
-    /// nothing of the size in between: without them the members would keep what the pages were before, and the
-    /// next difference, which is against zeros here, would not lead to its checksum there.
+    /// Adds zero pages where one commit truncated the database and a later one extended it without writing
+    /// them. An entry does not record the size in between, so the members would keep the old contents. The
+    /// next delta, computed against zeros here, would then fail its checksum there.
     pub(super) fn fill_gap(&mut self, before: Extent) {
         let Some(size) = self.extent.page_size else {
             return;
@@ -62,7 +64,7 @@ impl Layer {
         }
     }
 
-    /// What its pages take at most in an entry.
+    /// The maximum size of its pages in an entry.
     pub(super) fn bytes_max(&self) -> u64 {
         self.images.len() as u64 * (u64::from(self.page_size()) + PAGE_HEAD)
     }
@@ -72,35 +74,35 @@ impl Layer {
     }
 }
 
-/// One entry on its way through Raft.
+/// One entry that has been proposed to Raft.
 #[derive(Debug)]
 pub(super) struct InFlightProposal {
-    /// The version that it makes.
+    /// The version that the entry creates.
     pub(super) version: Version,
     pub(super) layer: Layer,
     pub(super) records: Vec<Record>,
     entry: OnceLock<Written>,
 }
 
-/// What the next entry needs to know of the one before.
+/// The properties of an entry that the next entry builds on.
 #[derive(Debug)]
 struct Written {
-    /// How long the chain of differences of each page is.
+    /// The length of each page's delta chain.
     depths: BTreeMap<u32, u8>,
     chain: Chain,
 }
 
 impl InFlightProposal {
-    /// Its entry is made.
+    /// Records that the entry has been built.
     ///
-    /// INVARIANT: before another flight takes off: both are up to whoever drives the queue.
+    /// INVARIANT: this happens before the next proposal is drafted, because the queue's driver does both.
     pub(super) fn set_entry(&self, depths: BTreeMap<u32, u8>, chain: Chain) {
         let is_first = self.entry.set(Written { depths, chain }).is_ok();
         debug_assert!(is_first, "an entry is made once");
     }
 }
 
-/// What a flight is on top of, as it was when it took off.
+/// The layers below a proposal at the time when it was drafted.
 pub(super) struct Below {
     /// Oldest first.
     in_flight: Vec<Arc<InFlightProposal>>,
@@ -119,7 +121,7 @@ impl Below {
         newest.map_or(self.base.chain, |entry| entry.chain)
     }
 
-    /// What a page was before, if it is in memory, and how long its chain of differences is then.
+    /// Returns the previous image of a page and the length of its delta chain, if the image is in memory.
     pub(super) fn prior(&self, no: PageNo, size: usize, pages: &Pages) -> Option<(Image, u8)> {
         let zeros = || Some((zeros(size), 0));
         for proposed in self.in_flight.iter().rev() {
@@ -142,35 +144,36 @@ impl Below {
     }
 }
 
-/// A flight and those who wait for it.
+/// A proposal and the clients that wait for it.
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) proposed: Arc<InFlightProposal>,
     pub(super) answers: Answers,
-    /// Set when Raft answered.
+    /// Raft has reported the outcome.
     pub(super) completed: bool,
-    /// Of a large one, until then.
+    /// The memory charge of a large proposal, held until it completes.
     pub(super) charge: Option<Charge>,
 }
 
-/// All layers. Behind the lock of the queue.
+/// All layers of a database. The queue's lock protects it.
 #[derive(Debug)]
 pub(super) struct Head {
     pub(super) base: Arc<Snapshot>,
     pub(super) in_flight: VecDeque<Waiting>,
     pub(super) pending: Option<Layer>,
     pub(super) pending_bytes: u64,
-    /// Once they were many.
+    /// The memory charge of `pending`, once the batch is large.
     pub(super) pending_charge: Option<Charge>,
     pub(super) pending_records: Vec<Record>,
     pub(super) pending_answers: Answers,
-    /// Requests in `pending`.
+    /// The number of requests in `pending`.
     pub(super) pending_requests: usize,
-    /// Steps so far.
+    /// The number of commits so far.
     pub(super) commit_count: u64,
-    /// Discards so far, and times that another leader wrote.
+    /// Incremented when the layers are discarded or another leader has written. Cached pages are then
+    /// invalid.
     pub(super) generation: u64,
-    /// A proposal was not applied: nothing goes on until all flights have landed.
+    /// Set when a proposal was not applied. The queue stops until all proposals in flight have completed.
     pub(super) failed: Option<Error>,
 }
 
@@ -199,21 +202,23 @@ impl Head {
         }
     }
 
-    /// Requests and streams that have run, and are not answered yet.
+    /// The number of requests and streams that have run and wait for their reply.
     pub(super) fn answers(&self) -> usize {
         let of_in_flight = self.in_flight.iter().map(|waiting| waiting.answers.len());
         self.pending_answers.len() + of_in_flight.sum::<usize>()
     }
 
-    /// True when the published snapshot is all there is.
+    /// Whether there is nothing above the published snapshot.
     pub(super) fn is_clean(&self) -> bool {
         self.pending.is_none() && self.in_flight.is_empty() && self.pending_records.is_empty()
     }
 
-    /// True if it takes little time to make an entry of what is fresh and to let go of what `published` has replaced: no layer has
-    /// more than `bytes` or cut pages off, nothing is to be discarded, and no overlay went meanwhile.
+    /// Whether it is cheap to build the pending batch's entry and to free what `published` supersedes. That
+    /// requires that no layer exceeds `bytes` or truncates, nothing must be discarded, and no overlay was
+    /// materialized meanwhile.
     ///
-    /// INVARIANT: only then is that done on Raft's thread, which sends the heartbeats. Tested by `only_little_work_is_light`.
+    /// INVARIANT: only cheap work runs on Raft's thread, which also sends the heartbeats. Tested by
+    /// `only_little_work_is_light`.
     pub(super) fn is_light(&self, bytes: u64, published: &Snapshot) -> bool {
         let flying = self.in_flight.iter().map(|waiting| &waiting.proposed.layer);
         let is_small = |layer: &Layer| layer.bytes_max() <= bytes && !layer.has_cut;
@@ -223,7 +228,7 @@ impl Head {
             && flying.chain(&self.pending).all(is_small)
     }
 
-    /// Size and shape after the newest step.
+    /// The page count and page size after the newest commit.
     pub(super) fn extent(&self) -> Extent {
         let flying = self.in_flight.back().map(|waiting| waiting.proposed.layer.extent);
         self.pending
@@ -233,14 +238,14 @@ impl Head {
             .unwrap_or(self.base.extent)
     }
 
-    /// The version that the newest flight makes.
+    /// The version that the newest proposal creates, or the base's version if there is none.
     pub(super) fn version(&self) -> Version {
         self.in_flight
             .back()
             .map_or(self.base.version, |waiting| waiting.proposed.version)
     }
 
-    /// Everything that is there now, as the holder of the turn sees it.
+    /// Returns a view of all layers, for the holder of the write lock.
     pub(super) fn view(&self, pages: &Arc<Pages>, read_mode: ReadMode) -> HeadView {
         HeadView {
             pending: self.pending.clone(),
@@ -252,7 +257,7 @@ impl Head {
         }
     }
 
-    /// Bytes of `pending` after [`Head::commit_count`].
+    /// The size that `pending` would have after [`Head::add_commit`] of `batch`.
     pub(super) fn bytes_with(&self, batch: &Batch) -> u64 {
         let known = self.pending.as_ref().map(|layer| &layer.images);
         let is_new = |no: &PageNo| known.is_none_or(|images| !images.contains_key(no));
@@ -260,7 +265,7 @@ impl Head {
         self.pending_bytes + added * u64::from(batch.page_size.bytes())
     }
 
-    /// Adds what one SQLite transaction changed.
+    /// Merges the changes of one SQLite transaction into `pending`.
     pub(super) fn add_commit(&mut self, batch: Batch) {
         let extent = Extent {
             page_count: batch.page_count,
@@ -292,14 +297,14 @@ impl Head {
         self.commit_count += 1;
     }
 
-    /// Adds a record that goes with the steps. It counts for the size of the entry: 256 merged requests may have 64 MiB
-    /// of replies to keep.
+    /// Adds an idempotency record to the pending batch. It counts toward the entry's size, because 256 merged
+    /// requests may record 64 MiB of replies.
     pub(super) fn remember(&mut self, record: Record) {
         self.pending_bytes += (record.key.len() + record.value.len()) as u64;
         self.pending_records.push(record);
     }
 
-    /// Where the steps are now, so that the holder of the turn can undo its own.
+    /// Saves the state of the pending batch, so that the holder of the write lock can undo its own commits.
     pub(super) fn mark(&self) -> Mark {
         Mark {
             commit_count: self.commit_count,
@@ -309,10 +314,10 @@ impl Head {
         }
     }
 
-    /// Drops the steps since `mark`. Only before they are proposed; whoever saw them must forget them. Numbers
-    /// of steps are never used again.
+    /// Drops the commits made since `mark`, which must not have been proposed. A connection that saw them
+    /// must clear its cache. Commit numbers are never reused.
     pub(super) fn undo(&mut self, mark: Mark) {
-        // What was there before them may have taken off since.
+        // The commits before the mark may have been proposed meanwhile.
         let is_there = mark.version == self.version();
         self.pending = mark.pending.filter(|_| is_there);
         self.pending_bytes = if is_there { mark.pending_bytes } else { 0 };
@@ -321,7 +326,7 @@ impl Head {
         }
     }
 
-    /// A record that is on its way, if there is one.
+    /// Returns the newest pending or in-flight record for `key`.
     pub(super) fn record(&self, key: &[u8]) -> Option<Bytes> {
         let flying = self
             .in_flight
@@ -334,7 +339,7 @@ impl Head {
             .map(|record| record.value.clone())
     }
 
-    /// Records that are on their way to a version above `published`.
+    /// The number of pending or in-flight records that the version `published` does not contain.
     pub(super) fn records_above(&self, published: Version) -> u64 {
         let flying = self
             .in_flight
@@ -344,7 +349,7 @@ impl Head {
         (flying.sum::<usize>() + self.pending_records.len()) as u64
     }
 
-    /// `layer`, which was `pending`, becomes a flight.
+    /// Turns `layer`, which the caller took from `pending`, into an in-flight proposal.
     pub(super) fn propose_pending(&mut self, layer: Layer) -> (Arc<InFlightProposal>, Below) {
         let below = Below {
             in_flight: self.shared_in_flight(),
@@ -368,14 +373,14 @@ impl Head {
         (proposed, below)
     }
 
-    /// What lies between the base and `pending`: in the air, or landed and not let go yet.
+    /// The proposals between the base and `pending`, including completed ones that are not released yet.
     pub(super) fn shared_in_flight(&self) -> Vec<Arc<InFlightProposal>> {
         let in_flight = self.in_flight.iter();
         in_flight.map(|waiting| Arc::clone(&waiting.proposed)).collect()
     }
 
-    /// Layers that the published snapshot has reached are let go. True if it holds what another leader wrote meanwhile: whatever
-    /// began here before is not on top of that.
+    /// Releases the layers that `published` contains. Returns true if it contains writes of another leader,
+    /// which makes all transactions that started earlier stale.
     pub(super) fn rebase(&mut self, published: Arc<Snapshot>) -> bool {
         let is_overtaken = published.version > self.version();
         self.generation += u64::from(is_overtaken);
@@ -386,8 +391,7 @@ impl Head {
         {
             self.in_flight.pop_front();
         }
-        // While a flight is in the air the base must be the version that it is on top of, or a later one
-        // that holds it.
+        // The base must be the version that the oldest proposal builds on, or a later one that contains it.
         self.base = published;
         is_overtaken
     }
@@ -406,7 +410,7 @@ impl Head {
     }
 }
 
-/// The layers as they were when a transaction began.
+/// The layers at the start of a transaction.
 #[derive(Debug)]
 pub(super) struct HeadView {
     pending: Option<Layer>,
@@ -453,7 +457,7 @@ mod tests {
 
     const LIGHT: u64 = 16 << 10;
 
-    /// A step that writes the first pages of so many.
+    /// Adds a commit that writes the first `written` of `page_count` pages.
     fn add_commit(head: &mut Head, written: u32, page_count: u32) {
         let page_size = PageSize::new(4096).expect("a size");
         let pages = (1..=written).filter_map(PageNo::new);

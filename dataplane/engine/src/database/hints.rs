@@ -1,7 +1,7 @@
-//! What units did the last time: guesses that save running them at the wrong place first.
+//! [`Hints`] remember how units behaved before, so that each one starts on the right connection and thread.
 //!
-//! Only ever guesses. A unit that is taken for a read and writes is refused by the reader and goes to the
-//! writer; one that is taken for a write runs there as well; one that is taken for brief and is not begins anew
+//! A wrong hint only costs time. A write that was taken for a read is rejected by the reader and goes to the
+//! writer. A read that was taken for a write runs on the writer. A long unit that was started inline restarts
 //! on an SQL thread.
 
 use super::Work;
@@ -14,11 +14,12 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// LIMIT: units remembered on this node.
 const UNITS_MAX: usize = 65_536;
 
-/// LIMIT: of a unit's texts; of the rest only lengths count. A small body can name a stored text of a MiB a hundred thousand times.
+/// LIMIT: the bytes of a unit's SQL that are hashed. Beyond this, only lengths count. A small body can refer
+/// to a stored text of 1 MiB a hundred thousand times.
 const HASHED_BYTES_MAX: usize = 64 << 10;
 
-/// Runs on an SQL thread after two tries in a row that were not brief, before the next try to run it where its request is. One says
-/// little: a thread that loses its core makes any unit look long.
+/// After two inline attempts in a row were too slow, a unit runs this many times on an SQL thread before the
+/// next attempt. A single attempt proves little, because preemption makes any unit look slow.
 const TRIES_AFTER: i8 = 64;
 
 /// The count of a unit that was tried once since it was expected to be long. One more try takes it lower.
@@ -71,7 +72,7 @@ impl Hints {
         self.writes.insert(unit.texts, ());
     }
 
-    /// Whether the unit is worth a try where its request is.
+    /// Whether the unit should be tried inline.
     pub(super) fn is_inline(&self, unit: Unit) -> bool {
         let count_down = |left: i8| (left >= TRIED_ONCE).then(|| left - 1);
         self.long.get(&unit.of_database).is_none_or(|long| {

@@ -1,4 +1,4 @@
-//! What is kept under an idempotency key: a record that commits with the request's pages.
+//! The record that is stored under an idempotency key. It commits atomically with the request's pages.
 
 use super::{Error, IdempotencyKey, Recorded};
 use bytes::Bytes;
@@ -8,11 +8,11 @@ use orion_core::entry::Record;
 use prost::Message;
 use std::time::Duration;
 
-/// Times at which keys end within the time that they are kept; those between are rounded up. With 24 hours a
-/// key ends with a full minute.
+/// The number of distinct expiry times per retention period. Expiries are rounded up, to a full minute with a
+/// retention of 24 hours.
 const ENDS: u64 = 24 * 60;
 
-/// The largest reply that is kept; of a larger one only the fact.
+/// The largest reply that is stored. For a larger one, the record says only that the request ran.
 const REPLY_BYTES_MAX: usize = 256 << 10;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -57,7 +57,7 @@ pub(super) fn remember(key: &IdempotencyKey, reply: Option<Bytes>, kept_for: Dur
     )
 }
 
-/// What a record says about the request that comes with its key now. `None` if its time is over.
+/// Compares a record with a new request that has the same key. Returns `None` if the record has expired.
 pub(super) fn recall(key: &IdempotencyKey, value: &Bytes) -> Result<Option<Recorded>, Error> {
     let stored = Stored::decode(value.clone()).map_err(|error| {
         Error::new(

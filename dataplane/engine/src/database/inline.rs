@@ -1,8 +1,9 @@
-//! Running on a thread that serves connections: for a short while, and without waiting for the object store.
+//! Inline execution: runs a short request on its event loop, without waiting for the object store.
 //!
-//! SQLite cannot be stopped everywhere: a text of 4 KB with a thousand terms of ORDER BY takes it 30 ms to prepare, and a view can hide that
-//! behind a few bytes. Who is served on that thread stands still meanwhile. So a database pays for such [`Stalls`]: for a while none of its
-//! requests is tried there, and on SQL threads its CPU quota applies (`throttle.rs`).
+//! SQLite cannot be interrupted everywhere. A 4 KB statement with a thousand ORDER BY terms takes 30 ms to
+//! prepare, and a view can hide it behind a few bytes. All other clients of the event loop wait meanwhile. So
+//! each database is charged for its [`Stalls`]. After too many, its requests run only on SQL threads for a
+//! while, where its CPU quota applies (`throttle.rs`).
 
 use super::Progress;
 use super::backend::ConnectionBackend;
@@ -11,19 +12,22 @@ use orion_core::token_bucket::TokenBucket;
 use orion_sqlite::sql::Connection;
 use std::time::{Duration, Instant};
 
-/// How long a request may hold up the thread that serves its connection.
+/// How long a request may run on its event loop.
 pub(super) const INLINE_TIME_MAX: Duration = Duration::from_micros(300);
 
-/// CPU time of one try beyond which it is a stall. Cold caches and fresh pages of memory stay below.
+/// CPU time of one inline run above which it counts as a stall. Cold caches and page faults stay below this.
 const STALLS_FROM: Duration = Duration::from_millis(1);
 
-/// A stall is forgiven after so many times its length, so that those of one database hold up well under a hundredth of others' requests.
+/// A stall expires after this multiple of its length, so one database's stalls delay well under 1% of other
+/// requests.
 const FORGIVEN_AFTER: u32 = 256;
 
-/// So much of them costs nothing: an application's first statements, or a stop of the machine that was taken for CPU time.
+/// This much stall time is free. It covers an application's first statements, or a pause of the machine that
+/// was counted as CPU time.
 pub(super) const TOLERATED: Duration = Duration::from_millis(20);
 
-/// LIMIT: of what is held against a database. One that is idle for so long is closed, and forgets it anyway.
+/// LIMIT: the longest time for which stalls count against a database. A database that is idle for this long
+/// is closed, which resets them anyway.
 const HELD_FOR_MOST: Duration = Duration::from_secs(60);
 
 /// The stalls that one database has caused recently.
@@ -47,7 +51,7 @@ impl Stalls {
             .take(used.saturating_sub(STALLS_FROM) * FORGIVEN_AFTER, now);
     }
 
-    /// Does `work`, and charges for it. A thread that loses its core does not stall by that.
+    /// Runs `work` and charges for its CPU time. Time during which the thread was preempted does not count.
     fn measure<T>(&self, work: impl FnOnce() -> T) -> T {
         let began = Instant::now();
         let before = thread_time_about(began, STALLS_FROM);
@@ -60,7 +64,8 @@ impl Stalls {
     }
 }
 
-/// Runs `work` on the connection, which gives up at `until` and where a page is not in memory ([`Progress::NeedsPatience`]).
+/// Runs `work` inline. The connection stops with [`Progress::NeedsPatience`] at `until`, or when it needs a
+/// page that is not in memory.
 pub(super) fn run_inline(
     connection: &mut Connection,
     backend: &ConnectionBackend,

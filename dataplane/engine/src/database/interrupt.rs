@@ -1,4 +1,4 @@
-//! Ends what a request runs when nobody waits for it any more: its client went away, or its server stops.
+//! Interrupts a running request when its client disconnects or its server stops.
 
 use orion_sqlite::sql::{Connection, InterruptHandle};
 use parking_lot::Mutex;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 #[derive(Default)]
 pub(super) struct Running(Mutex<Option<InterruptHandle>>);
 
-/// Kept by the one who waits. Dropped while the work runs, it ends the statement at hand and those after it.
+/// Held by the waiting client. Dropping it interrupts the current statement and all later ones.
 pub(super) struct Waiter(Arc<Running>);
 
 /// The two ends: the second goes with the work.
@@ -37,7 +37,8 @@ impl Running {
         is_awaited: impl FnOnce() -> bool,
         work: impl FnOnce(&mut Connection) -> R,
     ) -> Option<R> {
-        // First the handle, then the question: whoever goes away in between ends the statement.
+        // Store the handle before checking, so that a client that leaves in between still interrupts the
+        // statement.
         *self.0.lock() = Some(connection.interrupt_handle());
         let result = is_awaited().then(|| work(connection));
         *self.0.lock() = None;

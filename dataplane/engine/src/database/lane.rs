@@ -1,6 +1,7 @@
-//! Lanes: tasks for the SQL threads that share a limit, as a database's reads do. `threads.rs` runs them.
+//! A [`Lane`] is a queue of tasks that share a limit on SQL threads, such as the reads of one database. It
+//! keeps them from occupying the whole pool in `threads.rs`.
 //!
-//! LIMIT: the number of tasks that run, and of tasks that wait.
+//! LIMIT: the number of running tasks and the number of waiting tasks.
 
 use super::Error;
 use super::wait_queue::WaitQueue;
@@ -27,7 +28,7 @@ impl std::fmt::Debug for Lane {
 #[derive(Default)]
 struct State {
     tasks: WaitQueue<Task>,
-    /// Tasks that run, plus the lane's places in the line for a thread.
+    /// Running tasks, plus the lane's entries in the pool's ready queue.
     running: usize,
     /// Those of them that are stuck (`overrun.rs`).
     stuck: usize,
@@ -36,7 +37,7 @@ struct State {
 /// Work for a thread.
 pub(super) struct Task {
     pub(super) run: Box<dyn FnOnce() + Send>,
-    /// The way to its [`Awaited`], if it has one.
+    /// The channel to its [`Awaited`], if it has one.
     pub(super) waiter: Option<oneshot::Sender<Dismissal>>,
 }
 
@@ -47,7 +48,7 @@ pub(super) struct Joined {
     pub(super) needs_thread: bool,
 }
 
-/// Why a task gives no answer.
+/// Why a task returns no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Dismissal {
     #[error("too many requests wait for this database")]
@@ -77,7 +78,7 @@ impl From<Dismissal> for Error {
     }
 }
 
-/// Kept by whoever waits for a task: dropped, it takes the task out of the line, if that still waits there.
+/// Held by the client of a task. Dropping it removes the task from the lane if it has not started.
 #[must_use = "the task is dropped with it"]
 pub(crate) struct Awaited {
     pub(super) lane: Arc<Lane>,
@@ -86,20 +87,20 @@ pub(crate) struct Awaited {
 }
 
 impl Awaited {
-    /// What the task sends on `answer`; none if it was dropped without a word, as at the node's stop.
+    /// Waits for the task's result. Returns `None` if the task was dropped silently, as at shutdown.
     pub(super) async fn answer<T>(mut self, answer: oneshot::Receiver<T>) -> Result<Option<T>, Dismissal> {
         let answered = tokio::select! {
             answered = answer => answered.ok(),
             Ok(why) = &mut self.dismissal => return Err(why),
         };
-        // It comes first, but both may have come by now.
+        // A dismissal is sent first, but both may have arrived by now.
         self.dismissal.try_recv().map_or(Ok(answered), Err)
     }
 }
 
 impl Drop for Awaited {
     fn drop(&mut self) {
-        // What the task holds is let go outside of the lock.
+        // Drop the task outside the lock.
         let task = self.lane.state.lock().tasks.leave(self.place);
         drop(task);
     }
@@ -141,12 +142,13 @@ impl Lane {
         })
     }
 
-    /// For a thread that the lane was given. None if whoever waited has left.
+    /// Takes the next task, for a thread that was assigned to the lane. Returns `None` if its client has
+    /// left.
     pub(super) fn pop(&self) -> Option<Task> {
         self.state.lock().tasks.pop()
     }
 
-    /// That thread is done. True if the caller is to ask for another one.
+    /// Called when that thread has finished. Returns true if the caller must request another thread.
     pub(super) fn goes_on(&self) -> bool {
         let state = &mut *self.state.lock();
         let goes_on = !state.tasks.is_empty();
@@ -160,9 +162,11 @@ impl Lane {
         Blockage(Arc::clone(self))
     }
 
-    /// Drops the tasks that wait, if all that run are stuck. What they hold may queue other tasks, so the caller has no lock.
+    /// Drops the waiting tasks if all running ones are stuck. The caller must hold no lock, because dropping
+    /// a task may queue others.
     ///
-    /// INVARIANT: nobody waits for a thread that may not come for days. Tested by `who_would_wait_behind_stuck_statements_is_refused`.
+    /// INVARIANT: no request waits for a thread that may be stuck for days. Tested by
+    /// `who_would_wait_behind_stuck_statements_is_refused`.
     pub(super) fn dismiss_if_blocked(&self) {
         let mut state = self.state.lock();
         if state.stuck < self.running_max {
@@ -172,7 +176,7 @@ impl Lane {
         drop(state);
         for Task { run, waiter } in dismissed {
             if let Some(waiter) = waiter {
-                // Before the task takes its answer's channel along.
+                // Send this before dropping the task closes its result channel.
                 let _ = waiter.send(Dismissal::Blocked);
             }
             drop(run);

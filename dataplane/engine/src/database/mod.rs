@@ -1,7 +1,8 @@
-//! Databases as the transports see them: units of work go in, results come out when they are durable.
+//! Databases as the transports see them: units of work go in, and results come out once they are durable.
 //!
-//! The path of a write: [`Database::run`] → commit queue (`queue`) → SQLite on an SQL thread (`threads`) →
-//! pages of the transaction (`backend`, `head`) → one entry (`queue`) → Raft → `Queue::landed` → answer.
+//! The path of a write: [`Database::run`] → commit queue (`queue`) → SQLite, inline or on an SQL thread
+//! (`threads`) → the transaction's pages (`backend`, `head`) → one entry (`queue`) → Raft →
+//! `Queue::completed` → reply.
 
 mod answer;
 mod backend;

@@ -1,5 +1,5 @@
-//! What a request asks of the database layer beyond its statements: how fresh its reads must be, and under
-//! which key it is to be remembered.
+//! [`RequestOptions`]: the read policy, idempotency key and authorization that accompany a request's
+//! statements.
 
 use super::{Error, Position};
 use orion_api::Version;
@@ -24,12 +24,17 @@ pub struct RequestOptions {
     pub max_staleness: Option<Duration>,
     /// Remember the reply under this key.
     pub idempotency: Option<IdempotencyKey>,
-    /// What is to come of it. INVARIANT: who makes units of requests (`hrana::Service`) runs nothing that is only looked at.
+    /// Whether to run the request or only describe it.
+    ///
+    /// INVARIANT: the code that builds units (`hrana::Service`) runs no statement that is only to be
+    /// described.
     pub purpose: Purpose,
-    /// What the token allows. INVARIANT: a unit that may only read never gets the writer's turn and never
-    /// runs on a writer's connection, whatever its statements are.
+    /// What the token allows.
+    ///
+    /// INVARIANT: a read-only unit never gets the write lock and never runs on a writer's connection,
+    /// whatever its statements are.
     pub access: Access,
-    /// What it was let in by.
+    /// How the request was authorized.
     pub admission: Admission,
     /// Bytes of the body that it came in, which its database pays for.
     pub body_bytes: u64,
@@ -61,34 +66,34 @@ impl Default for RequestOptions {
     }
 }
 
-/// What a request was let in by.
+/// How a request was authorized.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Admission {
-    /// It comes from within the node, which asks itself for no token.
+    /// The request is internal to the node and needs no token.
     #[default]
     Within,
     /// A token.
     Token {
-        /// The keys that the database had of its own then.
+        /// The database's own keys at the time of the check.
         keys: Option<Arc<TokenKeys>>,
-        /// Asked after the request's waits, where its client can make those long.
+        /// Called again after the request has waited, if its client can make the wait long.
         recheck: Option<Recheck>,
     },
 }
 
-/// Says what a request's token allows now, where the database has these keys of its own.
+/// Returns the access that a request's token grants now, given the database's own keys.
 #[derive(Clone)]
 pub struct Recheck(Arc<Question>);
 
 type Question = dyn Fn(Option<&TokenKeys>) -> Result<Access, Error> + Send + Sync;
 
 impl Recheck {
-    /// By this question.
+    /// Wraps the function that checks the token.
     pub fn new(ask: impl Fn(Option<&TokenKeys>) -> Result<Access, Error> + Send + Sync + 'static) -> Recheck {
         Recheck(Arc::new(ask))
     }
 
-    /// The answer.
+    /// Runs the check.
     pub fn access(&self, keys: Option<&TokenKeys>) -> Result<Access, Error> {
         (self.0)(keys)
     }
@@ -117,12 +122,13 @@ pub struct IdempotencyKey {
     pub request_hash: [u8; 32],
 }
 
-/// What is to come of a request.
+/// Whether a request is run or only described.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Purpose {
-    /// Its results.
+    /// Run the request and return its results.
     #[default]
     Run,
-    /// An answer without results if it could change nothing, else an error. SQLite says which.
+    /// Return no results. Succeed if SQLite reports that the request could change nothing, and fail
+    /// otherwise.
     Look,
 }

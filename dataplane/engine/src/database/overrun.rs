@@ -1,14 +1,17 @@
-//! Statements that go on long after their time.
+//! Detects statements that keep running long after their time limit.
 //!
-//! SQLite looks at its clock where its program jumps back, and the allocator does when it is called (`vfs/heap.rs`). Thousands of comparisons or
-//! LIKEs of one large value pass neither, and may take days. Nothing that SQLite offers ends them, so they are left to themselves:
+//! SQLite checks for a timeout at backward jumps of its program, and the allocator checks on each call
+//! (`vfs/heap.rs` in `orion-sqlite`). Thousands of comparisons or LIKEs on one large value reach neither, and
+//! may take days. SQLite cannot interrupt them, so they are isolated instead:
 //!
-//! 1. What runs on an SQL thread is [`timed`]. Past its time the relief thread (`threads.rs`) [looks](Stopwatch::check) whether it still computes;
-//!    to wait for the object store is no overrun.
-//! 2. After [`CHECKS`] such looks it is *stuck*. Whoever waits for it is told, and so is whoever would wait behind it (`lane.rs`).
-//! 3. Its thread is written off: it has the lowest priority, and another one takes its place for good.
+//! 1. Work on an SQL thread is [`timed`]. After its time limit, the watchdog (`threads.rs`)
+//!    [checks](Stopwatch::check) whether it still uses CPU. Waiting for the object store does not count.
+//! 2. After [`CHECKS`] positive checks, the statement is *stuck*. Its client gets an error, and so do the
+//!    clients that would wait behind it (`lane.rs`).
+//! 3. Its thread is written off: it gets the lowest priority and is permanently replaced.
 //!
-//! It keeps its place in its database's lane, its heap, and the writer's turn if it has that: only its own database pays.
+//! The statement keeps its place in the lane, its heap, and the write lock if it holds it. So only its own
+//! database is affected.
 
 use super::lane::{Blockage, Dismissal, Lane};
 use orion_api::DatabaseId;
@@ -18,10 +21,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// The overrun is waited for in so many parts, so that a process that stood still is not taken for stuck.
+/// The overrun is divided into this many checks, so that a paused process is not considered stuck.
 const CHECKS: u32 = 8;
 
-/// CPU time between two looks that is more than a thread needs to wait.
+/// A thread that uses this much CPU time between two checks is computing, not waiting.
 const COMPUTES: Duration = Duration::from_millis(1);
 
 thread_local! {
@@ -29,7 +32,7 @@ thread_local! {
     static OWN: OnceCell<Arc<Stopwatch>> = const { OnceCell::new() };
 }
 
-/// Of one SQL thread, which shares it with the relief thread.
+/// Times the current task of one SQL thread. The watchdog reads it.
 #[derive(Debug, Default)]
 pub(super) struct Stopwatch(Mutex<Option<Begun>>);
 
@@ -50,7 +53,7 @@ struct Run {
     database: DatabaseId,
     check_at: Instant,
     check_interval: Duration,
-    /// The thread's CPU time at the last look.
+    /// The thread's CPU time at the last check.
     used: Option<Duration>,
     /// Those that found it computing.
     checks: u32,
@@ -60,7 +63,7 @@ struct Run {
 /// As long as this lives, the thread's work has a time limit.
 pub(super) struct Timed(());
 
-/// What this thread does for `database` from now on is stuck if it computes for the `overrun` after its `time`.
+/// Starts timing this thread's work for `database`. It is stuck if it computes for `overrun` beyond `time`.
 pub(super) fn timed(database: DatabaseId, time: Duration, overrun: Duration) -> Timed {
     let run = Instant::now().checked_add(time).map(|check_at| Run {
         database,
@@ -88,10 +91,10 @@ fn set_run(run: Option<Run>) {
     });
 }
 
-/// Does `commit`, unless this thread's task was dismissed.
+/// Runs `commit`, unless this thread's task was dismissed.
 ///
-/// INVARIANT: what a client was told is not done does not commit days later. The lock makes the two exclude each other. Tested by
-/// `a_stuck_statement_of_a_stream_commits_nothing`.
+/// INVARIANT: a statement that was reported as not applied does not commit days later. The lock makes commit
+/// and dismissal mutually exclusive. Tested by `a_stuck_statement_of_a_stream_commits_nothing`.
 pub(super) fn unless_dismissed<T>(commit: impl FnOnce() -> T) -> Option<T> {
     with_task(|task| {
         if let Some(task) = task {
@@ -104,7 +107,7 @@ pub(super) fn unless_dismissed<T>(commit: impl FnOnce() -> T) -> Option<T> {
     })
 }
 
-/// Without a task where connections are served.
+/// Calls `work` with this thread's task, or with `None` on an event loop.
 fn with_task<T>(work: impl FnOnce(Option<&mut Begun>) -> T) -> T {
     OWN.with(|own| match own.get() {
         Some(stopwatch) => work(stopwatch.0.lock().as_mut()),
@@ -138,7 +141,7 @@ impl Stopwatch {
 
     /// The task's lane, if it is stuck. `used` is the thread's CPU time.
     pub(super) fn check(&self, now: Instant, used: impl FnOnce() -> Option<Duration>) -> Option<Arc<Lane>> {
-        // The thread may have lost its core in the middle of a commit, and the caller has the lock of all threads.
+        // Do not block: the thread may be preempted during a commit, and the caller holds the pool's lock.
         let mut task = self.0.try_lock()?;
         let task = task.as_mut()?;
         let run = task.run.as_mut().filter(|run| now >= run.check_at)?;
@@ -181,7 +184,8 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// At which of these looks a run of 30 s is found stuck: each has its second, and the thread's milliseconds of CPU until then.
+    /// Returns the check at which a run with a limit of 30 s is found stuck. Each check is a time in seconds
+    /// and the thread's CPU time in milliseconds.
     fn stuck_at(checks: impl IntoIterator<Item = (u32, u64)> + Send + 'static) -> Option<u32> {
         let find = move || {
             let (stopwatch, mut found) = (Arc::new(Stopwatch::default()), None);

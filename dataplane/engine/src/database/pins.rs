@@ -1,11 +1,13 @@
-//! What open transactions keep in memory. Each reads one version to its end, and so keeps that version's overlay, also the pages that were
-//! materialized or replaced since and count for no overlay's limit any more.
+//! Limits the memory that open transactions keep alive. A transaction reads one version until it ends, and so
+//! pins that version's overlay. This includes pages that were since materialized or replaced, which no
+//! overlay limit counts. [`Pins`] accounts for them.
 //!
-//! INVARIANT: beside the overlays they keep no more than all overlays may have: else old ones of the database that keeps the most are
-//! rolled back. Tested by `transactions_that_keep_too_much_of_old_versions_are_rolled_back`.
+//! INVARIANT: pinned memory stays within the limit for all overlays. Beyond it, old transactions of the
+//! database that pins the most are rolled back. Tested by
+//! `transactions_that_keep_too_much_of_old_versions_are_rolled_back`.
 //!
-//! LIMIT: that is looked at when one more rests, by going through all of them. A request that runs, and a transaction that began with the
-//! writer's turn, keep one overlay each and are not counted.
+//! LIMIT: the check scans all pins whenever a transaction becomes idle. Running requests and transactions
+//! that started with the write lock pin one overlay each, and are not counted.
 
 use orion_api::DatabaseId;
 use orion_group::group;
@@ -15,7 +17,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// Those of a node.
+/// All pins of a node.
 #[derive(Debug, Default)]
 pub(super) struct Pins(Mutex<Table>);
 
@@ -83,7 +85,8 @@ impl Table {
 }
 
 impl Pinned {
-    /// What each keeps that the next one, or the newest version, has not: at most, because pages that came and went between the two count too.
+    /// An upper bound on the bytes that each version keeps beyond the next newer one. It includes pages that
+    /// were both written and freed between the two.
     fn each(&self) -> impl Iterator<Item = (Key, u64)> {
         let newest = self.database.published.load().footprint();
         let next = self.all.keys().skip(1).map(|(version, _)| *version);

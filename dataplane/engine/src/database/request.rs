@@ -1,4 +1,7 @@
-//! A unit of work with the way back to its client, without its type.
+//! A queued write request: a unit of work, its reply channel, and its cancellation state.
+//!
+//! The queue sees a [`Request`] only as [`Erased`]. The client holds a [`Wait`]. Both share a [`Ticket`],
+//! which decides whether the request is kept or cancelled.
 
 use super::answer::Answer;
 use super::interrupt::Running;
@@ -17,41 +20,41 @@ const RUNNING: u8 = 1;
 const GIVEN_UP: u8 = 2;
 const KEPT: u8 = 3;
 
-/// Whether a queued request was begun, or given up before.
+/// The result of trying to start a queued request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Started {
-    /// It runs now.
+    /// The request is now running.
     Running,
-    /// Its client was told that nothing was done.
+    /// The request was cancelled, and its client was told that nothing was done.
     Abandoned,
 }
 
-/// What giving up came to.
+/// The result of cancelling a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum GivenUp {
-    /// It was not begun and never will be.
+    /// The request has not started and never will.
     NotBegun,
-    /// It ran; it is being ended, and nothing of it stays.
+    /// The request was running. It is interrupted, and its commits are undone.
     Undone,
-    /// What it did stays, whatever its client does.
+    /// The request can no longer be cancelled.
     TooLate,
 }
 
-/// Where a request is.
+/// The progress of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// It waits for its turn.
+    /// The request waits for the write lock.
     Queued,
-    /// It has the turn.
+    /// The request holds the write lock.
     Running,
-    /// It ran; its answer waits for its entry. Or it was given up.
+    /// The request has run and waits for its entry, or it was cancelled.
     Over,
 }
 
-/// Decides once between "what it did stays" and "nothing was done".
+/// Decides atomically whether a request is kept or cancelled.
 ///
-/// INVARIANT: a request is given up only while it is in no entry: the driver proposes between requests, and
-/// undoes what was given up before it does (`what_runs_for_a_client_that_left_is_ended_and_undone`).
+/// INVARIANT: a request is cancelled only while it is in no entry. The driver proposes between requests, and
+/// first undoes a cancelled one. Tested by `what_runs_for_a_client_that_left_is_ended_and_undone`.
 #[derive(Clone, Default)]
 pub(super) struct Ticket(Arc<Shared>);
 
@@ -63,15 +66,15 @@ struct Shared {
     lodging: Mutex<Lodging>,
 }
 
-/// Where a request is that has run, until its entry lands.
+/// Holds a finished request until its entry completes.
 #[derive(Default)]
 struct Lodging {
     request: Option<Box<dyn Erased>>,
-    /// Its client has left.
+    /// The client has left.
     is_closed: bool,
 }
 
-/// The queue's way to a request that is lodged. Dropped unused, it tells the client that no answer will come.
+/// The queue's handle to a [`Lodging`]. Dropping it unused tells the client that no reply will come.
 struct Claim(Option<Ticket>);
 
 impl Claim {
@@ -86,9 +89,11 @@ impl Drop for Claim {
     }
 }
 
-/// Keeps `request`, with all that it holds, for as long as its client waits. The answer, which calls `reply` with it then, is small.
+/// Stores `request` in its ticket for as long as the client waits. Returns a small callback that passes the
+/// request to `reply`.
 ///
-/// INVARIANT: texts, arguments and results go with their client, who alone counts them: an entry may not land for minutes. Tested by
+/// INVARIANT: SQL texts, arguments and results are freed when their client leaves. Only the client accounts
+/// for that memory, and an entry may take minutes to complete. Tested by
 /// `what_has_run_for_a_client_that_left_is_not_kept`.
 pub(super) fn lodge(
     request: Box<dyn Erased>,
@@ -123,7 +128,7 @@ impl Ticket {
         }
     }
 
-    /// Where it is.
+    /// The request's current phase.
     pub(super) fn phase(&self) -> Phase {
         match self.0.state.load(Ordering::Acquire) {
             QUEUED => Phase::Queued,
@@ -132,7 +137,7 @@ impl Ticket {
         }
     }
 
-    /// It was tried where its request is, and was not brief.
+    /// Whether an inline attempt had to restart on an SQL thread.
     pub(super) fn was_long(&self) -> bool {
         self.0.was_long.load(Ordering::Relaxed)
     }
@@ -142,7 +147,7 @@ impl Ticket {
             request: None,
             is_closed: true,
         };
-        // What it holds is let go outside of the lock, for which Raft may wait.
+        // Drop the request outside the lock, because Raft may be waiting for the lock.
         let lodged = std::mem::replace(&mut *self.0.lodging.lock(), closed);
         drop(lodged);
     }
@@ -159,16 +164,16 @@ impl Ticket {
     }
 }
 
-/// Kept by the one who waits; dropped, it gives up.
+/// Held by the waiting client. Dropping it cancels the request.
 pub(super) struct Wait<'a> {
     pub(super) ticket: Ticket,
     pub(super) queue: &'a Queue,
-    /// Its place in the line.
+    /// The request's place in the wait queue.
     pub(super) place: u64,
 }
 
 impl Wait<'_> {
-    /// Nobody waits any more. What was not begun leaves the line, with all that it holds.
+    /// Cancels the request. If it has not started, it is removed from the wait queue and freed.
     pub(super) fn give_up(&self) -> GivenUp {
         let given_up = self.ticket.give_up();
         if given_up == GivenUp::NotBegun {
@@ -185,37 +190,37 @@ impl Drop for Wait<'_> {
     }
 }
 
-/// What the queue needs of a request.
+/// The type-erased interface of a request, as the queue uses it.
 pub(super) trait Erased: Send {
-    /// What it shares with its client.
+    /// The state that the request shares with its client.
     fn ticket(&self) -> Ticket;
-    /// To be called before anything of it runs.
+    /// Must be called before the request runs.
     fn start(&self) -> Started;
     /// See [`Work::resume`].
     fn resume(&mut self, connection: &mut Connection) -> Progress;
-    /// To be called when all of it ran. False if it was given up: then what it did must be undone.
+    /// Must be called after the request has run. Returns false if it was cancelled, and must be undone.
     fn keep(&self) -> bool;
-    /// It was not brief: what it did was undone, and it waits to be begun again, with more time.
+    /// Resets the request after an inline attempt was undone, so that it can restart on an SQL thread.
     fn begin_anew(&mut self);
     /// See [`Work::record`].
     fn record(&self) -> Option<Bytes>;
-    /// Nothing of it has run, and it is to wait for room in the overlay.
+    /// Returns the request to its client without running it, to wait for capacity in the overlay.
     fn hand_back(self: Box<Self>);
-    /// The end: where its effects are visible, or why it failed.
+    /// Sends the final result: the position at which the effects are visible, or the error.
     fn reply(self: Box<Self>, result: Result<Position, Error>, recorded: Option<Recorded>);
 }
 
-/// A unit and where its result goes.
+/// A unit of work and the channel for its result.
 pub(super) struct Request<W: Work> {
     pub(super) work: W,
     pub(super) ticket: Ticket,
     pub(super) reply: oneshot::Sender<Result<Reply<W>, Error>>,
 }
 
-/// How a unit comes back from the queue.
+/// The queue's reply to a request.
 pub(super) enum Reply<W> {
     Finished(Finished<W>),
-    /// The overlay became full while it waited.
+    /// The overlay filled up while the request was queued. The request has not run.
     OverlayFull(W),
 }
 
@@ -245,7 +250,7 @@ impl<W: Work> Erased for Request<W> {
     fn begin_anew(&mut self) {
         self.ticket.0.was_long.store(true, Ordering::Relaxed);
         self.work.restart();
-        // If it was given up meanwhile, it stays so.
+        // A request that was cancelled meanwhile stays cancelled.
         self.ticket.transition(RUNNING, QUEUED);
     }
 
@@ -265,7 +270,7 @@ impl<W: Work> Erased for Request<W> {
             staleness: Duration::ZERO,
             idempotency: recorded,
         });
-        // Whoever does not wait any more was told what it needs to know by its deadline.
+        // If the receiver is gone, the client has left or has already received a timeout error.
         drop(reply.send(finished.map(Reply::Finished)));
     }
 }

@@ -1,5 +1,5 @@
-//! The connection of a stream. Clients open a stream for each transaction, so connections outlive them: a new one would read the schema and
-//! prepare its statements while it holds the writer's turn.
+//! A [`Session`] is the connection of a stream. Clients open a stream for each transaction, so sessions are
+//! reused. A new connection would read the schema and prepare its statements while holding the write lock.
 
 use super::Error;
 use super::backend::ConnectionBackend;
@@ -16,7 +16,7 @@ use std::time::Instant;
 /// LIMIT: idle sessions of a database.
 const IDLE_MAX: usize = 4;
 
-/// Those of a database that no stream has.
+/// The sessions of a database that no stream is using.
 #[derive(Default)]
 pub(super) struct IdleSessions(Mutex<Vec<Session>>);
 
@@ -26,18 +26,19 @@ impl IdleSessions {
     }
 }
 
-/// The connection and what belongs to it. The connection goes first: it rolls back before the turn is free.
+/// A connection and its state. The connection is dropped first, so it rolls back before the write lock is
+/// released.
 pub(super) struct Session {
     pub(super) connection: Connection,
     pub(super) backend: Arc<ConnectionBackend>,
     pub(super) write_lock: Option<WriteLockGuard>,
-    /// Discards that the connection's cache knows of.
+    /// The head's generation that the connection's cache is valid for.
     generation: u64,
     /// When the open transaction began.
     pub(super) began: Option<Instant>,
     /// Of the version that it reads.
     pub(super) pin: Option<Pin>,
-    /// Those that it was opened with.
+    /// The limits that the connection was opened with.
     limits: Limits,
     _counted: Counted,
 }
@@ -73,9 +74,11 @@ impl Session {
         self.write_lock.is_some()
     }
 
-    /// Keeps it for the next stream, or gives it back to be closed. The caller knows that all it has seen is applied.
+    /// Keeps the session for the next stream, or returns it to be closed. Everything that it has seen must be
+    /// applied.
     ///
-    /// INVARIANT: a stream finds nothing of the one before. Tested by `a_stream_takes_over_a_connection_and_nothing_that_was_on_it`.
+    /// INVARIANT: a stream sees no state of the previous one. Tested by
+    /// `a_stream_takes_over_a_connection_and_nothing_that_was_on_it`.
     pub(super) fn park(self: Box<Self>, database: &Database) -> Option<Box<Session>> {
         let connection = &self.connection;
         let is_over = connection.is_autocommit() && self.write_lock.is_none();
@@ -93,12 +96,12 @@ impl Session {
         self.write_lock = Some(write_lock);
     }
 
-    /// Nothing that was discarded may be in the cache: a later commit can carry the same change counter, and
-    /// SQLite would take what it has cached for the newest. While a turn is held nothing is discarded, so
-    /// inside a transaction that saw pending pages the generation does not change.
+    /// Clears discarded pages from the cache. A later commit can have the same change counter, so SQLite
+    /// would treat them as current. Nothing is discarded while the write lock is held, so the generation does
+    /// not change inside a transaction that saw pending pages.
     pub(super) fn prepare(&mut self, generation: u64) -> Result<(), Error> {
         if generation != self.generation && self.connection.is_autocommit() {
-            // What that reads is shown to nobody.
+            // No client sees what this reads.
             let unconfirmed = self.backend.set_unconfirmed(None);
             let forgotten = self.connection.forget_cached_pages();
             self.backend.set_unconfirmed(unconfirmed);
@@ -122,7 +125,7 @@ impl Session {
         self.end_transaction();
     }
 
-    /// It is going to rest inside of a transaction, which may be another one than the last time.
+    /// Called before the session becomes idle inside a transaction, which may differ from the previous one.
     pub(super) fn keep_transaction(&mut self, database: &Database) {
         self.began.get_or_insert_with(Instant::now);
         let version = self

@@ -1,4 +1,4 @@
-//! How databases are run on this node. All defaults stand here, with their reasons.
+//! The node's settings for running databases ([`Options`]), with their defaults and the reasons for them.
 
 use orion_core::entry::Limits;
 use orion_sqlite::sql;
@@ -10,15 +10,16 @@ use std::time::Duration;
 /// Settings of all databases of the node; a database's own [`Limits`] win where they say something.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Entries of one database in the air at once. One is being made durable while the next is merged.
+    /// The maximum number of proposals in flight per database. One is synced while the next one is merged.
     pub flights_max: usize,
-    /// Bytes of an entry. A larger one goes in parts, so that it does not hold up heartbeats.
+    /// The maximum size of an entry. A larger commit is chunked, so that it does not delay heartbeats.
     pub entry_bytes: u64,
     /// Requests merged into one entry, at most.
     pub merge_requests: usize,
     /// Time after which what is merged is proposed, though more requests wait.
     pub merge_time: Duration,
-    /// Requests that wait for one database's turn, at most; as many may wait for their commit.
+    /// The maximum number of requests that wait for a database's write lock. As many may wait for their
+    /// commit.
     pub waiting_max: usize,
     /// Threads that reads of one database may use at once.
     pub read_threads_max: usize,
@@ -48,7 +49,7 @@ pub struct Options {
     pub idle_readers_max: usize,
     /// Reader connections of the node, beyond which none is kept after its use.
     pub readers_node_max: usize,
-    /// The same of writers.
+    /// The same limit for writer connections.
     pub writers_node_max: usize,
     /// How long the reply of a request with an idempotency key is kept.
     pub keys_kept_for: Duration,
@@ -66,7 +67,8 @@ pub struct Options {
     pub heap_quota: Arc<Quota>,
 }
 
-/// What all connections to one database take together: half of what the node has, so that no database takes all.
+/// The limits for all connections to one database. They are half of the node's, so that no database takes
+/// all.
 #[derive(Debug)]
 pub(super) struct Quotas {
     temp: Arc<Quota>,
@@ -119,12 +121,13 @@ impl Options {
             temp_quota: Quota::new(4096 * MIB, None),
             // A server goes by the descriptors that it has.
             temp_files: Quota::new(2048, None),
-            // A database's half has room for the largest transaction, and some for who reads beside it.
+            // A database's half fits the largest transaction and some concurrent readers.
             heap_quota: Quota::new(2048 * MIB, None),
         }
     }
 
-    /// How long the throttle may delay one holder of the write lock. The database's other writes wait meanwhile.
+    /// How long the throttle may delay one holder of the write lock. The database's other writes wait
+    /// meanwhile.
     pub(super) fn writer_sleep_max(&self) -> Duration {
         self.commit_deadline / 10
     }

@@ -1,16 +1,17 @@
-//! A stream: a connection of its own, for transactions that last longer than one request.
+//! A [`Stream`] gives a client its own connection, for transactions that span several requests.
 //!
-//! # Turns
-//! A stream reads published versions. When a statement writes, the stream waits for the writer's turn and
-//! runs it then. Outside a transaction the turn is given back at once; inside one it is kept to the end.
-//! What had read before it wanted to write may go on only if its version is still the newest one; otherwise
-//! SQLite answers `SQLITE_BUSY_SNAPSHOT`, the only BUSY there is.
+//! # Write lock
+//! A stream reads published versions. Before a statement that writes, it waits for the write lock. Outside a
+//! transaction it releases the lock immediately. Inside one it keeps the lock until the end. A transaction
+//! that has already read may write only if its version is still the newest. Otherwise SQLite returns
+//! `SQLITE_BUSY_SNAPSHOT`, which is the only BUSY error that occurs.
 //!
-//! # Time
-//! A transaction that waits too long for its next request, or is open for too long, is rolled back by a
-//! watchdog, which also gives the turn back. So is one that keeps too much in memory (`pins`). The next request of the stream learns it.
+//! # Timeouts
+//! A watchdog rolls back a transaction that is idle or open for too long, or that keeps too much memory
+//! (`pins`). This releases the write lock. The stream's next request gets the error.
 //!
-//! INVARIANT: whatever ran with the turn is answered when everything it could see is applied.
+//! INVARIANT: a unit that ran with the write lock gets its reply only after everything that it could see is
+//! applied.
 
 use super::deadline::{self, OfCommit, PARTS};
 use super::handle::{Database, deadline_passed, stopped};
@@ -46,19 +47,21 @@ impl std::fmt::Debug for Stream {
     }
 }
 
-/// Where the session rests between units.
+/// Holds the session between units.
 #[derive(Default)]
 struct Slot {
     session: Option<Box<Session>>,
     is_running: bool,
-    /// The watchdog took the session. Where no SQL thread had room for it, it does not come back.
+    /// The watchdog has taken the session. If the rollback could not be queued, the session does not return.
     is_taken_away: bool,
     closed: bool,
-    /// It committed and kept the turn: its next unit waits for room, as one that asks for the turn does.
+    /// The stream committed and kept the write lock. Its next unit must wait for capacity like any new
+    /// writer.
     needs_capacity: bool,
     /// Units run so far: a watchdog acts only if none came since it was set.
     units: u64,
-    /// Those that were answered. After any other the connection may have pages that are never applied.
+    /// The units that got a reply. After any other unit, the connection may hold pages that are never
+    /// applied.
     answered: u64,
 }
 
@@ -82,7 +85,8 @@ impl Slot {
 }
 
 impl Stream {
-    /// INVARIANT: who may only read leaves streams to who writes. Tested by `readers_leave_streams_to_writers`.
+    /// INVARIANT: read-only tokens cannot use up the streams that writers need. Tested by
+    /// `readers_leave_streams_to_writers`.
     pub(super) fn open(database: &Arc<Database>, access: Access) -> Result<Stream, Error> {
         let max = match database.entry.limits.load().streams {
             0 => database.options.streams_max,
@@ -126,8 +130,9 @@ impl Stream {
 
     /// Runs a unit on the stream's connection.
     ///
-    /// INVARIANT: a transaction that has read shows its version to its end, whatever became of the group since; one that the same unit
-    /// begins after it is as fresh as was asked for, or fails. Tested by `a_stream_of_a_replaced_leader_begins_no_stale_read`.
+    /// INVARIANT: a transaction that has read keeps its version until it ends, whatever happens to the group.
+    /// A later transaction of the same unit is as fresh as requested, or fails. Tested by
+    /// `a_stream_of_a_replaced_leader_begins_no_stale_read`.
     pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
         let result = self.run_uncounted(work, options).await;
         match &result {
@@ -158,7 +163,8 @@ impl Stream {
             .map_err(|error| self.bound(error))?;
         let was_open = !self.is_autocommit();
         let session = self.take()?;
-        // INVARIANT: nor does one need it that is to hear of its rollback: an error of the whole request would end the stream, see `watch`. Tested by
+        // INVARIANT: a transaction that must be told of its rollback needs no confirmation either, because
+        // failing the whole request would end the stream (see `watch`). Tested by
         // `a_transaction_gives_up_its_turn_with_the_leader`.
         let goes_on =
             |connection: &Connection| connection.has_begun_to_read() || connection.has_lost_transaction();
@@ -196,8 +202,9 @@ impl Stream {
         self.finish(session, work, staleness).await
     }
 
-    /// INVARIANT: no read time-out keeps the writer's turn, or an old version, for longer than its transaction may be idle. Tested by
-    /// `a_wait_for_an_index_keeps_no_other_writer_out` and `a_wait_for_an_index_keeps_no_old_version_for_long`.
+    /// INVARIANT: a read timeout never holds the write lock or an old version for longer than the
+    /// transaction's idle timeout. Tested by `a_wait_for_an_index_keeps_no_other_writer_out` and
+    /// `a_wait_for_an_index_keeps_no_old_version_for_long`.
     async fn wait_until_fresh(&self, options: &RequestOptions) -> Result<Duration, Error> {
         if self.is_autocommit() && !self.holds_write_lock() {
             return self.database.wait_for_policy(options).await;
@@ -207,14 +214,14 @@ impl Stream {
             ..options.clone()
         };
         if self.holds_write_lock() {
-            // What follows its transaction in this unit will not ask for the turn.
+            // Later statements of this unit will not ask for the write lock again.
             self.database.wait_to_write(&options).await?;
         }
         self.database.wait_for_policy(&options).await
     }
 
-    /// What a stream did before cannot be done again by another node; its first unit can. Tested by
-    /// `a_hand_over_fails_no_write_that_opens_its_stream`.
+    /// Adapts an error to this stream. Only a stream's first unit can be forwarded, because another node
+    /// lacks the state of earlier ones. Tested by `a_hand_over_fails_no_write_that_opens_its_stream`.
     fn bound(&self, error: Error) -> Error {
         let is_first = self.slot.lock().units == 1;
         if !is_first && error.code == Code::Fenced {
@@ -255,7 +262,8 @@ impl Stream {
         slot.session = session.filter(|_| !slot.closed);
     }
 
-    /// One go on an SQL thread. A stream that fails here has lost its connection: it begins anew.
+    /// Runs one stage of a unit on an SQL thread. After a failure, the stream has lost its connection and
+    /// opens a new one.
     async fn step<W: Work>(
         &self,
         session: Option<Box<Session>>,
@@ -301,7 +309,7 @@ impl Stream {
         result.inspect_err(|_| self.slot.lock().is_running = false)
     }
 
-    /// Waits for the writer's turn.
+    /// Waits for the write lock.
     async fn acquire_write_lock(&self, options: &RequestOptions) -> Result<WriteLockGuard, Error> {
         if options.access == Access::Read {
             return Err(Error::new(
@@ -316,7 +324,7 @@ impl Stream {
         match deadline::within(self.database.options.commit_deadline, granted).await {
             Some(_) if self.database.entry.is_leaving() => Err(self.bound(Error::moving())),
             Some(write_lock) => {
-                // Those before it may have taken the room.
+                // Earlier writers may have used up the capacity.
                 self.database.wait_for_capacity().await?;
                 write_lock
             }
@@ -344,7 +352,7 @@ impl Stream {
         }
     }
 
-    /// Gives the session its rest, and answers when what it saw is applied.
+    /// Makes the session idle, and returns when everything that it saw is applied.
     async fn finish<W: Work>(
         &self,
         mut session: Box<Session>,
@@ -377,7 +385,7 @@ impl Stream {
         let watched = Watched::of(&session);
         self.put_back(Some(session));
         if had_write_lock && !is_autocommit {
-            // It keeps the turn, and what it committed before goes all the same.
+            // The stream keeps the write lock, but its earlier commits must still be proposed.
             self.database.queue.wake();
         }
         let seen = if had_write_lock {
@@ -401,12 +409,15 @@ impl Stream {
         })
     }
 
-    /// Rolls back the transaction, if there is one: if its next request does not come in time, its pin is revoked, or it has the turn of a term that is over.
+    /// Starts the watchdog for an open transaction. It rolls back if the next request is late, the pin is
+    /// revoked, or the write lock's Raft term has ended.
     ///
-    /// INVARIANT: the connection stays, with its pragmas and temporary tables: with foreign keys switched on again, the usual rebuild of a
-    /// table would delete what refers to it. And an error of the whole request makes clients go on without their stream, where the rest of the
-    /// transaction commits by itself. Tested by `a_stream_keeps_its_pragmas_when_its_transaction_is_over`.
-    /// INVARIANT: writes do not wait behind one that cannot commit: they are the next leader's. Tested by `a_transaction_gives_up_its_turn_with_the_leader`.
+    /// INVARIANT: the connection survives with its pragmas and temporary tables. If foreign keys were
+    /// switched on again, the usual table rebuild would delete referring rows. Failing the whole request
+    /// would also make clients continue without their stream, and autocommit the rest of the transaction.
+    /// Tested by `a_stream_keeps_its_pragmas_when_its_transaction_is_over`.
+    /// INVARIANT: writes do not wait behind a transaction that can no longer commit, because they belong to
+    /// the next leader. Tested by `a_transaction_gives_up_its_turn_with_the_leader`.
     fn watch(&self, transaction: Option<Watched>) {
         let Some(transaction) = transaction else {
             return;
@@ -438,7 +449,7 @@ impl Stream {
 struct Watched {
     began: Instant,
     revoked: CancellationToken,
-    /// Of its turn.
+    /// The Raft term in which it got the write lock.
     term: Option<u64>,
 }
 
@@ -480,8 +491,9 @@ impl Drop for Stream {
         };
         match session {
             Some(session) => roll_back(&self.database, session),
-            // INVARIANT: what a unit committed does not wait for a statement of it that is stuck: it would appear days after its client has
-            // looked for it. Tested by `what_a_stream_committed_does_not_wait_for_its_stuck_statement`.
+            // INVARIANT: a unit's commits do not wait for a later statement that is stuck. They would appear
+            // days after the client had checked for them. Tested by
+            // `what_a_stream_committed_does_not_wait_for_its_stuck_statement`.
             None if !is_answered => self.database.queue.wake(),
             None => {}
         }
@@ -494,13 +506,14 @@ fn has_statements(work: &impl Work) -> bool {
     has_any
 }
 
-/// Whether the stream goes on, though a statement did not get the turn. Who is told to try again does so in what it takes for its
-/// transaction; one that the same unit began it would begin again. Tested by `a_transaction_that_finds_no_room_goes_on`.
+/// Whether a failure to get the write lock fails only the statement, so that the stream continues. A client
+/// retries inside the transaction that it assumes is open, but would restart a transaction that the same unit
+/// began. Tested by `a_transaction_that_finds_no_room_goes_on`.
 fn is_of_statement(error: &Error, was_open: bool) -> bool {
     error.code == Code::TransactionBusy || (error.code == Code::Overloaded && was_open)
 }
 
-/// A session on its way to an SQL thread. If its client leaves before it arrives, it is closed there nevertheless.
+/// A session being passed to an SQL thread. It is closed there even if its client leaves first.
 struct SessionInTransit {
     session: Option<Box<Session>>,
     database: Arc<Database>,
@@ -520,15 +533,15 @@ impl Drop for SessionInTransit {
     }
 }
 
-/// Closes a connection, and gives its turn back, on an SQL thread where there is one for it.
+/// Closes a connection and releases its write lock, on an SQL thread if possible.
 fn roll_back(database: &Arc<Database>, session: Box<Session>) {
     let lane = lane_of(database, Some(&session));
     // If the lane is full, the task and with it the session are dropped here and now.
     let _ = database.threads.submit(lane, move || drop(session));
 }
 
-/// INVARIANT: who has the writer's turn is not in line behind other streams' reads, which may be slow, or rest. Tested by
-/// `a_transaction_that_writes_is_not_behind_streams_that_read`.
+/// INVARIANT: the holder of the write lock does not queue behind other streams' reads, which may be slow or
+/// throttled. Tested by `a_transaction_that_writes_is_not_behind_streams_that_read`.
 fn lane_of<'a>(database: &'a Database, session: Option<&Session>) -> &'a Arc<Lane> {
     match session.is_some_and(Session::holds_write_lock) {
         true => &database.write_lock_lane,

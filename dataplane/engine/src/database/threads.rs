@@ -1,29 +1,34 @@
-//! The node's SQL threads: SQLite runs here, and where connections are served as long as that is brief (`brief`).
+//! The node's pool of SQL threads, [`SqlThreads`]. It runs all SQLite work that does not run inline
+//! (`inline.rs`).
 //!
-//! Work is queued by *lane* (`lane.rs`). A lane may use only so many threads at once, and lanes with work take turns, so
-//! that a database with a thousand slow queries leaves threads for the others.
+//! Tasks are queued by [`Lane`]. Each lane may use a limited number of threads, and lanes are served round
+//! robin, so a database with a thousand slow queries leaves threads for the others.
 //!
-//! # Waking
-//! There are more threads than cores, because a thread that waits for the object store, or runs a long
-//! query, must not hold up the others. But waking one costs about as much as a short query. So a task that
-//! finds as many threads awake as there are cores wakes no other one: those come to it in microseconds. If
-//! they do not, because they run something *long*, the relief thread notices within [`WATCHDOG_DELAY`] and wakes others:
-//! a thread with a long task counts as asleep until the task is over, so that tasks that come later do not wait.
+//! # Waking threads
+//! There are more threads than cores, because a long query or a wait for the object store must not block
+//! other tasks. But waking a thread costs about as much as a short query. So a new task wakes no thread if as
+//! many are awake as there are cores: one of them normally takes it within microseconds. If they all run
+//! *long* tasks, the watchdog thread notices within [`WATCHDOG_DELAY`] and wakes more. A thread with a long
+//! task does not count as awake, so later tasks do not wait.
 //!
-//! A thread that waits for the object store uses no core, and the first use of a database there is ten requests in a row. Where all are taken, one more
-//! is started for each that waits: else a node that begins to lead could warm 27 databases a second, and refused the writes of the others.
+//! A thread that waits for the object store uses no core, and opening a cold database takes ten sequential
+//! requests. If all threads are busy, one more is started for each waiting thread. Otherwise a new leader
+//! would warm its databases slowly and reject writes meanwhile.
 //!
-//! # Giving way
-//! A task that has used [`HEAVY`] of CPU is a query that nobody expects an answer from at once, or a hostile one.
-//! From then on its thread is nicer by [`NICER`] (setpriority(2)), so that on a full machine it has a tenth of what another thread has.
-//! It is *set aside*: another one takes its place at once. Without privileges there is no way back, so it ends with its task.
-//! A thread also steps aside before it sleeps for its database's CPU quota (`throttle.rs`). It keeps its priority
-//! and returns to the pool afterwards, because starting a thread costs as much as a short task.
+//! # Heavy tasks
+//! A task that has used [`HEAVY`] of CPU time is not latency-sensitive, or is hostile. The watchdog raises
+//! its thread's nice value by [`NICER`] (setpriority(2)), which leaves it a tenth of a normal share on a busy
+//! machine. The thread is *detached*: another one takes its place in the pool. An unprivileged thread cannot
+//! regain its priority, so it exits after the task.
 //!
-//! A thread whose statement is stuck (`overrun.rs`) is *written off*: it is none of these any more.
+//! A thread is also detached before it sleeps for its database's CPU quota (`throttle.rs`). It keeps its
+//! priority and returns to the pool afterwards, because starting a thread costs as much as a short task.
 //!
-//! LIMIT: threads that are set aside, beyond which a task goes on as any other; and so all threads, at those that were started, [`DETACHED_MAX`],
-//! [`WAITING_MAX`] and [`WRITTEN_OFF_MAX`].
+//! A thread whose statement is stuck (`overrun.rs`) is *written off*: it no longer counts as a pool thread or
+//! as a detached one.
+//!
+//! LIMIT: beyond [`DETACHED_MAX`] detached threads, a heavy task continues like any other. The total is
+//! bounded by the initial threads plus [`DETACHED_MAX`], [`WAITING_MAX`] and [`WRITTEN_OFF_MAX`].
 
 use super::lane::{Awaited, Dismissal, Lane, Task};
 use super::overrun::Stopwatch;
@@ -37,38 +42,40 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// How long a task may wait while threads sleep.
+/// How long a task may wait while threads are asleep.
 const WATCHDOG_DELAY: Duration = Duration::from_millis(1);
 
-/// CPU time after which a task gives way to all others.
+/// The CPU time after which a task's priority is lowered.
 pub(super) const HEAVY: Duration = Duration::from_millis(20);
 
-/// How often it is looked for heavy tasks.
+/// How often the watchdog checks for heavy tasks.
 const HEAVY_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long the relief thread stays up after the last task: waking it costs more than a look.
+/// How long the watchdog keeps polling after the last task. Waking it costs more than a poll.
 const WATCHDOG_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Of threads with a heavy task. Not SCHED_IDLE: beside short requests that fill all cores such a task would never end.
+/// The nice increment for heavy tasks. Under SCHED_IDLE they would never finish while short requests fill all
+/// cores.
 const NICER: i32 = 10;
 
-/// Threads that are set aside at a time.
+/// The maximum number of detached threads.
 const DETACHED_MAX: usize = 64;
 
-/// Threads that are started in the place of those that wait for the object store. They stay, asleep. More than can wait for long, so that
-/// some are left for databases in memory.
+/// The maximum number of extra threads that replace those waiting for the object store. They stay in the
+/// pool. The number exceeds the limit on long waits, so some threads remain for databases that are in memory.
 const WAITING_MAX: usize = orion_storage::overlay::LONG_WAITS_MAX + 16;
 
-/// Threads that are written off at a time: all that 30 databases may have. Further ones stay set aside.
+/// The maximum number of written-off threads, enough for all threads of 30 databases. Further stuck threads
+/// stay detached.
 const WRITTEN_OFF_MAX: usize = 512;
 
-/// Their nice value, the largest.
+/// The nice value of written-off threads, which is the lowest priority.
 const NICEST: i32 = 19;
 
-/// How long the stop waits for what runs.
+/// How long shutdown waits for running tasks.
 const STOP: Duration = Duration::from_secs(5);
 
-/// A bounded set of named threads.
+/// A bounded pool of named threads that run SQLite.
 pub struct SqlThreads {
     shared: Arc<Shared>,
 }
@@ -83,17 +90,17 @@ impl std::fmt::Debug for SqlThreads {
 
 struct Shared {
     state: Mutex<State>,
-    /// Calls the relief thread where it is to [watch](Watch) more closely.
+    /// Wakes the watchdog when it must poll more often (see [`Watch`]).
     watchdog: Condvar,
     /// [`HEAVY_CHECK_INTERVAL`].
     check: Duration,
     busy: AtomicUsize,
-    /// Tasks that were heavy, so far.
+    /// The number of heavy tasks so far.
     throttled_tasks: AtomicU64,
-    /// Threads that are not set aside, at least.
+    /// The minimum number of threads that are not detached.
     count: usize,
     cores: usize,
-    /// Says how many wait for the object store.
+    /// Returns the number of threads that wait for the object store.
     waiting: Box<dyn Fn() -> usize + Send + Sync>,
 }
 
@@ -101,46 +108,47 @@ struct Shared {
 struct State {
     /// Each entry allows one task of its lane to run.
     ready: VecDeque<Arc<Lane>>,
-    /// Where threads sleep, the last to lie down last: it is called first, because what it used is still in the caches.
+    /// A stack of sleeping threads. The most recent one is woken first, because its CPU caches are still
+    /// warm.
     asleep: Vec<Arc<Condvar>>,
-    /// Threads that are not asleep, those that were called and are not up yet included. Without those set aside.
+    /// The number of threads that are awake or have been notified, excluding detached ones.
     awake: usize,
     watch: Watch,
-    /// Every thread, by number.
+    /// All threads that are not written off, by number.
     workers: BTreeMap<usize, Worker>,
-    /// Those that were in the crew, and are left to their statements.
+    /// The threads that were written off because their statements are stuck.
     written_off: BTreeMap<usize, Pid>,
-    /// How many threads of the crew are set aside.
+    /// The number of detached workers.
     detached: usize,
-    /// Number of the next thread.
+    /// The number that the next thread gets.
     next: usize,
-    /// Threads with a long task, without those set aside.
+    /// The number of threads with a long task, excluding detached ones.
     long: usize,
     joins: HashMap<usize, JoinHandle<()>>,
     stopped: bool,
 }
 
-/// How often the relief thread looks.
+/// How often the watchdog polls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Watch {
-    /// Not before it is called.
+    /// Not until it is notified.
     Asleep,
-    /// For heavy tasks.
+    /// Every [`HEAVY_CHECK_INTERVAL`], for heavy tasks.
     Seldom,
-    /// Every [`WATCHDOG_DELAY`]: a task waits.
+    /// Every [`WATCHDOG_DELAY`], because a task is waiting.
     #[default]
     Closely,
 }
 
-/// One thread.
+/// The state of one thread.
 #[derive(Debug, Default)]
 struct Worker {
     runs: Running,
-    /// Once it is up.
+    /// The thread id, once the thread has started.
     id: Option<Pid>,
     standing: WorkerState,
     stopwatch: Arc<Stopwatch>,
-    /// It does not give way for now, whatever it uses.
+    /// The thread's priority must not be lowered now, however much CPU time it uses.
     is_urgent: bool,
 }
 
@@ -151,24 +159,26 @@ enum WorkerState {
     InPool,
     /// Another thread has taken its place, so it may sleep.
     Detached,
-    /// It is aside and has a low priority. It ends with its task.
+    /// The thread is detached and has a low priority. It exits after its task.
     Demoted,
 }
 
-/// What a thread is at.
+/// The current activity of a thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Running {
-    /// Nothing.
+    /// The thread has no task.
     #[default]
     Nothing,
-    /// A task, since then.
+    /// The thread runs a task that started at this instant.
     Since(Instant),
-    /// A task that takes longer than [`WATCHDOG_DELAY`]; CPU time that the thread had used when this was seen.
+    /// The task has run for longer than [`WATCHDOG_DELAY`]. Holds the thread's CPU time when that was
+    /// noticed.
     Long(Duration),
 }
 
 impl SqlThreads {
-    /// Starts `count` threads, for a process that has so many `cores`. `waiting` says how many wait for the object store.
+    /// Starts `count` threads for a process with `cores` cores. `waiting` returns the number of threads that
+    /// wait for the object store.
     pub fn start(
         count: usize,
         cores: usize,
@@ -218,7 +228,7 @@ impl SqlThreads {
         Ok(())
     }
 
-    /// Queues a task that is dropped with what this answers, unless it was begun.
+    /// Queues a task. Dropping the returned handle cancels the task if it has not started.
     pub(crate) fn submit_awaited(
         &self,
         lane: &Arc<Lane>,
@@ -241,14 +251,15 @@ impl SqlThreads {
         Ok(joined.place)
     }
 
-    /// Does work that others wait for against a deadline: if this is one of the threads, it does not begin to give way meanwhile.
+    /// Runs `work` that other requests wait for under a deadline. The watchdog does not lower the current
+    /// thread's priority meanwhile.
     pub(crate) fn urgently<T>(&self, work: impl FnOnce() -> T) -> T {
         let own = rustix::thread::gettid();
         let set = |is_urgent| {
             let state = &mut *self.shared.state.lock();
             if let Some((_, worker)) = state.worker(own) {
                 worker.is_urgent = is_urgent;
-                // What it used is not held against it afterwards.
+                // The CPU time of urgent work does not count toward `HEAVY`.
                 if let Running::Long(before) = &mut worker.runs {
                     *before = cpu_time(own).unwrap_or_default();
                 }
@@ -260,36 +271,38 @@ impl SqlThreads {
         done
     }
 
-    /// If this is one of the threads, it is set aside for the rest of its task, with its priority as it is. Answers whether it is.
+    /// Detaches the current SQL thread for the rest of its task, without changing its priority. Returns
+    /// whether it is detached.
     pub(super) fn detach_current_thread(&self) -> bool {
         let state = &mut *self.shared.state.lock();
         let number = state.worker(rustix::thread::gettid()).map(|(number, _)| number);
         number.is_some_and(|number| self.shared.detach(state, number).is_some())
     }
 
-    /// Threads that run something.
+    /// The number of threads that are running a task.
     pub fn busy(&self) -> usize {
         self.shared.busy.load(Ordering::Relaxed)
     }
 
-    /// Tasks that used so much CPU that they had to give way, so far.
+    /// The number of tasks so far whose priority was lowered for their CPU use.
     pub fn throttled_tasks(&self) -> u64 {
         self.shared.throttled_tasks.load(Ordering::Relaxed)
     }
 
-    /// Threads that are set aside.
+    /// The number of detached threads.
     #[cfg(test)]
     pub(super) fn detached(&self) -> usize {
         self.shared.state.lock().detached
     }
 
-    /// Threads that are left to a stuck statement.
+    /// The number of threads that were written off because their statements are stuck.
     pub fn written_off(&self) -> usize {
         self.shared.state.lock().written_off.len()
     }
 
-    /// Ends the threads after what they run now; what waits is dropped, and its requests learn that their
-    /// channels closed. Nothing ends a call of SQLite's that takes days: what runs past `STOP` goes on alone.
+    /// Stops the threads after their current tasks. Queued tasks are dropped, which closes their reply
+    /// channels. Some SQLite calls cannot be interrupted, so a thread that still runs after `STOP` is left
+    /// running.
     pub fn stop(&self) {
         self.stop_within(STOP);
     }
@@ -326,14 +339,15 @@ impl SqlThreads {
 }
 
 impl Shared {
-    /// INVARIANT: a task behind long ones waits for [`WATCHDOG_DELAY`], not for the next look for heavy ones. Tested by
-    /// `a_task_behind_long_ones_does_not_wait_for_the_next_look` and `a_task_that_needs_a_new_thread_does_not_wait_for_the_next_look`.
+    /// INVARIANT: a task that is queued behind long ones waits for [`WATCHDOG_DELAY`], not for the next check
+    /// for heavy tasks. Tested by `a_task_behind_long_ones_does_not_wait_for_the_next_look` and
+    /// `a_task_that_needs_a_new_thread_does_not_wait_for_the_next_look`.
     fn make_ready(&self, lane: Arc<Lane>) {
         let state = &mut *self.state.lock();
         state.ready.push_back(lane);
         let needed = if self.may_wake(state) && !state.asleep.is_empty() {
             Shared::call_one(state);
-            // It may turn out to be heavy.
+            // The task may turn out to be heavy.
             Watch::Seldom
         } else {
             Watch::Closely
@@ -370,15 +384,16 @@ impl Shared {
         }
     }
 
-    /// While tasks wait: notices which threads are at something long, and wakes others in their place. While
-    /// tasks run: notices which are heavy, and makes them give way; and which are stuck.
+    /// The watchdog's loop. While tasks wait, it wakes threads to replace those with long tasks. While tasks
+    /// run, it lowers the priority of heavy ones and detects stuck ones.
     fn run_watchdog(self: Arc<Self>) {
         let mut state = self.state.lock();
         let (mut last_busy, mut looked) = (Instant::now(), Instant::now());
         let mut was_called = false;
         while !state.stopped {
             let now = Instant::now();
-            // A thread that has just taken a task is awake, and not yet busy. Nobody would call for that task again.
+            // A thread that has just taken a task is awake but not yet busy. Nothing would wake the watchdog
+            // for that task again.
             let is_busy = !state.ready.is_empty() || state.awake > 0 || self.busy.load(Ordering::Relaxed) > 0;
             if is_busy {
                 last_busy = now;
@@ -388,7 +403,8 @@ impl Shared {
                 last_busy = Instant::now();
                 continue;
             }
-            // Also after a call for a task that has begun by now: else each short one might call again.
+            // Also poll often after a notification whose task has already started. Otherwise every short task
+            // might notify the watchdog again.
             let (watch, pause) = match was_called || !state.ready.is_empty() {
                 true => (Watch::Closely, WATCHDOG_DELAY),
                 false => (Watch::Seldom, self.check),
@@ -411,7 +427,7 @@ impl Shared {
         }
     }
 
-    /// Starts a thread if a task finds none, though some only wait.
+    /// Starts a thread if a task finds none free and some threads are only waiting for the object store.
     fn make_up_for_waits(self: &Arc<Self>, state: &mut State) {
         let is_wanted = !state.ready.is_empty() && state.asleep.is_empty() && self.may_wake(state);
         if is_wanted
@@ -423,7 +439,7 @@ impl Shared {
         }
     }
 
-    /// Lowers the priority of threads with heavy tasks, and puts others in their place.
+    /// Lowers the priority of threads with heavy tasks, and detaches them.
     fn throttle_heavy_tasks(self: &Arc<Self>, state: &mut State) {
         let used_much = |(number, worker): (&usize, &Worker)| match (worker.runs, worker.id) {
             (Running::Long(before), Some(tid))
@@ -447,7 +463,7 @@ impl Shared {
         }
     }
 
-    /// Tells those who wait for what is stuck, or behind it, and writes its threads off.
+    /// Fails the requests that wait for a stuck task or behind it, and writes its thread off.
     fn give_up_on_stuck(&self, state: &mut MutexGuard<'_, State>, now: Instant) {
         let check = |(number, worker): (&usize, &Worker)| {
             let lane = worker.stopwatch.check(now, || cpu_time(worker.id?))?;
@@ -460,7 +476,7 @@ impl Shared {
         }
     }
 
-    /// Puts another thread in the place of this one, unless that was done. None if it cannot be.
+    /// Replaces a thread in the pool, unless it is already detached. Returns `None` if that is not possible.
     fn detach<'s>(self: &Arc<Self>, state: &'s mut State, number: usize) -> Option<&'s mut Worker> {
         let worker = state.workers.get(&number)?;
         let runs = worker.runs;
@@ -497,7 +513,7 @@ impl Shared {
             if let Some(Task { run, waiter }) = lane.pop() {
                 self.busy.fetch_add(1, Ordering::Relaxed);
                 stopwatch.during(&lane, waiter, || {
-                    // A panic in one request must not take the thread from all others.
+                    // A panic in one request must not remove the thread from the pool.
                     if std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).is_err() {
                         tracing::error!("a request panicked on an SQL thread");
                     }
@@ -510,7 +526,7 @@ impl Shared {
         }
     }
 
-    /// The next lane with a task; none if the thread is to end.
+    /// Waits for the next lane with a task. Returns `None` if the thread must exit.
     fn next(&self, thread: usize, bed: &Arc<Condvar>) -> Option<Arc<Lane>> {
         let mut state = self.state.lock();
         if state.finish(thread).is_break() {
@@ -528,20 +544,22 @@ impl Shared {
             }
             state.awake -= 1;
             state.asleep.push(Arc::clone(bed));
-            // `call_one` takes it out and counts the thread as awake; this condvar has no spurious wake-ups.
+            // `call_one` pops this entry and counts the thread as awake. This condvar has no spurious
+            // wakeups.
             bed.wait(&mut state);
         }
     }
 }
 
 impl State {
-    /// The thread with this id, and its number.
+    /// Finds the worker with this thread id, and its number.
     fn worker(&mut self, id: Pid) -> Option<(usize, &mut Worker)> {
         let mut workers = self.workers.iter_mut().map(|(number, worker)| (*number, worker));
         workers.find(|(_, worker)| worker.id == Some(id))
     }
 
-    /// A thread's task is over. It is to end if it gave way, or was written off.
+    /// Records the end of a thread's task. Returns `Break` if the thread was demoted or written off, and must
+    /// exit.
     fn finish(&mut self, thread: usize) -> ControlFlow<()> {
         let Some(worker) = self.workers.get_mut(&thread) else {
             self.written_off.remove(&thread);
@@ -555,7 +573,7 @@ impl State {
         }
         self.detached -= 1;
         if std::mem::take(&mut worker.standing) == WorkerState::Demoted {
-            // Nobody waits for it: it ends by itself.
+            // The thread exits by itself and is not joined.
             self.joins.remove(&thread);
             self.workers.remove(&thread);
             return ControlFlow::Break(());
@@ -564,10 +582,11 @@ impl State {
         ControlFlow::Continue(())
     }
 
-    /// Only one that gives way, and so has a successor. Where none could be set aside any more, this makes room for that.
+    /// Writes a thread off if it is demoted, and so already has a replacement. This frees a place among the
+    /// detached threads.
     ///
-    /// INVARIANT: what is stuck takes no thread from other databases, nor a place of those that are set aside. Tested by
-    /// `a_stuck_statement_leaves_other_databases_their_threads`.
+    /// INVARIANT: a stuck statement takes neither a thread from other databases nor a place among the
+    /// detached threads. Tested by `a_stuck_statement_leaves_other_databases_their_threads`.
     fn write_off(&mut self, thread: usize) {
         let is_throttled = |worker: &&Worker| worker.standing == WorkerState::Demoted;
         let id = self
@@ -578,7 +597,7 @@ impl State {
         let Some(id) = id.filter(|_| self.written_off.len() < WRITTEN_OFF_MAX) else {
             return;
         };
-        // To all others it is as if its task were over.
+        // For the pool's accounting, the task has ended.
         let _ = self.finish(thread);
         self.written_off.insert(thread, id);
         if let Err(error) = setpriority_process(Some(id), NICEST) {
@@ -598,14 +617,15 @@ impl State {
     }
 }
 
-/// On Linux the nice value is a thread's own. Beyond the largest one it is the largest.
+/// Lowers one thread's priority. On Linux the nice value is per thread, and the kernel clamps it to the
+/// maximum.
 fn be_nicer(thread: Pid) -> rustix::io::Result<()> {
     setpriority_process(Some(thread), getpriority_process(Some(thread))? + NICER)
 }
 
-/// CPU time that a thread of this process has used, as the scheduler counts it.
+/// The CPU time that a thread of this process has used, according to the scheduler.
 fn cpu_time(thread: Pid) -> Option<Duration> {
-    // Fields of schedstat: nanoseconds on a core, nanoseconds in wait for one, number of turns (proc(5)).
+    // The fields of schedstat are run time (ns), time waiting for a core (ns) and time slices. See proc(5).
     let path = format!("/proc/self/task/{}/schedstat", thread.as_raw_nonzero());
     let text = std::fs::read_to_string(path).ok()?;
     let nanoseconds = text.split_ascii_whitespace().next()?.parse().ok()?;

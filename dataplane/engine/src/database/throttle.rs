@@ -3,10 +3,10 @@
 //! A low thread priority is not enough. Work at any priority uses up a container's CPU limit, and then every
 //! thread of the process stalls. So a database that is over its quota sleeps.
 //!
-//! A [`Throttle`] is charged for the CPU time of statements on SQL threads, and a fixed price for large request
-//! bodies, results and commits. Short requests are free: the event loops serve them round robin by database.
-//! The quota applies only while at least two databases are active ([`Contention`]), so a database that is alone
-//! on its node can use every core.
+//! A [`Throttle`] is charged for the CPU time of statements on SQL threads, and a fixed price for large
+//! request bodies, results and commits. Short requests are free: the event loops serve them round robin by
+//! database. The quota applies only while at least two databases are active ([`Contention`]), so a database
+//! that is alone on its node can use every core.
 
 use orion_core::clock::thread_time_about;
 use orion_core::token_bucket::TokenBucket;

@@ -1,8 +1,11 @@
-//! Pages that SQLite has committed and the group has not applied yet, of all databases of the node. They have left SQLite's heap and
-//! are in no overlay, so neither's limit counts them. Members get what the leader has, and are bounded with it.
+//! Limits the memory of pages that SQLite has committed and the group has not applied, across all databases
+//! of the node. These pages have left SQLite's heap and are in no overlay, so no other limit counts them.
+//! Each large batch holds a [`Charge`]. Followers receive only what the leader holds, so the limit bounds
+//! them too.
 //!
-//! LIMIT: only those of more than one entry's bytes count. What is small beside the limit may pass it by half, and the oldest charge is never refused, so
-//! that of many that grow together one gets to its end. Tested by `large_commits_of_all_databases_have_a_limit_together`.
+//! LIMIT: only batches larger than one entry are charged. Small charges may exceed the limit by half. The
+//! oldest charge is never rejected, so one of several growing commits always finishes. Tested by
+//! `large_commits_of_all_databases_have_a_limit_together`.
 
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -38,7 +41,7 @@ pub(super) struct Charge {
 }
 
 impl Charge {
-    /// Of nothing yet.
+    /// Creates an empty charge.
     pub(super) fn new(all: &Arc<Unpublished>) -> Charge {
         Charge {
             all: Arc::clone(all),
@@ -47,7 +50,8 @@ impl Charge {
         }
     }
 
-    /// It is of so many `bytes` at least; false, and as before, if all together would be more than `limit`.
+    /// Grows the charge to at least `bytes`. Returns false and changes nothing if the total would exceed
+    /// `limit`.
     pub(super) fn try_grow_to(&mut self, bytes: u64, limit: u64) -> bool {
         let more = bytes.saturating_sub(self.bytes);
         let all = &mut *self.all.0.lock();
@@ -70,7 +74,7 @@ impl Charge {
         fits
     }
 
-    /// It is of so many `bytes` at most.
+    /// Shrinks the charge to at most `bytes`.
     pub(super) fn shrink_to(&mut self, bytes: u64) {
         let less = self.bytes.saturating_sub(bytes);
         let all = &mut *self.all.0.lock();

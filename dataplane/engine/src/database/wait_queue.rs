@@ -1,8 +1,9 @@
-//! A line: who came first is first, and whoever does not wait any more leaves it with all that it holds.
+//! [`WaitQueue`], a FIFO queue from which a cancelled waiter can be removed, so that its memory is freed at
+//! once.
 
 use std::collections::BTreeMap;
 
-/// Who waits, by the number of the place.
+/// The waiters, ordered by their place numbers.
 #[derive(Debug)]
 pub(super) struct WaitQueue<T> {
     next: u64,
@@ -19,7 +20,7 @@ impl<T> Default for WaitQueue<T> {
 }
 
 impl<T> WaitQueue<T> {
-    /// Takes the last place, and answers its number.
+    /// Appends a waiter, and returns its place number.
     pub(super) fn join(&mut self, who: T) -> u64 {
         let place = self.next;
         self.next += 1;
@@ -27,12 +28,12 @@ impl<T> WaitQueue<T> {
         place
     }
 
-    /// The turn of the first.
+    /// Removes the first waiter.
     pub(super) fn pop(&mut self) -> Option<T> {
         self.waiting.pop_first().map(|(_, who)| who)
     }
 
-    /// Gives a place up. None if its turn has come.
+    /// Removes the waiter at `place`. Returns `None` if it has already been popped.
     pub(super) fn leave(&mut self, place: u64) -> Option<T> {
         self.waiting.remove(&place)
     }

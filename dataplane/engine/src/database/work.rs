@@ -1,8 +1,8 @@
-//! Work: a unit of statements that the database layer runs without knowing what it is.
+//! [`Work`], the interface between the transports and the database layer: an opaque unit of statements.
 //!
-//! The seam to the transports. A unit is one pipeline, or the requests of one pipeline on a stream. It runs
-//! on SQL threads, or briefly where connections are served, and never waits: where it cannot go on it returns, and is called again
-//! elsewhere.
+//! A unit is one pipeline, or the requests of one pipeline on a stream. It runs on an SQL thread, or inline
+//! on an event loop for a short time. It never waits: if it cannot continue, it returns a [`Progress`] and is
+//! resumed on a suitable thread and connection.
 
 use super::Error;
 use bytes::Bytes;
@@ -26,20 +26,19 @@ pub trait Work: Send + 'static {
     /// Forgets all results and starts from the first statement. Only called if nothing was committed.
     fn restart(&mut self);
 
-    /// The statement at hand cannot have the writer's turn, nor can later ones: they get this answer. False if it has no answers of its
-    /// own; then the whole unit fails.
+    /// Reports that the current and later statements cannot get the write lock, so that they fail with this
+    /// error. Returns false if the unit has no per-statement results, in which case the whole unit fails.
     fn lose_turn(&mut self, _why: &Error) -> bool {
         false
     }
 
-    /// What to keep under an idempotency key: the reply, as it is to be given again. Asked for once, after
-    /// [`Progress::Done`].
+    /// The reply to store under an idempotency key. Called once, after [`Progress::Done`].
     fn record(&self) -> Option<Bytes> {
         None
     }
 }
 
-/// For one that is large: it is passed by value through every future of a request.
+/// Large units are boxed, because a unit is passed by value through every future of a request.
 #[deny(clippy::missing_trait_methods)]
 impl<W: Work> Work for Box<W> {
     fn statements(&self, visit: &mut dyn FnMut(&str)) {
@@ -72,12 +71,12 @@ impl<W: Work> Work for Box<W> {
 pub enum Progress {
     /// All of it ran.
     Done,
-    /// The statement at hand writes and this connection has no turn; nothing of that statement was done.
+    /// The current statement writes, and the connection lacks the write lock. The statement had no effect.
     NeedsTurn,
-    /// The statement at hand is not brief enough for the thread that it runs on; nothing of it was done.
+    /// The current statement is too slow to run inline. It had no effect.
     NeedsPatience,
-    /// What comes next must not run on a shared connection; nothing of it was done, and no transaction is
-    /// open. `Database::run` answers with the unit as it is; it goes on on a stream, where it stopped.
+    /// The next statement must not run on a shared connection. It has not run, and no transaction is open.
+    /// `Database::run` returns the unit, which continues on a stream.
     NeedsOwnConnection,
 }
 

@@ -1,8 +1,8 @@
-//! How a node gets into its group, and stays what it wants to be there.
+//! Joins a node to its group, and keeps its address and role there up to date ([`Companion`]).
 //!
-//! Whatever the order in which nodes start, the group is begun once: by the one that claims it in the object store. The others
-//! look for it at the addresses that they were given, and ask its leader to take them in. A member that has moved says so to
-//! its peers and to the leader. A leader whose disk is full lets another one lead.
+//! Nodes may start in any order. The group is founded exactly once, by the node that claims it in the object
+//! store. The others contact their configured addresses and ask the leader to add them. A member whose
+//! address has changed tells its peers and the leader. A leader whose disk is full hands over leadership.
 
 use super::options::Cluster;
 use super::problems::Unsettled;
@@ -19,22 +19,22 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Pause between two looks while something is to be done.
+/// The interval between checks while the node is not settled.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The same while all is well.
+/// The interval while the node is settled.
 const WATCH: Duration = Duration::from_secs(5);
 
-/// The same while the disk is full: this node may be elected, or handed over to.
+/// The interval while the disk is full, because this node may become the leader at any time.
 const WATCH_FULL: Duration = Duration::from_secs(1);
 
 /// How long the others have to answer a greeting, once the leader has.
 const STRAGGLERS: Duration = Duration::from_secs(1);
 
-/// How long the leader has to take a node in.
+/// The timeout of a join request.
 const ANSWER: Duration = Duration::from_secs(10);
 
-/// What this node has to do with its group.
+/// The task that maintains this node's membership in one group.
 pub(super) struct Companion {
     pub(super) group: Arc<Group>,
     pub(super) peers: Arc<Peers>,
@@ -45,7 +45,7 @@ pub(super) struct Companion {
     pub(super) topology: Topology,
     /// The group is one of `more_groups`.
     pub(super) is_further: bool,
-    /// Where it is told why this node is not settled.
+    /// Records why this node is not settled.
     pub(super) unsettled: Arc<Unsettled>,
 }
 
@@ -75,7 +75,7 @@ enum Error {
 }
 
 impl Error {
-    /// The same for as long as it lasts.
+    /// Converts the error to a problem whose text stays the same for as long as the cause lasts.
     fn problem(&self) -> Problem {
         let kind = match self {
             Error::FoundedByOtherNode(_) => ProblemKind::GroupElsewhere,
@@ -99,7 +99,8 @@ impl Companion {
                 self.unsettled.note(problem.clone());
                 if said.as_ref() != Some(&problem) {
                     let text = error_chain::text(error);
-                    // In the log only: the operator puts its own advice behind the trouble, and has little room.
+                    // The advice is only logged. The operator appends its own advice to the problem, and has
+                    // little space.
                     let advice = match error {
                         Error::FoundedByOtherNode(_) => {
                             "; if no disk of the group is left, see `orion recover`"
@@ -129,9 +130,10 @@ impl Companion {
         }
     }
 
-    /// Until the next look is due.
+    /// Waits until the next check is due.
     ///
-    /// A refused write ends a long pause: a full disk has room again after each purge of the log, so that looks at fixed times may never find it full.
+    /// A rejected write ends a long wait. A full disk has free space again after each log purge, so periodic
+    /// checks alone might never find it full.
     async fn pause(&self, is_settled: bool) {
         if !is_settled {
             tokio::time::sleep(PAUSE).await;
@@ -149,10 +151,11 @@ impl Companion {
     async fn step(&self) -> Result<(), Error> {
         self.group.hand_over_if_disk_full().await;
         let settled = self.settle().await;
-        // Not for long where somebody leads; a restarted member names the leader of its last vote either way.
+        // This state is short-lived if there is a leader. A restarted member reports the leader of its last
+        // vote either way.
         match settled {
             _ if !self.group.is_behind() => settled,
-            // It may be why nobody sends it the rest.
+            // This may be why the member does not receive the rest of the log.
             Err(Error::NotYet(answer)) => Err(Error::NotYet(format!("{answer}; {}", group::Error::Behind))),
             _ => Err(group::Error::Behind.into()),
         }
@@ -164,7 +167,8 @@ impl Companion {
         }
         let (known, refused) = self.greet().await;
         match (self.settle_among(known).await, refused) {
-            // That one may be the founder, or lead: nobody is to begin anew, or look for a lost leader, because of a certificate.
+            // The rejected peer may be the founder or the leader. Report the certificate problem, so that the
+            // operator does not start a new group or search for a lost leader.
             (Err(Error::FoundedByOtherNode(_) | Error::NobodyLeads(_)), Some(refused)) => Err(refused.into()),
             (settled, _) => settled,
         }
@@ -189,10 +193,11 @@ impl Companion {
                 None if self.is_further && self.has_ended(&known) => {
                     return self.join(&known, self.group.node).await;
                 }
-                // Members are there only after somebody began it: the store has forgotten that at the group's end, or is another one.
+                // Members exist only after a founding. So the record was deleted at the group's end, or this
+                // is another store.
                 None if self.is_left_over(&known) => return Err(Error::LeftOver),
-                // INVARIANT: who is only to join begins nothing. On a wrong store it would be a second group behind the same address. Tested by
-                // `a_replica_begins_no_group`.
+                // INVARIANT: a node that only joins never founds a group. On a wrong store, that would create
+                // a second group behind the same address. Tested by `a_replica_begins_no_group`.
                 None if self.role != Role::Voter => return Err(Error::NotBegun),
                 _ => {}
             }
@@ -207,7 +212,7 @@ impl Companion {
         self.join(&known, self.group.node).await
     }
 
-    /// True if a peer is a member of a group of this name, in whichever of its lives.
+    /// Whether a peer is a member of a group with this name, in any incarnation.
     fn is_left_over(&self, known: &[Known]) -> bool {
         let mut groups = known.iter().flat_map(|known| &known.groups);
         groups.any(|group| group.name == self.group.name.as_str() && !group.members.is_empty())
@@ -218,7 +223,7 @@ impl Companion {
         groups.any(|group| self.is_ours(group) && group.has_ended)
     }
 
-    /// True if the group has this node where it is, and as it is to be, and somebody leads.
+    /// Whether the group has a leader, and lists this node with its current address and intended role.
     fn is_settled(&self) -> bool {
         let metrics = self.group.metrics();
         let membership = metrics.membership_config.membership();
@@ -234,11 +239,13 @@ impl Companion {
             && (place.topology == self.topology || self.group.catalog.format_level() < MOVE_FORMAT)
             && is_complete
             && metrics.current_leader.is_some()
-            // Both may be of before a restart: who is not called may be known under another address, or not at all.
+            // Both may date from before a restart. A node that gets no calls may be listed under another
+            // address, or not at all.
             && self.group.is_in_touch()
     }
 
-    /// Says to all whose address is known where this node is; answers what they know, and why there was no TLS with one.
+    /// Announces this node's address to all known peers. Returns what they know, and a TLS error if one
+    /// occurred.
     async fn greet(&self) -> (Vec<Known>, Option<peer::Error>) {
         let addresses = self.cluster.peers_of(&self.group.known().members);
         let greetings = addresses.iter().map(|address| self.peers.links.greet(address));

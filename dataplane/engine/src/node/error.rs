@@ -1,4 +1,4 @@
-//! Why a node does not start, and what its operator can do about that.
+//! Errors that prevent a node from starting. Each message tells the operator what to do.
 
 use orion_api::{DatabaseName, GroupName, NodeId};
 use orion_group::group;
@@ -8,14 +8,14 @@ use std::time::Duration;
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file or folder of the data directory.
+    /// An operation on a file or directory in the data directory failed.
     #[error("{what} {path}")]
     Io {
-        /// What was tried.
+        /// The operation.
         what: &'static str,
-        /// On which file.
+        /// Its path.
         path: std::path::PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },
@@ -27,13 +27,13 @@ pub enum Error {
     /// SQLite was built without what the service needs.
     #[error(transparent)]
     CompileOptions(#[from] orion_sqlite::sql::compile_options::CompileOptionsError),
-    /// The log.
+    /// The Raft log failed.
     #[error(transparent)]
     Log(#[from] orion_raft::log::Error),
-    /// The group.
+    /// The group failed.
     #[error(transparent)]
     Group(#[from] group::Error),
-    /// The object store.
+    /// The object store's configuration is invalid.
     #[error("the object store's settings")]
     Store(#[from] orion_storage::store::ConfigError),
     /// The data directory was used with another object store.
@@ -46,32 +46,32 @@ pub enum Error {
         "this object store lacks what the database {0} has stored, and the end of the log archive: it is an older copy; go back to the object_store.url that was used last, or copy all its objects to this one first; if that one is lost, see `orion recover`"
     )]
     OlderStore(DatabaseName),
-    /// The data directory was used under another name.
+    /// The data directory belongs to a group with another name.
     #[error(
         "this data directory is of the group {found}, and `group` says {group}; correct that, or start with an empty data directory"
     )]
     OtherGroup {
-        /// What is configured.
+        /// The configured group.
         group: GroupName,
-        /// Whose logs it has.
+        /// The groups whose logs are in the data directory.
         found: String,
     },
-    /// The first request of a new node got no answer.
+    /// A new node's first request to the object store timed out.
     #[error(
         "the object store gave no answer within {0:?}; check its endpoint, and that no firewall drops what is sent there"
     )]
     StoreSilent(Duration),
-    /// The beginning of the group could not be claimed.
+    /// The group's founding record could not be read or written.
     #[error("the object store did not say who began the group")]
     Owner(#[from] orion_storage::owner::Error),
-    /// The object store belongs to a group of this name that another disk has the log of.
+    /// The object store has a group of this name whose log is on another disk.
     #[error(
         "the group {group} was begun by node {founder}, and its log is not in this data directory; start with the directory of that node. If it is lost, `orion recover` brings the group back from the object store; a new group needs another name or object store"
     )]
     OtherFounder {
         /// The group.
         group: GroupName,
-        /// Whose log it is.
+        /// The node that founded the group.
         founder: NodeId,
     },
     /// The group was recovered without this disk.
@@ -81,26 +81,26 @@ pub enum Error {
     Over {
         /// The group.
         group: GroupName,
-        /// Its incarnation here.
+        /// The data directory's incarnation.
         incarnation: u64,
     },
-    /// Another process is this node already.
+    /// Another process is running with this node's id.
     #[error(
         "node {node} runs at {address}, and this data directory is a copy of its own; start with an empty one to be another member"
     )]
     Twin {
-        /// The id that both have.
+        /// The duplicate id.
         node: NodeId,
-        /// Where the other one answers.
+        /// The address of the other process.
         address: String,
     },
-    /// A recovery did not get to its end.
+    /// A recovery was started and has not finished.
     #[error("a recovery of the group {0} was begun and has not ended; run `orion recover` again")]
     BeingRecovered(GroupName),
-    /// What a recovered group begins with.
+    /// The snapshot that a recovered group starts from could not be fetched.
     #[error("what was recovered cannot be fetched")]
     Seed(#[from] orion_group::archive::Error),
-    /// The other nodes.
+    /// The peer network failed.
     #[error(transparent)]
     Peers(#[from] peer::Error),
 }

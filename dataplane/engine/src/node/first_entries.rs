@@ -1,5 +1,5 @@
-//! What a leader writes into its group's log before anybody asks: the secret that signs, the format level, and the end of a
-//! change of members that an earlier leader began.
+//! Entries that a leader writes on its own initiative: the signing secret, the format level, and the
+//! completion of a membership change that an earlier leader started.
 
 use bytes::Bytes;
 use orion_core::entry::{Kind, SetSigningKey};
@@ -34,22 +34,25 @@ pub(super) async fn keep_secret(group: Arc<Group>, stop: CancellationToken) {
     }
 }
 
-/// As the leader, ends changes of members that were left half-way: by a leader that did not live to end it, or because openraft
-/// refused the second step to one that had not heard from a quorum for a moment. A leader without a vote hands over.
+/// As the leader, completes interrupted membership changes. An earlier leader may have died, or openraft may
+/// have rejected the second step after briefly losing the quorum. A leader that is no longer a voter hands
+/// over.
 pub(super) async fn end_changes(group: Arc<Group>, stop: CancellationToken) {
     let unmet = "a change of members is not at its end";
     after_each_change(&group, || group.end_change(), unmet, stop).await;
 }
 
-/// As the leader, notes which formats this node reads, and with `raises` raises the group's level to what all members read.
+/// As the leader, records which formats this node reads. With `raises`, also raises the group's format level
+/// to the highest one that all members read.
 pub(super) async fn keep_format_level(group: Arc<Group>, raises: bool, stop: CancellationToken) {
     let unmet = "the format level stays as it is";
     after_each_change(&group, || keep(&group, raises), unmet, stop).await;
 }
 
-/// Does `work` now, and whenever the members change, or whether this node leads.
+/// Runs `work` now, and again whenever the membership or this node's leadership changes.
 ///
-/// INVARIANT: what failed is tried again though nothing changes. Tested by `what_a_leader_could_not_write_is_tried_again`.
+/// INVARIANT: failed work is retried even if nothing changes. Tested by
+/// `what_a_leader_could_not_write_is_tried_again`.
 async fn after_each_change<W: Future<Output = Result<(), Error>>>(
     group: &Group,
     mut work: impl FnMut() -> W,

@@ -1,11 +1,12 @@
-//! The end of a group: when its databases are dropped, all that it has in the object store goes, whatever retention says.
+//! Ends a group that has no databases, and deletes its data from the object store regardless of retention.
 //!
-//! What stays are its names' chains (`names/<name>`), a small object or two for each name that it ever had: they say that nobody has
-//! the name, and groups beside this one in the same object store go by them.
+//! Only the name chains (`names/<name>`) remain, one or two small objects for each name that was ever used.
+//! They record that the name is free, and other groups in the same object store rely on them.
 //!
-//! INVARIANT: only a group without databases ends, and one that ended gets none: the log decides, and each member refuses the same.
-//! Tested by `a_group_ends_without_databases_and_gets_none_after_that`.
-//! CRASH: after the entry, whoever leads goes on when it is asked again. What says that the group was ever begun goes last.
+//! INVARIANT: only a group without databases can end, and an ended group accepts none. The log decides, so
+//! all members agree. Tested by `a_group_ends_without_databases_and_gets_none_after_that`.
+//! CRASH: after the entry, any leader continues the deletion when the request is repeated. The founding
+//! record is deleted last.
 
 use super::Hosted;
 use super::lifecycle::{LifecycleError, PURGES_AT_ONCE};
@@ -22,10 +23,11 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// How long a request works at it. There may be thousands of databases: whoever asked asks again.
+/// How long one request spends deleting. There may be thousands of databases, so the client repeats the
+/// request.
 const TIME_SLICE: Duration = Duration::from_secs(5);
 
-/// Who writes into the group's archive.
+/// The tasks that write to the group's archive.
 #[derive(Debug, Default)]
 pub(super) struct Archivers {
     pub(super) stop: CancellationToken,
@@ -46,7 +48,7 @@ impl Hosted {
     /// [`Hosted::is_empty`] says that nothing is left.
     pub async fn end(&self) -> Result<(), LifecycleError> {
         self.group.check_leads()?;
-        // Who was cut off while the group was recovered would delete what is another's.
+        // A member that was cut off during a recovery would delete the data of the new incarnation.
         let own = self.group.incarnation;
         if self.chains.taken(&self.group.name, own).await?.is_some() {
             return Err(LifecycleError::Over(self.group.name.clone()));
@@ -64,8 +66,8 @@ impl Hosted {
                 written => written?,
             };
         }
-        // INVARIANT: once all is gone another group may begin under its name, and nothing of that is deleted. Tested by
-        // `an_end_that_is_asked_for_again_leaves_a_successor_alone`.
+        // INVARIANT: after the deletion, a new group may take the name, and its data is never deleted. Tested
+        // by `an_end_that_is_asked_for_again_leaves_a_successor_alone`.
         if self.is_empty() || !self.store_knows_group().await? {
             self.is_empty.store(true, Ordering::Relaxed);
             return Ok(());

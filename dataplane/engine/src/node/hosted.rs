@@ -1,5 +1,5 @@
-//! A group of this node: its replica, and the tasks that keep its log short, its databases in the object store and its
-//! members what they are to be.
+//! [`Hosted`], one group on this node: its replica, and the background tasks that truncate its log,
+//! materialize its databases and maintain its membership.
 
 use super::cluster::Companion;
 use super::group_deletion::Archivers;
@@ -31,9 +31,11 @@ use tokio_util::task::TaskTracker;
 
 /// A group of this node.
 pub struct Hosted {
+    /// This node's replica of the group.
     pub group: Arc<Group>,
     /// What was archived of its log.
     pub archived: Arc<archive::Counters>,
+    /// The owner and name chains in the object store.
     pub chains: Chains,
     /// Its placement settings until they are first changed.
     pub(super) initial_placement: GroupPlacement,
@@ -84,8 +86,8 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// Starts the node's member of a group. Where nobody else can be, it leads when this returns.
-    /// `created` is the record of a group that was created at run time.
+    /// Starts this node's member of a group. Without a cluster, it is the leader when this returns. `created`
+    /// is the record of a group that was created at run time.
     pub(super) async fn host(
         &self,
         name: &GroupName,
@@ -276,9 +278,10 @@ fn once<W: Future<Output = ()>>(
     }
 }
 
-/// `work`, without which nothing reaches the object store.
+/// Wraps `work` that is essential for writing to the object store.
 ///
-/// INVARIANT: a node does not go on as if all were well after it has panicked. Tested by `a_panic_of_upkeep_stops_the_node`.
+/// INVARIANT: if the work panics, the node stops instead of appearing healthy. Tested by
+/// `a_panic_of_upkeep_stops_the_node`.
 pub(super) fn vital<W: Future<Output = ()>>(
     group: &Arc<Group>,
     what: &'static str,
@@ -293,7 +296,8 @@ pub(super) fn vital<W: Future<Output = ()>>(
 }
 
 impl Hosted {
-    /// Lets another node lead, if this one does and there is another that can. It does not ask to lead any more.
+    /// Hands leadership to another node, if this one leads and another can. This node stops standing for
+    /// election.
     pub(super) async fn hand_over(&self) {
         self.group.stop_campaigning();
         if self.group.serves() && self.group.hand_over().await {
@@ -301,7 +305,8 @@ impl Hosted {
         }
     }
 
-    /// After the archiver's last look. Tested by `a_stop_without_the_object_store_says_what_only_the_disks_have`.
+    /// Logs the entries that the archive may lack. Called after the archiver's last pass. Tested by
+    /// `a_stop_without_the_object_store_says_what_only_the_disks_have`.
     pub(super) fn tell_what_is_not_archived(&self) {
         let window = self.archived.loss_window();
         if !window.is_zero() && self.group.retired().is_none() {

@@ -1,8 +1,9 @@
-//! The node id: random, made once, belonging to this disk.
+//! The node id: a random number that is generated once and stored in the data directory.
 //!
-//! INVARIANT: a node that lost its disk is another node. Its votes and its log are gone; under the old id it
-//! could break promises that the old one made. A damaged id is refused: a flipped bit would make another node of this one,
-//! which waits for ever for votes of itself. Tested by `a_number_with_any_flipped_bit_is_refused`.
+//! INVARIANT: a node that lost its disk gets a new id. Its votes and log are gone, so under the old id it
+//! could break Raft's guarantees. A damaged id is rejected, because a flipped bit would turn this node into a
+//! different one that waits forever for the original's vote. Tested by
+//! `a_number_with_any_flipped_bit_is_refused`.
 
 use super::Error;
 use orion_api::NodeId;

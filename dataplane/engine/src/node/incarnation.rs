@@ -1,10 +1,12 @@
-//! Which life of its group a data directory belongs to, and the beginning of one that was recovered.
+//! Determines which incarnation of its group a data directory belongs to, and starts a recovered group.
 //!
-//! The file `groups/<group>/incarnation` is written before the log begins; a log without it is of the first incarnation.
+//! Each recovery from the object store creates a new incarnation. The file `groups/<group>/incarnation`
+//! records the number, and is written before the log starts. A log without this file belongs to the first
+//! incarnation.
 //!
-//! INVARIANT: a member of an incarnation that is over does not serve. Here it does not start; where the object store does not
-//! answer at the start, the seal in the archive tells it when it leads ([`orion_group::archive`]). Tested by
-//! `old_members_of_a_recovered_group_do_not_start`.
+//! INVARIANT: a member of a superseded incarnation does not serve. [`Start`] refuses to start it. If the
+//! object store is unreachable at startup, the member finds the seal in the archive when it becomes leader
+//! ([`orion_group::archive`]). Tested by `old_members_of_a_recovered_group_do_not_start`.
 
 use super::Error;
 use super::lineage::LineageCheck;
@@ -22,24 +24,25 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a node that has a log waits for the object store to say whether its incarnation is over.
+/// How long a node that has a log waits for the object store to report whether its incarnation is superseded.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What the start of a group's member looks at.
+/// The inputs for starting a member of a group.
 pub(super) struct Start<'a> {
     pub(super) options: &'a Options,
     pub(super) group: &'a GroupName,
     pub(super) node: NodeId,
     pub(super) chains: &'a Chains,
     pub(super) store: &'a Store,
-    /// The data directory was never started on before.
+    /// No node has been started on this data directory before.
     pub(super) is_new: bool,
-    /// The log has something.
+    /// The group's log is not empty.
     pub(super) is_begun: bool,
 }
 
 impl Start<'_> {
-    /// The incarnation that this node is in, or is to be in. A new one begins here if this node is the first to claim it.
+    /// Returns the incarnation that this node belongs to or will join. Founds a recovered incarnation if this
+    /// node is the first to claim it.
     pub(super) async fn incarnation(&self) -> Result<(Incarnation, LineageCheck), Error> {
         let group = self.group;
         let dir = self.options.group_dir(group);
@@ -57,8 +60,9 @@ impl Start<'_> {
             let (over, lineage) = tokio::join!(self.must_not_be_over(own), LineageCheck::query(self, own));
             return over.map(|()| (own, lineage));
         }
-        // Nobody can ask a node that starts what is wrong: it says so by ending, and not only after all retries. Once: a store
-        // that is only slow lets it start the second time.
+        // A starting node cannot be queried for problems, so it reports an unreachable store by exiting,
+        // without waiting for all retries. Only the first start does this, so a slow store works on the
+        // second attempt.
         let patience = if self.is_new { SILENCE } else { Duration::MAX };
         let life = tokio::time::timeout(patience, self.chains.life(group)).await;
         let life = life.map_err(|_| Error::StoreSilent(SILENCE))??;
@@ -68,7 +72,8 @@ impl Start<'_> {
             GroupHistory::First => {}
             GroupHistory::Again(recovered) => self.begin(recovered, &dir).await?,
         }
-        // One that is there is of a start on another object store. Tested by `a_start_on_a_wrong_store_leaves_no_incarnation_behind`.
+        // An existing file was left by a start on another object store. Tested by
+        // `a_start_on_a_wrong_store_leaves_no_incarnation_behind`.
         if own != Incarnation(1) || path.exists() {
             file.write(own.0).map_err(io("write", &path))?;
         }
@@ -95,7 +100,8 @@ impl Start<'_> {
         Ok(())
     }
 
-    /// Makes this node the first member of a recovered incarnation, unless another one is, or it is not to vote.
+    /// Makes this node the founder of a recovered incarnation, unless it is not a voter or another node was
+    /// first.
     async fn begin(&self, recovered: &Recovered, dir: &Path) -> Result<(), Error> {
         if self
             .options
@@ -131,7 +137,7 @@ impl Start<'_> {
             topology: self.options.topology.clone(),
         };
         group::found(&seed, dir, self.node, place)?;
-        // Not missed if it stays.
+        // A leftover seed file is harmless.
         let _ = std::fs::remove_file(&seed);
         tracing::info!(group = %recovered.group, incarnation = recovered.incarnation.0, "begins with what was recovered");
         Ok(())

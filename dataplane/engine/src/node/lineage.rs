@@ -1,12 +1,14 @@
-//! What the object store knows of a group, held against a data directory that was used before: are they of one history?
+//! Checks that an existing data directory and the object store belong to the same history of a group.
 //!
-//! They are not after a change of the store's URL, or where a disk was restored from a backup. Going on would put pages into a base that has
-//! others than the log believes, and then let that log go.
+//! They do not if the store's URL was changed, or if a disk was restored from a backup. The node would then
+//! write pages into a base that differs from what its log assumes, and afterwards purge that log.
 //!
-//! An outage must not keep nodes from starting: a store that does not answer is asked again, and gets no page and no entry until it has.
+//! An outage must not prevent a node from starting. If the store is unreachable, the [`LineageCheck`] is
+//! retried in the background, and no page or log entry is written to the store until it passes.
 //!
-//! LIMIT: a restored disk, or an older copy of the store, is known by the log archive only, and only where the store answers at the start.
-//! Nor is it known by a database of which the store says nothing for long while it answers of the group.
+//! LIMIT: a restored disk or an older copy of the store is detected only through the log archive, and only if
+//! the store responds at startup. A database is skipped if requests for it keep failing while requests for
+//! the group succeed.
 
 use super::Error;
 use super::incarnation::{POLL_INTERVAL, Start};
@@ -25,18 +27,20 @@ use tokio::sync::SetOnce;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-/// Databases that are looked for at a time.
+/// The number of databases that are checked concurrently.
 const AT_ONCE: usize = 16;
 
-/// How long a store that answers may take to list the archive: a busy week of it is some hundred pages.
+/// How long a responsive store may take to list the archive. A busy week produces a few hundred pages of
+/// results.
 const LISTING: Duration = Duration::from_secs(60);
 
-/// Rounds in which the store answers of the group and not of some databases, after which those keep the others waiting no longer.
+/// After this many rounds in which the store responds for the group but not for some databases, those
+/// databases are skipped so that they do not block the others.
 const ROUNDS_IN_DOUBT: u32 = 10;
 
 #[derive(Debug, Default)]
 enum Founder {
-    /// Not asked, because the log is new, or not readable.
+    /// The founder was not queried because the log is new, or its record is unreadable.
     #[default]
     Unknown,
     Unanswered,
@@ -54,20 +58,23 @@ impl Founder {
     }
 }
 
-/// What the store answered.
+/// The progress of the check, and what the object store has reported so far.
 #[derive(Debug, Default)]
 pub(super) struct LineageCheck {
     founder: Founder,
-    /// The index behind the archive's end.
+    /// The first log index after the end of the archive.
     reach: Option<u64>,
-    /// Databases of which it may lack something, and has not said yet.
+    /// Databases whose data may be missing from the store, and that have not been checked yet.
     in_doubt: HashSet<DatabaseId>,
-    /// Whether the founder is this group's depends on entries that are not applied yet.
+    /// Whether the founder was a member of this group depends on log entries that are not applied yet.
     is_undecided: bool,
 }
 
 impl LineageCheck {
-    /// INVARIANT: a store that answers has the time to list a long archive. Tested by `a_long_archive_is_looked_at_to_its_end`.
+    /// Reads the group's founder and the end of its archive from the store.
+    ///
+    /// INVARIANT: a responsive store gets enough time to list a long archive. Tested by
+    /// `a_long_archive_is_looked_at_to_its_end`.
     pub(super) async fn query(start: &Start<'_>, incarnation: Incarnation) -> LineageCheck {
         let (group, is_silent) = (start.group, CancellationToken::new());
         let founder = async {
@@ -91,17 +98,17 @@ impl LineageCheck {
         }
     }
 
-    /// Entries before this index were committed: the archive has them.
+    /// Entries before this index are in the archive, so they were committed.
     pub(super) fn committed_below(&self) -> u64 {
         self.reach.unwrap_or(0)
     }
 
-    /// Whether all is known that [`LineageCheck::verify`] asks.
+    /// Whether [`LineageCheck::verify`] has all the information that it needs.
     pub(super) fn has_answered(&self) -> bool {
         !matches!(self.founder, Founder::Unanswered) && !self.is_undecided && self.in_doubt.is_empty()
     }
 
-    /// Holds the store against a member that has begun, as far as it answers in time.
+    /// Checks the store against a started member. Checks that time out are left open.
     pub(super) async fn verify(&mut self, group: &Group, chains: &Chains) -> Result<(), Error> {
         self.must_know(group)?;
         self.in_doubt = self.beyond_archive(group);
@@ -109,7 +116,8 @@ impl LineageCheck {
         heard.unwrap_or(Ok(()))
     }
 
-    /// Asks until the store answers, and the log says whose it is. Then `trusted` is set, or the group stops.
+    /// Retries until the store responds and the log shows whether the store belongs to this group. Then sets
+    /// `trusted`, or stops the group.
     pub(super) async fn verify_until_answered(
         mut self,
         group: Arc<Group>,
@@ -145,9 +153,11 @@ impl LineageCheck {
         }
     }
 
-    /// INVARIANT: a member with databases starts only on the store in which its group was begun, or on a copy, and none on that of another
-    /// group of its name, whose archive it would go on with. Tested by `an_empty_group_does_not_start_on_the_store_of_another_one`,
-    /// `a_node_does_not_start_on_another_object_store` and `a_store_that_answers_late_is_written_to_only_if_it_is_the_right_one`.
+    /// INVARIANT: a member with databases starts only on the store in which its group was founded, or on a
+    /// copy of it. No member starts on the store of another group with the same name, whose archive it would
+    /// continue. Tested by `an_empty_group_does_not_start_on_the_store_of_another_one`,
+    /// `a_node_does_not_start_on_another_object_store` and
+    /// `a_store_that_answers_late_is_written_to_only_if_it_is_the_right_one`.
     fn must_know(&mut self, group: &Group) -> Result<(), Error> {
         let is_foreign = self.is_foreign(group);
         self.is_undecided = is_foreign.is_none();
@@ -157,10 +167,14 @@ impl LineageCheck {
         }
     }
 
-    /// INVARIANT: no store is trusted for what a member does not know yet: after a start it has not applied the last entry of its log. Tested
-    /// by `a_store_is_not_trusted_before_the_members_are_known`.
+    /// Whether the store belongs to another group. Returns `None` if that cannot be decided yet.
+    ///
+    /// INVARIANT: a store is not trusted merely because the member's state is incomplete. After a start, the
+    /// member has not yet applied the end of its log. Tested by
+    /// `a_store_is_not_trusted_before_the_members_are_known`.
     fn is_foreign(&self, group: &Group) -> Option<bool> {
-        // A group that has ended has no databases, and has left nothing in its store, where another one may have begun since.
+        // An ended group has no databases and no data in its store. Another group may have been founded
+        // there.
         if group.catalog.has_ended() {
             return Some(false);
         }
@@ -175,8 +189,9 @@ impl LineageCheck {
         }
     }
 
-    /// All databases where the archive is shorter than it was. Else those that were stored after its end: a member that was killed
-    /// does not know how far its archive got.
+    /// Returns the databases to check. If the archive is shorter than it was, these are all databases.
+    /// Otherwise they are those materialized after the archive's end, because a killed member does not know
+    /// how far it archived.
     fn beyond_archive(&self, group: &Group) -> HashSet<DatabaseId> {
         let Some(reach) = self.reach else {
             return HashSet::new();
@@ -193,11 +208,13 @@ impl LineageCheck {
         self.must_have_conditions(group, chains).await
     }
 
-    /// INVARIANT: no voter goes on with a copy of its store in one that has no put-if-absent: nothing would stop a second leader there. Tested by
+    /// INVARIANT: a voter does not run on a copy of its data in a store without put-if-absent, because
+    /// nothing would fence a second leader there. Tested by
     /// `a_copy_in_a_store_without_conditions_is_refused`.
     ///
-    /// LIMIT: a store that takes no write just then is not asked again before the next start.
-    /// LIMIT: where the group's end deletes its beginning during this start, that is written anew, and the store is wrongly refused.
+    /// LIMIT: if the store rejects the test write, the check is not repeated until the next start.
+    /// LIMIT: if the group ends and deletes its founding record during this start, the test write recreates
+    /// the record, and the store is wrongly rejected.
     async fn must_have_conditions(&self, group: &Group, chains: &Chains) -> Result<(), Error> {
         let may_write = self.has_answered() && !group.catalog.has_ended() && group.is_voter(group.node);
         let (Founder::Node(founder), true) = (&self.founder, may_write) else {
@@ -214,10 +231,11 @@ impl LineageCheck {
         }
     }
 
-    /// A copy whose archive is behind may only lack the last entries, which are archived again.
+    /// Accepts a copy of the store that lacks only the last log entries, because those are archived again.
     ///
-    /// INVARIANT: not one that lacks pages or a database: what is written from then on would be in one store, and that in the other. Tested by
-    /// `a_node_does_not_start_on_a_copy_of_its_store_that_lacks_pages` and `an_older_store_that_answers_late_is_not_written_to`.
+    /// INVARIANT: a copy that lacks pages or a database is rejected. The data would otherwise be split
+    /// between two stores. Tested by `a_node_does_not_start_on_a_copy_of_its_store_that_lacks_pages` and
+    /// `an_older_store_that_answers_late_is_not_written_to`.
     async fn must_have_all(&mut self, group: &Group, chains: &Chains) -> Result<(), Error> {
         let check = |id| async move {
             let served = group.catalog.get(id).filter(|database| database.is_owned());
@@ -249,7 +267,8 @@ fn is_no_answer(kind: Kind) -> bool {
     matches!(kind, Kind::Unavailable | Kind::Denied)
 }
 
-/// Whether the store certainly has less of a database than the catalog says. It may have more, or have purged it: the member may lag.
+/// Whether the store certainly has an older state of the database than the catalog. A newer or purged state
+/// is fine, because this member may lag.
 async fn store_lags_catalog(group: &Group, chains: &Chains, database: &Database) -> Result<bool, Kind> {
     let Some(owner) = chains.current(database.id).await.map_err(|error| error.kind())? else {
         let was_released = chains.was_released(&database.name, database.id).await;

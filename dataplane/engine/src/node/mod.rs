@@ -1,8 +1,8 @@
-//! One `orion server` process below the transports: its data directory, log, group, databases and the tasks
-//! that keep them.
+//! [`Node`], an `orion server` process without its transports: the data directory, log, groups, databases and
+//! background tasks.
 //!
-//! Start: lock the directory and open the log → object store → group (installs the local snapshot, replays
-//! the log) → lead → tasks. Stop: the other way round, with what is in flight answered first.
+//! Startup: lock the directory and open the log → object store → groups (install the local snapshot, replay
+//! the log) → leadership → tasks. Shutdown runs in reverse, after requests in flight have their replies.
 
 mod cluster;
 mod created;
@@ -66,12 +66,13 @@ pub struct Node {
     shared: Shared,
     /// The databases that it serves.
     pub databases: Arc<Databases>,
+    /// The threads that run SQLite.
     pub threads: Arc<SqlThreads>,
-    /// Ends what peers are answered with, after everything else.
+    /// Stops the peer server, after everything else.
     stop_peers: CancellationToken,
-    /// The task that has their port.
+    /// The task that listens on the peer port.
     answers_peers: TaskTracker,
-    /// Those of Raft and of upkeep.
+    /// The runtimes for Raft and for maintenance.
     own_threads: Mutex<Vec<Threads>>,
 }
 
@@ -84,7 +85,8 @@ impl std::fmt::Debug for Node {
 }
 
 impl Node {
-    /// Starts. A node that is alone in its groups leads them when this returns; one of several goes on to find the others.
+    /// Starts the node. A single node leads its groups when this returns. A cluster node continues to search
+    /// for its peers in the background.
     pub async fn start(options: Options) -> Result<Arc<Node>, Error> {
         orion_sqlite::sql::compile_options::check()?;
         let dir = &options.data_dir;
@@ -95,8 +97,9 @@ impl Node {
         orion_core::durable::make_folder(dir).map_err(io("create", dir))?;
         // Opening the log locks the directory; nothing else is touched before.
         let id_path = dir.join("node-id");
-        // INVARIANT: a node that lost its log is another node, as one that lost its disk is: it forgot votes and entries that it
-        // promised to keep. The log is made before the id. Tested by `a_node_whose_log_is_gone_does_not_start`.
+        // INVARIANT: a node that lost its log must not keep its id, because it has forgotten votes and
+        // entries that it promised to keep. The log is created before the id. Tested by
+        // `a_node_whose_log_is_gone_does_not_start`.
         let is_new = !id_path.exists();
         let log = log::Options {
             must_exist: !is_new,
@@ -114,7 +117,7 @@ impl Node {
         let store = Store::open(&options.store)?;
         let bases = Arc::new(Bases::new(store.clone(), options.base.clone()));
         let on_disk = (options.disk_cache_bytes > 0).then(|| DiskCache::start(dir, options.disk_cache_bytes));
-        // A disk without room for one more file must keep no node from starting.
+        // A full disk must not prevent the node from starting.
         let on_disk = on_disk.and_then(|started| {
             started
                 .inspect_err(
@@ -238,10 +241,12 @@ impl Node {
         self.shared.peers.as_ref()
     }
 
+    /// The page reader and cache that all groups share.
     pub fn pages(&self) -> &Pages {
         &self.shared.pages
     }
 
+    /// The disk that holds the logs of all groups.
     pub fn disk(&self) -> &Disk {
         &self.shared.disk
     }
@@ -289,20 +294,22 @@ impl Node {
         }
     }
 
-    /// True while strong reads and writes of all groups are served, here or by passing them on, and this node does its part in each.
+    /// Whether every group serves strong reads and writes, locally or by forwarding, and this node is a
+    /// healthy member of each.
     pub fn is_ready(&self) -> bool {
         self.groups.all().iter().all(|group| self.is_ready_for(group)) && !self.groups.lacks_created()
     }
 
-    /// The same of one group.
+    /// Like [`Self::is_ready`], for one group.
     pub fn is_ready_for(&self, group: &Group) -> bool {
-        // Who cannot write down a vote does not learn of a new leader, and would pass requests on to the old one.
-        // One that leads on with a disk that hangs has found no better ones: somebody is to answer reads.
+        // A node that cannot persist a vote does not learn of a new leader, and would forward requests to the
+        // old one. A leader with a hanging disk has found no better successor, and must keep serving reads.
         let hangs = self.disk().hangs() && !self.groups.all().iter().any(|group| group.serves());
         let follows = self.peers().is_some() && !self.disk().waits_for_space() && !hangs;
         let serves = group.serves() || (follows && group.leader().is_some() && group.retired().is_none());
-        // INVARIANT: who restarts or replaces the next member when this one is ready can count on its log and its vote. Tested by
-        // `a_node_with_a_new_disk_is_ready_only_when_it_votes` and `a_member_is_ready_only_with_what_it_has_missed`.
+        // INVARIANT: once this member is ready, a rolling restart can rely on its log and its vote. Tested by
+        // `a_node_with_a_new_disk_is_ready_only_when_it_votes` and
+        // `a_member_is_ready_only_with_what_it_has_missed`.
         let is_up = group.is_in_touch() && group.keeps_up() && !group.is_behind() && group.has_its_role();
         serves && is_up && group.catalog.secret().is_known() && !self.disk().is_poisoned()
     }
@@ -314,8 +321,8 @@ impl Node {
         }
     }
 
-    /// Lets other nodes lead, where this one does and there is another that can. The first step to the end: it does not ask to
-    /// lead any more.
+    /// Hands leadership to other nodes where possible. This is the first step of shutdown: the node stops
+    /// standing for election.
     pub async fn hand_over(&self) {
         if self.peers().is_some() {
             future::join_all(self.hosted().iter().map(|hosted| hosted.hand_over())).await;
@@ -351,7 +358,8 @@ impl Node {
             }
         }
         self.stop_peers.cancel();
-        // Threads end by themselves, later: who starts a node next would find the port taken.
+        // The threads exit later, so wait for the port here. Otherwise the next node to start would find it
+        // in use.
         self.answers_peers.close();
         self.answers_peers.wait().await;
         self.own_threads.lock().clear();
@@ -363,9 +371,11 @@ impl Node {
     }
 }
 
-/// A log that no group of the node goes on with is never purged, and keeps all that the others write behind it.
+/// Checks the logs on disk against the configured groups. An unused log is never purged, so it also retains
+/// everything that other groups write after it.
 ///
-/// INVARIANT: a slip in `group` makes no such log. Tested by `a_data_directory_of_another_group_is_refused`.
+/// INVARIANT: a typo in `group` creates no such log. Tested by
+/// `a_data_directory_of_another_group_is_refused`.
 fn check_groups(disk: &Disk, options: &Options) -> Result<(), Error> {
     let configured = || options.more_groups.iter().chain([&options.group]);
     let mut left = disk.unclaimed();
@@ -406,7 +416,7 @@ async fn listen(
     // What arrived before a restart was not installed.
     let incoming = options.data_dir.join("incoming");
     let _ = std::fs::remove_dir_all(&incoming);
-    // Calls come from the address that is listened on, where that is one: firewalls may know this node by it.
+    // Connect from the listening address if it is specific, because firewalls may identify the node by it.
     let source = Some(address.ip()).filter(|ip| !ip.is_unspecified());
     let own = peer::own(id, cluster.advertise.clone(), options.format_level);
     let caller = peer::Caller {

@@ -1,4 +1,4 @@
-//! What a node is started with: validated settings, with types and units.
+//! [`Options`], the validated and typed settings that a node starts with.
 
 use crate::database;
 use orion_api::{DatabaseName, GroupName};
@@ -46,7 +46,8 @@ pub struct Options {
     pub databases_max: usize,
     /// How databases are run.
     pub database: database::Options,
-    /// Bytes of all overlays at which writes wait; from three quarters of it on the largest are materialized.
+    /// The total overlay size at which writes wait. From three quarters of it, the largest overlays are
+    /// materialized.
     pub overlay_node_bytes: u64,
     /// Bytes of a database's overlay at which it is materialized.
     pub flush_bytes: u64,
@@ -54,7 +55,7 @@ pub struct Options {
     pub flush_age: Duration,
     /// Bytes of log after which there is a local snapshot.
     pub snapshot_log_bytes: u64,
-    /// Age of the newest local snapshot after which there is another, or an idle group keeps no more of its log than that.
+    /// The age of the newest local snapshot at which another is taken. An idle group keeps no older log.
     pub snapshot_age: Duration,
     /// Bytes of log that are kept for a member that is connected and lags.
     pub member_lag_bytes_max: u64,
@@ -68,6 +69,7 @@ pub struct Options {
     pub format_level: u32,
     /// The group's format level is raised as soon as all members read it; else when an operator says so.
     pub raise_format: bool,
+    /// The settings for materializing overlays into the object store.
     pub materialize: materialize::Options,
 }
 

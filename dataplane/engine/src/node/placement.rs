@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a leader serves before it looks at the priorities, and between two looks. A node that has handed
-/// over in order to stop is gone by then.
+/// The interval between checks of the leader priorities, and the delay before the first one. A node that
+/// handed over in order to stop is gone by then.
 const PRIORITY_INTERVAL: Duration = Duration::from_secs(3);
 
 impl Hosted {

@@ -1,4 +1,5 @@
-//! What keeps a node from doing its part, for those who run it: what it knows already, so that nobody waits for the answer.
+//! Reports the problems of a node to its operators. Reports use only state that the node already has, so they
+//! never wait for the network.
 
 use super::{Hosted, Node};
 use orion_api::admin::{Problem, ProblemKind};
@@ -8,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// What a start has to wait for anyway is no trouble yet.
+/// How long a node may be unsettled before that is reported. A normal start also takes a moment.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why this node is not settled in its group, and since when.
@@ -18,12 +19,12 @@ pub(super) struct Unsettled {
 }
 
 impl Unsettled {
-    /// It is settled.
+    /// Records that the node is settled.
     pub(super) fn clear(&self) {
         *self.why.lock() = None;
     }
 
-    /// It is not, because of this.
+    /// Records why the node is not settled.
     pub(super) fn note(&self, problem: Problem) {
         let mut why = self.why.lock();
         let since = why.as_ref().map_or_else(Instant::now, |(since, _)| *since);
@@ -38,9 +39,10 @@ impl Unsettled {
 }
 
 impl Node {
-    /// Reads a small object if the store was not asked for a while, or writes one where that failed: whoever watches an idle group hears
-    /// the next time of an outage, or of its end. While all is well only the leader does. Tested by
-    /// `an_idle_node_that_is_watched_says_an_outage_and_its_end` and `a_store_that_takes_no_writes_is_said_until_it_takes_one`.
+    /// Probes an idle object store, so that a later report shows the start or end of an outage. The probe
+    /// reads a small object, or writes one if writes were failing. While the store is healthy, only the
+    /// leader probes. Tested by `an_idle_node_that_is_watched_says_an_outage_and_its_end` and
+    /// `a_store_that_takes_no_writes_is_said_until_it_takes_one`.
     pub fn probe_store(&self, hosted: &Hosted) {
         let metrics = self.store().metrics();
         let is_of_interest = hosted.group.serves() || metrics.problem().is_some();
@@ -48,7 +50,7 @@ impl Node {
             return;
         };
         let (chains, group) = (hosted.chains.clone(), Arc::clone(&hosted.group));
-        // The store's health notes the answer.
+        // The store's health tracking records the result.
         let probe = async move {
             match due {
                 Probe::Read => _ = chains.founder(&group.name, group.incarnation).await,
@@ -60,9 +62,9 @@ impl Node {
             .spawn(self.shared.stop.clone().run_until_cancelled_owned(probe));
     }
 
-    /// All that is known to be wrong here with a group.
+    /// Returns all known problems of a group on this node.
     pub fn problems(&self, hosted: &Hosted) -> Vec<Problem> {
-        // Without a leader it may be the log that has not said enough.
+        // Without a leader, the lineage check may be waiting for the log instead of the store.
         let is_asked = !hosted.trusted.initialized() && hosted.group.leader().is_some();
         let unanswered = is_asked.then_some(Kind::Unavailable);
         let of_store = self

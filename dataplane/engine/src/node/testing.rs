@@ -87,7 +87,8 @@ pub async fn run(node: &Node, name: &str, statements: &[&str]) -> Vec<Result<Sta
         .results
 }
 
-/// A new leader writes entries of its own, which a test that counts proposals or flushes would take for its client's.
+/// Waits for a new leader's own entries, which a test that counts proposals or flushes would attribute to its
+/// client.
 pub async fn until_first_entries_are_written(node: &Node) {
     let (group, options) = (&node.home.group, node.options());
     until("the first entries are written", || {
@@ -99,7 +100,7 @@ pub async fn until_first_entries_are_written(node: &Node) {
     .await;
 }
 
-/// Waits until a condition holds that looks at what is applied.
+/// Waits until a condition on the applied state holds.
 pub async fn wait(node: &Node, what: &str, condition: impl Fn() -> bool) {
     let waiting = node.home.group.wait_applied(condition);
     tokio::time::timeout(Duration::from_secs(30), waiting)

@@ -1,30 +1,32 @@
-//! Threads of a node beside those that serve clients and run SQLite.
+//! The node's dedicated runtimes ([`Threads`]) for Raft, TLS handshakes and maintenance. They keep this work
+//! apart from client connections and SQLite.
 
 use orion_core::cores;
 use std::io;
 use tokio::runtime::{Handle, Runtime};
 
-/// Share of a core that upkeep gets on a full machine, as a nice value (setpriority(2)): a tenth of what others get. It must go on,
-/// because writes wait where it does not keep up, and it must not take the cores from whoever writes little.
+/// The nice value of maintenance threads (setpriority(2)), which gives them a tenth of a normal share on a
+/// busy machine. Maintenance must progress because writes wait for it, but must not slow down light writers.
 const MAINTENANCE_NICE: i32 = 10;
 
-/// A busy thread looks at timers and sockets after so many tasks. With tokio's 61, the parts of a large transaction kept heartbeats waiting
-/// for over 400 ms on a full machine.
+/// A busy thread polls timers and sockets after this many tasks. With tokio's default of 61, the chunks of a
+/// large transaction can delay heartbeats by hundreds of milliseconds.
 const RAFT_TASKS_BETWEEN_EVENTS: u32 = 7;
 
-/// A runtime of its own. Dropped, it ends, and nobody waits for it.
+/// A dedicated runtime. Dropping it shuts it down without waiting.
 pub(super) struct Threads(Option<Runtime>);
 
 impl Threads {
-    /// Raft's, so that a heartbeat never waits behind queries. Few: an entry goes through a dozen tasks, and each that
-    /// runs on another thread than the one before costs more than what it does.
+    /// Raft's runtime, so that a heartbeat never waits behind queries. It has few threads, because an entry
+    /// passes through a dozen tasks and each thread switch costs more than the task itself.
     pub(super) fn of_raft() -> io::Result<Threads> {
         let mut builder = cores::runtime("orion-raft", (cores::count() / 4).clamp(1, 4));
         builder.event_interval(RAFT_TASKS_BETWEEN_EVENTS);
         Ok(Threads(Some(builder.build()?)))
     }
 
-    /// For the TLS handshakes of whoever calls the port of peers: each costs a signature, and needs no certificate until then.
+    /// The runtime for TLS handshakes on the peer port. Each costs a signature before the caller is
+    /// authenticated.
     pub(super) fn of_handshakes() -> io::Result<Threads> {
         Ok(Threads(Some(cores::runtime("orion-handshake", 1).build()?)))
     }

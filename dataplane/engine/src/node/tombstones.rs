@@ -1,9 +1,11 @@
-//! Tombstones leave the catalog, which each member has in memory and writes with each snapshot, a week after their objects have gone.
+//! Removes tombstones from the catalog a week after their objects were purged. Every member keeps the catalog
+//! in memory and writes it with each snapshot, so it must not grow forever.
 //!
-//! INVARIANT: an id is never used again: pages are cached under it, and tokens name it. A create that is repeated has the id of its first
-//! attempt, so the object store has the id before the catalog lets go of it. Tested by `a_create_that_is_repeated_never_brings_its_id_back`.
-//! Other groups go by the chain of its name. Tested by `an_id_that_one_group_has_dropped_is_spent_in_all`.
-//! CRASH: in between both have it, and the next turn goes on.
+//! INVARIANT: an id is never reused, because cached pages and tokens refer to it. A retried create has the id
+//! of its first attempt, so the id is recorded in the object store before the catalog forgets it. Tested by
+//! `a_create_that_is_repeated_never_brings_its_id_back`. Other groups use the name's chain. Tested by
+//! `an_id_that_one_group_has_dropped_is_spent_in_all`.
+//! CRASH: between the two steps both have the id, and the next pass continues.
 
 use super::Hosted;
 use super::lifecycle::LifecycleError;
@@ -15,20 +17,21 @@ use orion_group::group::Database;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// So long a list can say what became of a purged database.
+/// How long a purged database still appears in listings.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// LIMIT: but only of the newest so many: each is in the memory of all members, and in each snapshot. Tested by `only_the_newest_tombstones_stay_for_a_week`, for which they are few.
+/// LIMIT: only this many of the newest tombstones are kept, because each is in every member's memory and in
+/// every snapshot. Tested by `only_the_newest_tombstones_stay_for_a_week`, which needs a small limit.
 const KEPT_MAX: usize = if cfg!(test) { 20 } else { 10_000 };
 
 /// LIMIT: of one entry, and of requests to the object store at a time.
 const AT_ONCE: usize = 16;
 
 impl Hosted {
-    /// Lets go of the tombstones whose time is over at `now_ms`.
+    /// Removes the tombstones that have expired at `now_ms`.
     ///
-    /// INVARIANT: not the last word of the default database: no member is ready before it was made. Tested by
-    /// `a_default_database_that_was_dropped_is_remembered`.
+    /// INVARIANT: the default database's last tombstone stays, because no member is ready until that database
+    /// has been created. Tested by `a_default_database_that_was_dropped_is_remembered`.
     pub(super) async fn forget_purged(&self, now_ms: u64) -> Result<(), LifecycleError> {
         let catalog = &self.group.catalog;
         let is_over = |at_ms| Duration::from_millis(now_ms.saturating_sub(at_ms)) >= KEPT_FOR;
@@ -66,7 +69,8 @@ impl Hosted {
         Ok(())
     }
 
-    /// Whether the group had a database of this id, and dropped it. The catalog first: what it has let go the object store had before.
+    /// Whether the group had a database with this id and dropped it. The catalog is checked first, because an
+    /// id reaches the object store before it leaves the catalog.
     pub(super) async fn has_dropped(&self, id: DatabaseId) -> Result<bool, LifecycleError> {
         match self.group.catalog.get(id) {
             Some(database) => Ok(database.is_dropped()),

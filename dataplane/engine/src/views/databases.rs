@@ -1,4 +1,4 @@
-//! `database_catalog` and `database_placement`: the node's databases and who serves them.
+//! `database_catalog` and `database_placement`: the node's databases and the members that serve them.
 
 use super::{integer, location, maybe, text};
 use crate::node::{Hosted, Node};

@@ -1,10 +1,10 @@
-//! The database `_orion`: what this node knows of itself, as tables to select from.
+//! The database `_orion`, which exposes the node's state as system views.
 //!
-//! Real virtual tables on connections that may not write, under the same limits as any other SQL. The
-//! database is always there and cannot be created or dropped: its name is none that a database can have.
-//! Only in `_orion`, because it shows every database's name: a token for one database must not see them.
+//! The views are virtual tables on read-only connections, under the same limits as other SQL. `_orion` always
+//! exists and cannot be created or dropped, because it is not a valid database name. The views exist only
+//! there: they show every database's name, which a token for one database must not see.
 //!
-//! A column that this node has no value for is NULL.
+//! A column for which this node has no value is NULL.
 
 mod databases;
 mod placement;

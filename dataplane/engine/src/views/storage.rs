@@ -1,4 +1,4 @@
-//! `storage_pressure`: what waits for the object store, and what the node holds.
+//! `storage_pressure`: the data that is not in the object store yet, and the node's resource use.
 
 use super::integer;
 use crate::node::Node;

@@ -1,4 +1,4 @@
-//! The views over a node that has something to tell.
+//! Tests of the system views on a running node.
 
 use crate::database::{IdempotencyKey, RequestOptions};
 use crate::node::Node;
@@ -26,7 +26,8 @@ async fn statements_are_counted_by_shape_and_errors_by_code_without_their_texts(
     }
     let (insert, select) = ("INSERT INTO t (v) VALUES ('secret'), (2)", "SELECT v FROM t");
     for _ in 0..5 {
-        // Units of their own: one that gives way to others runs again from its beginning, and that counts.
+        // Use separate units: one that restarts on an SQL thread runs again from its beginning, which is
+        // counted.
         run(&node, "app", &[insert]).await;
         run(&node, "app", &[&format!("  {select} ")]).await;
     }
@@ -94,7 +95,7 @@ async fn idempotency_metrics_tell_what_is_kept_and_used_again() {
     node.stop().await;
 }
 
-/// A measurement, not a law: `cargo test --release -- --ignored what_counting_costs --nocapture`.
+/// A measurement, not a check: `cargo test --release -- --ignored what_counting_costs --nocapture`.
 #[test]
 #[ignore = "a measurement"]
 #[allow(clippy::print_stdout, reason = "it is what the measurement is for")]

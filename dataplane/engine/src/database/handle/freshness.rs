@@ -1,4 +1,5 @@
-//! Read policies: how long a request waits until this copy is new enough for it, and when it is left to the leader.
+//! Read policies: how long a request waits for the local replica to be fresh enough, and when it is forwarded
+//! to the leader.
 
 use super::Database;
 use crate::database::{Admission, Error, ForwardTo, RequestOptions};
@@ -7,8 +8,8 @@ use orion_api::hrana::ReadPolicy;
 use std::time::Duration;
 
 impl Database {
-    /// Waits until this copy is as fresh as was asked for. Answers how old it may be: the time since it was certainly
-    /// the newest, by this node's clock.
+    /// Waits until the local replica is as fresh as requested. Returns its maximum staleness: the time since
+    /// it was last known to be current, by this node's clock.
     pub(in crate::database) async fn wait_for_policy(
         &self,
         options: &RequestOptions,
@@ -25,10 +26,11 @@ impl Database {
         })
     }
 
-    /// To be called when SQLite has shown that a request writes.
+    /// Must be called once SQLite has shown that a request writes.
     ///
-    /// INVARIANT: a read policy is for reads. A write that finds nothing to change makes no entry, by which a leader would find out that it was
-    /// replaced. Tested by `a_replaced_leader_acknowledges_no_write_that_finds_nothing`.
+    /// INVARIANT: a relaxed read policy does not apply to writes. A write that changes nothing proposes no
+    /// entry, so a deposed leader would not notice that it was replaced. Tested by
+    /// `a_replaced_leader_acknowledges_no_write_that_finds_nothing`.
     pub(in crate::database) async fn wait_to_write(&self, options: &RequestOptions) -> Result<(), Error> {
         match options.read_policy.is_linearizable() {
             true => Ok(()),
@@ -36,9 +38,12 @@ impl Database {
         }
     }
 
-    /// INVARIANT: no token gets data that is newer than its end. A copy that lagged behind let it in by keys of then, and may have learned
-    /// while it waited that they count no more: who leads lets it in, or does not. Tested by
-    /// `who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader`. And a client can name an index that is yet to come:
+    /// Checks the request's token again after a wait.
+    ///
+    /// INVARIANT: a token never reads data that was written after it became invalid. A lagging replica may
+    /// have accepted it with keys that it has since seen replaced, and then the leader decides. Tested by
+    /// `who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader`. A client can also wait for a
+    /// future index, during which its token may expire. Tested by
     /// `a_token_that_ends_while_its_request_waits_for_an_index_is_refused`.
     pub(in crate::database) fn check_admission(&self, options: &RequestOptions) -> Result<(), Error> {
         let Admission::Token { keys, recheck } = &options.admission else {
@@ -62,8 +67,9 @@ impl Database {
         }
     }
 
-    /// INVARIANT: strong reads see everything that was acknowledged to anybody before they were asked for; reads of bounded
-    /// staleness everything that was acknowledged longer ago than the bound. The views show this node, and wait for nobody.
+    /// INVARIANT: a strong read sees every write that was acknowledged before it started. A bounded-staleness
+    /// read sees every write that was acknowledged longer ago than its bound. The system views show local
+    /// state and never wait.
     async fn wait_for_confirmation(&self, policy: ReadPolicy, options: &RequestOptions) -> Result<(), Error> {
         let by_quorum = match policy {
             _ if self.tables.get().is_some() => return Ok(()),
@@ -143,7 +149,8 @@ impl Database {
         tokio::time::timeout(options.read_timeout, wait)
             .await
             .map_err(|_| Error {
-                // Nobody is further than a leader that is sure to be one. Tested by `the_leaders_wait_for_an_index_is_the_last`.
+                // No node is ahead of a confirmed leader, so forwarding would not help. Tested by
+                // `the_leaders_wait_for_an_index_is_the_last`.
                 elsewhere: (!self.group.is_current()).then(|| ForwardTo::Leader(self.group.name.clone())),
                 ..Error::new(
                     Code::StaleRead,

@@ -1,5 +1,6 @@
-//! One database of this node, as the transports use it. A unit of work waits for the `freshness` that it asks for, is tried as a
-//! `read`, and becomes a `write` if SQLite asks for the turn.
+//! [`Database`], the handle through which the transports use one database. A unit of work first waits for the
+//! `freshness` that it requested. It is then tried as a `read`, and becomes a `write` if SQLite asks for the
+//! write lock.
 
 mod fence;
 mod freshness;
@@ -40,7 +41,7 @@ pub struct Database {
     pub(super) threads: Arc<SqlThreads>,
     pub(super) options: Arc<Options>,
     pub(super) stream_lane: Arc<Lane>,
-    /// For the stream that has the writer's turn.
+    /// The lane of the stream that holds the write lock.
     pub(super) write_lock_lane: Arc<Lane>,
     pub(super) streams: AtomicUsize,
     pub(super) tasks: TaskTracker,
@@ -50,7 +51,7 @@ pub struct Database {
     pub(super) sessions: IdleSessions,
     used: Mutex<Instant>,
     pub(super) counters: Arc<Counters>,
-    /// Of `_orion` only: tables of the service's own, instead of data.
+    /// The virtual tables of the system views. Only `_orion` has them.
     tables: OnceLock<Arc<[Table]>>,
 }
 
@@ -99,7 +100,7 @@ impl Database {
         })
     }
 
-    /// It is one of views: it has these tables and nobody writes it.
+    /// Makes this the read-only database of the system views, with these tables.
     pub(super) fn set_tables(&self, tables: Arc<[Table]>) {
         // Once, before anybody uses it.
         let _ = self.tables.set(tables);
@@ -120,12 +121,12 @@ impl Database {
         self.entry.secret.as_ref().unwrap_or(self.group.catalog.secret())
     }
 
-    /// Keys of its own that sign its tokens; None: its group's do.
+    /// The database's own keys for verifying tokens. With `None`, the group's keys apply.
     pub fn token_keys(&self) -> Option<Arc<TokenKeys>> {
         self.entry.token_keys.load_full()
     }
 
-    /// How fresh reads are that do not say it themselves.
+    /// The default read policy.
     pub fn read_policy(&self) -> ReadPolicy {
         self.entry.policy().reads()
     }
@@ -145,7 +146,7 @@ impl Database {
         }
     }
 
-    /// Runs a whole unit on shared connections and answers when everything that it saw is applied.
+    /// Runs a whole unit on shared connections, and returns when everything that it saw is applied.
     pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
         let result = self.run_uncounted(work, options).await;
         result.inspect_err(|error| self.counters.count_error(error))
@@ -155,14 +156,15 @@ impl Database {
         self.touch();
         self.check_served()?;
         let unit = self.hints.unit(self.entry.id, &work);
-        // Of who may only read each statement says whether it writes: what others did with the same text is no reason to refuse all.
+        // Ignore the hint for a read-only token. Each statement is checked separately, so another client's
+        // use of the same text must not reject the whole unit.
         let reads = options.access == Access::Read || !self.hints.writes(unit);
         if options.access == Access::Write && (options.idempotency.is_some() || !reads) {
-            // A follower need not catch up for what it passes on.
+            // A follower need not catch up for a request that it forwards.
             self.check_leads()?;
         }
         let staleness = self.wait_for_policy(options).await?;
-        // What was waited for may have been its end.
+        // The database may have been dropped or moved during the wait.
         self.check_served()?;
         if self.tables.get().is_some() && options.idempotency.is_some() {
             return Err(Error::new(
@@ -226,8 +228,8 @@ impl Database {
 
     /// Charges the CPU quota for a request body or a result, and waits if the database is over its quota.
     ///
-    /// LIMIT: the wait is at most a fifth of a transaction's idle timeout, which runs while a reply and the next
-    /// body wait. Beyond that, only the memory pools for bodies and replies bound their rate.
+    /// LIMIT: the wait is at most a fifth of a transaction's idle timeout, which runs while a reply and the
+    /// next body wait. Beyond that, only the memory pools for bodies and replies bound their rate.
     pub async fn pay_for(&self, bytes: u64) {
         let debt = self.queue.throttle.charge_transfer(bytes);
         let wait = debt.min(self.options.transaction_idle / 5);
@@ -237,7 +239,7 @@ impl Database {
         }
     }
 
-    /// Who knows its newest keys, if that is not this node.
+    /// The group's leader, which has the newest token keys, unless that is this node.
     pub fn remote_leader(&self) -> Option<ForwardTo> {
         (!self.is_led_here()).then(|| ForwardTo::Leader(self.group.name.clone()))
     }
@@ -251,7 +253,7 @@ impl Database {
         self.group.serves() || self.tables.get().is_some()
     }
 
-    /// Writes, and streams that may come to write, are the leader's.
+    /// Fails unless this node is the leader, which runs all writes and all streams that may write.
     fn check_leads(&self) -> Result<(), Error> {
         if self.entry.is_leaving() {
             return Err(Error::moving());
@@ -269,9 +271,10 @@ impl Database {
         *self.used.lock() = Instant::now();
     }
 
-    /// True if nothing happened for `time` and nothing is under way.
+    /// Whether the database has been unused for `time` and nothing is running.
     ///
-    /// INVARIANT: a read that nobody waits for counts: with new lanes the database could have ever more that are stuck. Tested by
+    /// INVARIANT: a read whose client has left counts as running. Otherwise the database would be reopened
+    /// with new lanes, and could collect ever more stuck threads. Tested by
     /// `a_stuck_read_keeps_its_database_open`.
     pub(super) fn is_idle(&self, time: Duration) -> bool {
         self.is_unused(time)

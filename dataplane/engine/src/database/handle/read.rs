@@ -1,4 +1,4 @@
-//! Reads: a unit's run on one of the database's `readers`.
+//! Runs a unit on one of the database's read-only connections (`readers`).
 
 use super::{Database, stopped};
 use crate::database::hints::Unit;
@@ -13,7 +13,7 @@ use std::thread::ThreadId;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How often a member that does not lead looks whether its read is worth waiting for.
+/// How often a follower checks whether a read that waits for the object store should be forwarded.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How a read on a reader ended.
@@ -23,15 +23,15 @@ pub(super) enum Read<W> {
 }
 
 impl Database {
-    /// Runs a unit on a reader: briefly here and now if one is idle, else, or if that is not enough, on an
-    /// SQL thread.
+    /// Runs a unit on a reader: inline if one is idle, and otherwise on an SQL thread.
     ///
-    /// A point query takes a few microseconds, a hand-over to another thread and back more than ten times
-    /// that. So it is tried where the request is, for at most `BRIEF` and without waiting for the object
-    /// store; what takes longer begins anew on a thread that may wait.
+    /// A point query takes a few microseconds, and a switch to another thread and back takes more than ten
+    /// times that. So the unit is first tried inline, for at most `INLINE_TIME_MAX` and without waiting for
+    /// the object store. If that is not enough, it restarts on an SQL thread.
     ///
-    /// INVARIANT: what is read in one transaction is of one version. Where a page cannot be read SQLite ends the transaction, and
-    /// what came next would run outside of it. Tested by `a_transaction_that_needs_a_page_of_the_base_reads_one_version`.
+    /// INVARIANT: a transaction reads a single version. SQLite ends a transaction when a page cannot be read,
+    /// so the unit cannot simply continue. Tested by
+    /// `a_transaction_that_needs_a_page_of_the_base_reads_one_version`.
     pub(super) async fn read<W: Work>(&self, mut work: W, unit: Unit) -> Result<Read<W>, Error> {
         self.queue.throttle.note_request();
         if self.hints.is_inline(unit)
@@ -73,7 +73,7 @@ impl Database {
                 if is_awaited() {
                     readers.give_back(reader);
                 }
-                // Whoever is not there to take the answer takes any.
+                // If the client has left, the result does not matter.
                 (work, progress.unwrap_or(Progress::Done), version, lacked_page)
             });
             drop(reply.send(result));
@@ -91,7 +91,8 @@ impl Database {
             // Opening reads pages too.
             Err(error) => matches!(error.code, Code::Unavailable | Code::Corrupt),
         };
-        // The leader may have it: in its cache, or in a newer checkpoint where this member lags so far that its own is gone.
+        // The leader may have the page in its cache, or in a newer checkpoint if this member's is already
+        // deleted.
         if lacked_page && let Some(leader) = self.remote_leader() {
             return Err(no_page(leader));
         }
@@ -99,10 +100,12 @@ impl Database {
         Ok(self.read_ended(work, progress, version))
     }
 
-    /// None: the leader is to answer.
+    /// Waits for a read. Returns `None` if it should be forwarded to the leader instead.
     ///
-    /// INVARIANT: of a member that alone has no object store only the first reads wait for their time-out. A thread goes on waiting, and finds out when it is back.
-    /// A read that has its pages stays: the leader may lack them. Tested by `a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once`.
+    /// INVARIANT: if only this member has lost the object store, only its first reads wait for their timeout.
+    /// One thread keeps waiting and notices when the store is back. A read that has its pages stays here,
+    /// because the leader may lack them. Tested by
+    /// `a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once`.
     async fn unless_in_vain<T>(
         &self,
         read: impl Future<Output = T>,

@@ -1,7 +1,8 @@
-//! A database's pool of connections that see published versions.
+//! A database's pool of connections that read published versions.
 //!
-//! INVARIANT: a reader is out of the pool only while it runs, not while its request waits for a thread or for its answer to be taken.
-//! Else a burst would open one for each request. Tested by `reads_that_wait_hold_no_reader`.
+//! INVARIANT: a reader leaves the pool only while it runs, not while its request waits for a thread or for
+//! the client to take the result. Otherwise a burst would open one reader per request. Tested by
+//! `reads_that_wait_hold_no_reader`.
 
 use crate::database::backend::ConnectionBackend;
 use crate::database::counters::{Counted, Counters};
@@ -19,7 +20,7 @@ use std::sync::atomic::Ordering;
 pub(super) struct Reader {
     pub(super) connection: Connection,
     pub(super) backend: Arc<ConnectionBackend>,
-    /// Those that it was opened with.
+    /// The limits that the connection was opened with.
     limits: Limits,
     _counted: Counted,
 }
@@ -41,7 +42,7 @@ impl Readers {
         })
     }
 
-    /// One that is idle, ready for a unit.
+    /// Takes an idle reader, ready for a unit.
     pub(super) fn take(&self) -> Option<Reader> {
         let idle = self.idle.lock().pop();
         let mut reader = idle.filter(|reader| reader.limits == **self.queue.database.limits.load())?;
@@ -50,7 +51,7 @@ impl Readers {
         Some(reader)
     }
 
-    /// The same, or a new one. Only on a thread that may wait.
+    /// Takes an idle reader or opens a new one. This may block.
     pub(super) fn take_or_open(&self, tables: Option<&Arc<[Table]>>) -> Result<Reader, Error> {
         if let Some(reader) = self.take() {
             return Ok(reader);
@@ -65,7 +66,7 @@ impl Readers {
         })
     }
 
-    /// Keeps a reader for the next unit, if nothing is left behind on it that this could see, and there is room.
+    /// Returns a reader to the pool, if the pool is not full and the next unit could see no leftover state.
     pub(super) fn give_back(&self, reader: Reader) {
         let has_capacity = self.counters.readers.load(Ordering::Relaxed) <= self.options.readers_node_max;
         if has_capacity && reader.connection.is_shareable() {
@@ -77,7 +78,7 @@ impl Readers {
                 return idle.push(reader);
             }
         }
-        // This may be a thread that serves connections.
+        // This thread may be an event loop.
         block_in_place_if(reader.connection.is_slow_to_close(), || drop(reader));
     }
 
@@ -86,15 +87,15 @@ impl Readers {
     }
 }
 
-/// A connection for reading and, with a turn, for writing. One with the views' tables may not write: SQLite
-/// refuses it at once, and nothing asks for the writer's turn.
+/// Opens a connection that reads, and can write with the write lock. A connection with the system views is
+/// read-only: SQLite rejects writes without asking for the lock.
 pub(in crate::database) fn connect(
     backend: &Arc<ConnectionBackend>,
     options: &Options,
     limits: &Limits,
     tables: Option<&Arc<[Table]>>,
 ) -> Result<Connection, Error> {
-    // A stream's role without a turn: a write is refused, and the refusal says that a turn would help.
+    // With the stream role, a write fails with an error that asks for the write lock.
     let role = tables.map_or(Role::Stream, |_| Role::Reader);
     let mut connection = backend.open(options.connection(role, limits, backend.quotas()))?;
     if let Some(tables) = tables {

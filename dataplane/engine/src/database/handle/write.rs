@@ -1,4 +1,5 @@
-//! Writes as their clients see them: the wait for room, the place in the commit queue, and what is said when time runs out.
+//! The client's side of a write: it waits for capacity, joins the commit queue, and gets the right error if a
+//! deadline passes.
 
 use super::{Database, stopped};
 use crate::database::deadline::{OfCommit, PARTS};
@@ -14,9 +15,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 impl Database {
-    /// Waits while the overlay, or those of all databases together, are at their limit. What would only be
-    /// refused by the log is refused at once: behind entries that wait for room on the disk it would wait for
-    /// its time-out.
+    /// Waits while this database's overlay or the sum of all overlays is at its limit. Fails immediately if
+    /// the disk is full, because the write would only time out behind entries that wait for free space.
     pub(in crate::database) async fn wait_for_capacity(&self) -> Result<(), Error> {
         if self.group.refuses_for_full_disk() {
             return Err(disk_full());
@@ -26,8 +26,9 @@ impl Database {
         if !is_full() {
             return Ok(());
         }
-        // INVARIANT: at the node's limit the largest overlays go first, not those of who waits: thousands of tiny ones kept all writes refused
-        // for minutes. Tested by `at_the_nodes_limit_the_largest_overlays_go_and_not_those_of_who_waits`.
+        // INVARIANT: at the node's limit, the largest overlays are materialized first, not those of the
+        // waiting writers. Thousands of tiny overlays would block all writes for minutes. Tested by
+        // `at_the_nodes_limit_the_largest_overlays_go_and_not_those_of_who_waits`.
         match self.queue.is_own_overlay_full() {
             true => self.group.catalog.ask_for_materialization(self.entry.id),
             false => self.group.catalog.request_materialization(),
@@ -44,8 +45,8 @@ impl Database {
 
     /// Runs a unit on the shared writer.
     ///
-    /// INVARIANT: none begins while the overlay is full, also if there was room when it joined the line. Tested by
-    /// `requests_that_arrive_together_do_not_pass_the_limit_of_the_overlay`.
+    /// INVARIANT: no unit starts while the overlay is full, even if there was capacity when it was queued.
+    /// Tested by `requests_that_arrive_together_do_not_pass_the_limit_of_the_overlay`.
     pub(super) async fn write<W: Work>(
         &self,
         mut work: W,
@@ -68,7 +69,7 @@ impl Database {
                 break overloaded();
             }
         };
-        // Else the successor may have room, and records that are not here.
+        // A new leader may have capacity, and idempotency records that this node lacks.
         self.check_leads()?;
         let replayed = match &options.idempotency {
             Some(key) => Box::pin(self.queue.replay(key)).await?,
@@ -105,7 +106,7 @@ impl Database {
             }
             None => self.queue.push(request, None)?,
             Some(key) => {
-                // Large, and every request has room for what is not boxed here.
+                // This future is large. Unboxed, it would enlarge the future of every request.
                 let key = Box::pin(self.queue.look_up(key)).await?;
                 self.queue.push(request, Some(key))?
             }
@@ -117,7 +118,7 @@ impl Database {
         };
         let deadline = self.options.commit_deadline;
         let runs_until = Instant::now() + deadline + self.queue.statement_time();
-        // In parts of the deadline, as in `deadline::within`.
+        // Wait in slices of the deadline, as `deadline::within` does.
         let (mut waited, mut commit) = (0, OfCommit::new(self.queue.parts_arrived()));
         loop {
             if let Ok(result) = tokio::time::timeout(deadline / PARTS, &mut receiver).await {
@@ -126,14 +127,14 @@ impl Database {
             waited += 1;
             match wait.ticket.phase() {
                 Phase::Queued if waited < PARTS => {}
-                // A statement has its own time, which ends it in time.
+                // A running statement is ended by its own time limit.
                 Phase::Running if waited < PARTS || Instant::now() < runs_until => {}
                 Phase::Queued | Phase::Running => match wait.give_up() {
                     GivenUp::NotBegun => return Err(Error::busy()),
                     GivenUp::Undone => return Err(ran_too_long()),
                     GivenUp::TooLate => {}
                 },
-                // The wait for its turn and its run are not held against its commit.
+                // Time spent queued and running does not count toward the commit's deadline.
                 Phase::Over if commit.has_passed(self.queue.parts_arrived()) => return Err(deadline_passed()),
                 Phase::Over => {}
             }

@@ -1,6 +1,7 @@
-//! Answers: who waits for which entry, and what an entry's outcome means to them.
+//! Completion of proposals: which clients wait for which Raft entry, and what its outcome means for them.
 //!
-//! INVARIANT: nobody is answered before everything that they could see is applied, and only what certainly was not applied is said to be so.
+//! INVARIANT: a client gets its reply only after everything that it could see is applied. An error says
+//! "nothing was applied" only when that is certain.
 
 use super::{Holder, Queue};
 use crate::database::answer::Answer;
@@ -11,7 +12,7 @@ use orion_raft::raft::{Applied, Refused};
 use std::sync::Arc;
 
 impl Queue {
-    /// Answers when everything that the holder of the turn can see now is applied.
+    /// Calls `answer` once everything that the holder of the write lock can see now is applied.
     pub(in crate::database) fn answer_when_visible(&self, holder: Holder, answer: Answer) {
         let state = &mut *self.state.lock();
         let answer = match state.commits.take() {
@@ -20,8 +21,8 @@ impl Queue {
         };
         let head = &mut state.head;
         if let Some(failed) = &head.failed {
-            // It may have seen what will never be. All that a request did is in `pending`, which nobody proposes
-            // any more; but earlier commits of a stream may be in the very entry that failed.
+            // The holder may have seen commits that will never be applied. All commits of a request are in
+            // `pending`, which will not be proposed. Earlier commits of a stream may be in the failed entry.
             answer(Err(match holder {
                 Holder::Request => not_applied(&self.group),
                 Holder::Stream => failed.clone(),
@@ -35,9 +36,10 @@ impl Queue {
         }
     }
 
-    /// An entry has its outcome.
+    /// Handles the outcome of the entry for `version`: replies to its clients and proposes the next entry.
     pub(super) fn completed(self: &Arc<Self>, version: Version, result: Result<(), Error>) {
-        // While nothing else is proposed: it would drop the parts of the next transaction.
+        // Abandon the chunks before anything else is proposed. Later, this would drop the chunks of the next
+        // transaction.
         if result.is_err() {
             let in_parts = self.state.lock().in_parts.clone();
             if let Some(abandonment) = in_parts {
@@ -59,7 +61,7 @@ impl Queue {
             let answers = std::mem::take(&mut waiting.answers);
             if let Err(error) = &result {
                 head.failed.get_or_insert_with(|| error.clone());
-                // Steps that are in no entry are certainly not applied, and never will be.
+                // Pending commits are in no entry, so they are certainly not applied and never will be.
                 head.pending_answers.send(&Err(not_applied(&self.group)));
             }
             answers
@@ -78,8 +80,8 @@ impl Queue {
     }
 }
 
-/// For a stream's unit whose commits are in several entries, of which the answer waits for the last: whatever becomes of that, earlier ones
-/// may be applied.
+/// Wraps the answer of a stream's unit whose commits span several entries. The answer waits for the last
+/// entry. If that one fails, earlier ones may still be applied.
 fn of_several(answer: Answer) -> Answer {
     Box::new(move |at: Result<Position, Error>| {
         answer(at.map_err(|error| {
@@ -94,7 +96,7 @@ pub(super) fn not_applied(group: &Group) -> Error {
     Error::not_leader(group, "an earlier commit was not applied; nothing of this was")
 }
 
-/// What an outcome means for those who wait.
+/// Converts a Raft outcome to the result for the waiting clients.
 pub(in crate::database) fn outcome_to_result(group: &Group, outcome: Outcome) -> Result<(), Error> {
     match outcome {
         Outcome::Applied(Applied::Done(_) | Applied::Nothing) => Ok(()),

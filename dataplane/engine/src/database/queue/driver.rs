@@ -1,7 +1,8 @@
-//! The driver of a commit queue: the loop that gives the turn to one job after the other, and proposes between them.
+//! The driver of a commit queue: the loop that grants the write lock to one job at a time, and proposes
+//! pending commits between jobs.
 //!
-//! INVARIANT: at most one holder of the turn, so at most one writer of a database at a time. Tested by
-//! `transactions_of_many_clients_are_as_if_one_ran_after_the_other`.
+//! INVARIANT: the write lock has at most one holder, so a database has at most one writer at a time. Tested
+//! by `transactions_of_many_clients_are_as_if_one_ran_after_the_other`.
 
 use super::completion::not_applied;
 use super::{Job, Key, Queue, State, WriteLockGuard};
@@ -15,10 +16,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// How long a driver stays on an SQL thread before it queues up again.
+/// How long a driver keeps an SQL thread before it queues for one again.
 const TIME_SLICE: Duration = Duration::from_millis(5);
 
-/// What a driver does next for the one who has the turn.
+/// A job that has been granted the write lock.
 pub(super) enum Begun {
     Request {
         request: Box<dyn Erased>,
@@ -28,13 +29,13 @@ pub(super) enum Begun {
     WriteLock(oneshot::Sender<WriteLockGuard>),
 }
 
-/// How a driver may spend its time.
+/// Where a driver runs, and until when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Pace {
-    /// On an SQL thread: each request as long as it takes, but none begins after this: other databases wait, and a
-    /// thread that is busy for long is taken for one with a heavy query.
+    /// On an SQL thread. Each request runs to completion, but none starts after this instant: other databases
+    /// are waiting, and the watchdog would mistake a long run for a heavy query.
     Blocking(Instant),
-    /// On a thread that serves connections: until then, and without waiting.
+    /// On an event loop. The driver must not block, and stops at this instant.
     Inline(Instant),
 }
 
@@ -47,14 +48,14 @@ impl Pace {
 }
 
 impl Queue {
-    /// Sees to it that somebody drives the queue, if there is something to do.
+    /// Starts a driver on an SQL thread if there is work and no driver runs.
     pub(in crate::database) fn wake(self: &Arc<Self>) {
         if self.begin_driving() {
             Arc::clone(self).hand_over(None);
         }
     }
 
-    /// The same, on this thread as long as that is brief.
+    /// Like [`Self::wake`], but drives the queue on the current thread for a short time first.
     pub(super) fn drive_inline(self: &Arc<Self>) {
         if !self.begin_driving() {
             return;
@@ -65,9 +66,10 @@ impl Queue {
         }
     }
 
-    /// Until when the database may have this thread, which serves connections, if at all.
+    /// Returns until when the database may run inline on this event loop, or `None` if it may not.
     ///
-    /// INVARIANT: a database that keeps stalling such threads is kept off them. Tested by `a_database_that_stalls_a_loop_is_kept_off_it`.
+    /// INVARIANT: a database that keeps stalling event loops is kept off them. Tested by
+    /// `a_database_that_stalls_a_loop_is_kept_off_it`.
     pub(in crate::database) fn inline_until(&self) -> Option<Instant> {
         let now = Instant::now();
         if !self.stalls.are_tolerated(now) {
@@ -77,7 +79,7 @@ impl Queue {
         Some(now + INLINE_TIME_MAX)
     }
 
-    /// True if there is something to do and nobody is at it: then the caller is to see to it.
+    /// Returns true if there is work and no driver. The caller must then drive the queue or hand it over.
     pub(super) fn begin_driving(&self) -> bool {
         let state = &mut *self.state.lock();
         let has_work = (state.head.pending.is_some() && !state.is_held())
@@ -90,10 +92,9 @@ impl Queue {
         true
     }
 
-    /// Drives the queue until nothing is left to do, or `pace` ends: then an SQL thread goes on.
+    /// Drives the queue until no work is left. If `pace` ends first, an SQL thread continues.
     ///
-    /// INVARIANT: `is_driven` is true from before this is called until it, or the one it hands over to, finds
-    /// nothing to do.
+    /// INVARIANT: `is_driven` is true from before this call until this driver or a successor finds no work.
     pub(super) fn drive(self: Arc<Self>, mut begun: Option<Begun>, pace: Pace) {
         loop {
             let is_begun = begun.is_some();
@@ -120,7 +121,7 @@ impl Queue {
                 None => {}
                 Some(work) if !is_begun && pace.is_over() => return self.hand_over(Some(work)),
                 Some(Begun::WriteLock(grant)) => {
-                    // If the stream does not wait any more, the turn comes back and is dropped here.
+                    // If the stream has stopped waiting, `send` returns the guard, which releases the lock.
                     drop(grant.send(WriteLockGuard {
                         queue: Arc::clone(&self),
                         term: self.group.serving_term().unwrap_or(0),
@@ -133,13 +134,13 @@ impl Queue {
                 }) => {
                     let run = || self.run(request, key, generation, pace);
                     match catch_unwind(AssertUnwindSafe(run)) {
-                        // It keeps the turn.
+                        // The unfinished request keeps the write lock.
                         Ok(Some(unfinished)) => return self.hand_over(Some(unfinished)),
                         Ok(None) => {}
                         Err(_) => self.panicked(),
                     }
                     self.state.lock().is_write_locked = false;
-                    // This thread may give way to all others by now, and the commit's deadline runs.
+                    // The watchdog may have lowered this thread's priority, and the commit has a deadline.
                     if matches!(pace, Pace::Blocking(_)) && pace.is_over() {
                         return self.hand_over(None);
                     }
@@ -148,18 +149,18 @@ impl Queue {
         }
     }
 
-    /// An SQL thread goes on.
+    /// Continues driving on an SQL thread.
     fn hand_over(self: Arc<Self>, begun: Option<Begun>) {
         let queue = Arc::clone(&self);
-        // The lane takes any number, and is blocked only within a request's run: there is at most one driver.
-        // Tested by `a_stuck_write_is_undone_and_its_queue_goes_on`.
+        // This cannot fail. The lane is unbounded, and it is blocked only while its single driver runs a
+        // request. Tested by `a_stuck_write_is_undone_and_its_queue_goes_on`.
         let _ = self.threads.submit(&self.lane, move || {
             let until = Instant::now() + TIME_SLICE;
             queue.drive(begun, Pace::Blocking(until));
         });
     }
 
-    /// What the next one does who gets the turn, which is then taken.
+    /// Takes the next job and grants it the write lock, if a job may start now.
     fn next_work(&self, state: &mut State) -> Option<Begun> {
         if state.is_write_locked || state.head.failed.is_some() {
             return None;
@@ -181,8 +182,8 @@ impl Queue {
         })
     }
 
-    /// A request panicked in the middle: what it did so far must not be committed without the rest, and the
-    /// turn must not be lost with it. Its client hears that the outcome is not known.
+    /// Cleans up after a request panicked. Its partial work must not be committed, and the write lock must
+    /// not be lost. Its client is told that the outcome is unknown.
     fn panicked(&self) {
         tracing::error!(database = %self.database.id, "a request panicked on the writer");
         *self.writer.lock() = None;

@@ -1,5 +1,5 @@
-//! From a flight to its Raft entry: pages as differences or images, checksums, the chain hash, and parts for what is too large.
-//! Runs outside of the queue's lock.
+//! Builds the Raft entry for a [`ProposalDraft`]: pages as deltas or full images, checksums, the chain hash,
+//! and chunks if the commit is too large for one entry. This runs outside the queue's lock.
 
 use super::Queue;
 use super::propose::ProposalDraft;
@@ -12,7 +12,7 @@ use orion_storage::overlay::CHAIN_MAX;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
-/// What to propose.
+/// The payload of a proposal.
 pub(super) struct Load {
     pub(super) parts: Vec<Part>,
     pub(super) commit: Commit,
@@ -20,7 +20,7 @@ pub(super) struct Load {
 }
 
 impl Queue {
-    /// Makes the entry of a flight.
+    /// Builds the entry for a draft.
     pub(super) fn load(&self, ProposalDraft { proposed, below, .. }: &ProposalDraft) -> Load {
         let layer = &proposed.layer;
         let mut pages = Vec::with_capacity(layer.images.len());
@@ -57,7 +57,8 @@ impl Queue {
         }
     }
 
-    /// A difference where it is shorter, and where what was before is at hand.
+    /// Encodes a page, and returns the length of its delta chain. A delta is used if it is short and the
+    /// previous image is in memory.
     fn content(&self, below: &Below, no: PageNo, image: &Image) -> (PageContent, u8) {
         let whole = || (PageContent::Image(image.clone()), 0);
         let Some((before, depth)) = below.prior(no, image.len(), &self.group.pages) else {
@@ -72,7 +73,7 @@ impl Queue {
         }
     }
 
-    /// Moves the pages of a commit that is too large for one entry into parts.
+    /// Moves the pages into chunks if the commit is too large for one entry.
     fn split(&self, body: &mut CommitBody) -> Vec<Part> {
         let size = |page: &PageChange| page.content.as_ref().map_or(0, PageContent::len) as u64 + PAGE_HEAD;
         if body.pages.iter().map(size).sum::<u64>() <= self.options.entry_bytes {

@@ -1,11 +1,14 @@
-//! An entry waits for the end of its event loop's round.
+//! The group-commit window: a proposal waits until its event loop has run the other ready tasks.
 //!
-//! A busy loop has many requests ready at once, and comes to their answers only when it has run them all. Writes that are proposed one by one
-//! meanwhile are hardly answered sooner, and each pays for an entry, which on three nodes costs ten times its SQL. So the first write of an entry
-//! keeps it open until the loop has run what else is ready. There is no timer: on a loop with nothing else to do that is at once.
+//! A busy event loop has many requests ready at once, and sends their replies only after it has run them all.
+//! Proposing each write separately would hardly speed up its reply, and on three nodes an entry costs ten
+//! times as much as the SQL. So the first write of an entry opens a [`GroupCommitWindow`], which closes when
+//! the loop has finished its current round of tasks. There is no timer: on an idle loop it closes at once.
 //!
-//! INVARIANT: an entry is held only by a task that lets it go, also if it never runs. Tested by `a_loop_that_ends_leaves_no_entry_waiting`.
-//! LIMIT: a round that lasts longer than `merge_time` holds it only until the next write comes, or an entry lands.
+//! INVARIANT: the task that owns a window always closes it, even if the task never runs. Tested by
+//! `a_loop_that_ends_leaves_no_entry_waiting`.
+//! LIMIT: if a round lasts longer than `merge_time`, the window holds the entry only until the next write
+//! arrives or a proposal completes.
 
 use super::propose::LIGHT;
 use super::{Queue, State};
@@ -13,27 +16,30 @@ use orion_core::contention;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// So many share the cost of an entry well enough; its disk may as well work while the loop does.
+/// This many requests amortize the cost of an entry. Beyond it, the disk should work in parallel with the
+/// loop.
 const REQUESTS_ENOUGH: usize = 32;
 
-/// While there is one, the queue's next entry waits for more.
+/// While this guard exists, the queue's next entry waits for more writes.
 struct GroupCommitWindow(Arc<Queue>);
 
 impl State {
-    /// Whether what is merged waits for the end of a round. Not what is large: the loop would have to make its entry.
+    /// Whether the window holds back the pending batch. A large batch is not held, because the event loop
+    /// would then have to build its entry.
     pub(super) fn is_held(&self) -> bool {
         self.is_window_open
             && self.head.pending_requests < REQUESTS_ENOUGH
             && self.head.pending_bytes <= LIGHT
     }
 
-    /// A request of this loop joins the line. True if an entry waits from now on: [`Queue::close_window_after_round`] must follow.
+    /// Called when a request is queued. Returns true if a window was opened, in which case the caller must
+    /// call [`Queue::close_window_after_round`].
     pub(super) fn open_group_commit_window(&mut self, merge_time: Duration) -> bool {
         if contention::is_uncontended() {
             return false;
         }
         let now = Instant::now();
-        // Where writes are rare no other will come, and waiting costs a task and a system call.
+        // If writes are rare, no second one will arrive, and a window costs a task and a system call.
         let is_busy = self
             .last_write
             .replace(now)
@@ -45,11 +51,12 @@ impl State {
 }
 
 impl Queue {
-    /// Not under the lock: a loop that has ended drops the task at once.
+    /// Spawns the task that closes the window. The caller must not hold the queue's lock, because a runtime
+    /// that has shut down drops the task immediately.
     pub(super) fn close_window_after_round(self: &Arc<Self>) {
         let window = GroupCommitWindow(Arc::clone(self));
         tokio::spawn(async move {
-            // Goes on when the runtime has run what was ready.
+            // Resumes after the runtime has run the tasks that were ready.
             tokio::task::yield_now().await;
             drop(window);
         });

@@ -1,5 +1,5 @@
-//! Idempotency keys in the commit queue: looked for before a request runs, and recorded in the entry that has its commits.
-//! The records' format is in `database/idempotency.rs`.
+//! Idempotency keys in the commit queue. A [`Key`] is looked up before its request runs, and is recorded in
+//! the same entry as the request's commits. `database/idempotency.rs` defines the record format.
 
 use super::Queue;
 use crate::database::idempotency;
@@ -16,21 +16,23 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-/// The key of a request that joins the line.
+/// The idempotency key of a queued request.
 pub(in crate::database) struct Key {
     asked: IdempotencyKey,
-    /// What its record is kept under.
+    /// The key under which its record is stored.
     record: Bytes,
-    /// What the base had under it, and at which checkpoint.
+    /// The result of the lookup in the base, and the checkpoint that was read.
     stored: Option<(Checkpoint, Option<Bytes>)>,
 }
 
 impl Queue {
-    /// Asks the base before the request waits for the turn: with it, every other writer of the database would wait for the object store too.
+    /// Looks the key up in the base before the request is queued. Under the write lock, the lookup would make
+    /// all other writers of the database wait for the object store.
     ///
-    /// LIMIT: as long as a read of a page may take. Those who wait here are in no line: the limits of connections and bodies bound them.
-    /// LIMIT: a large reply is not kept meanwhile, since nothing would count it: it is read again, with the turn. Tested by
-    /// `no_large_reply_waits_in_line`.
+    /// LIMIT: this can take as long as a page read. Requests that wait here are in no queue, so only the
+    /// limits on connections and bodies bound their number.
+    /// LIMIT: a large stored reply is not kept while the request waits, because no memory limit would count
+    /// it. It is read again under the write lock. Tested by `no_large_reply_waits_in_line`.
     pub(in crate::database) async fn look_up(&self, key: &IdempotencyKey) -> Result<Box<Key>, Error> {
         let (record, asked) = (idempotency::record_key(key), key.clone());
         let (in_memory, snapshot) = self.in_memory(&record);
@@ -47,11 +49,12 @@ impl Queue {
         }))
     }
 
-    /// What an earlier request with this key left, for one that has no room to join the line.
+    /// Returns the recorded result for `key`, for a request that cannot be queued for lack of capacity.
     ///
-    /// INVARIANT: who repeats a write is not told that nothing was applied, where it was or is on its way through Raft. Tested by `a_reply_is_replayed_without_room`
-    /// and `without_room_the_outcome_of_a_key_on_its_way_is_unknown`.
-    /// LIMIT: a twin that still waits in line or runs has no record yet.
+    /// INVARIANT: a retry is not told that nothing was applied if the original write is applied or in flight.
+    /// Tested by `a_reply_is_replayed_without_room` and
+    /// `without_room_the_outcome_of_a_key_on_its_way_is_unknown`.
+    /// LIMIT: an original request that is still queued or running has no record yet.
     pub(in crate::database) async fn replay(&self, key: &IdempotencyKey) -> Result<Option<Recorded>, Error> {
         let record = idempotency::record_key(key);
         let (in_memory, snapshot) = self.in_memory(&record);
@@ -69,7 +72,8 @@ impl Queue {
         self.recall(key, stored)
     }
 
-    /// What the base of this version has under a key, and its checkpoint; None where there is no base yet.
+    /// Reads a record from the snapshot's base, and returns it with the checkpoint. Returns `None` if there
+    /// is no base yet.
     async fn in_base(
         &self,
         snapshot: Arc<Snapshot>,
@@ -79,7 +83,7 @@ impl Queue {
             return Ok(None);
         };
         let counted = snapshot.expiries.clone();
-        // It is not held while the object store is asked.
+        // Do not keep the snapshot in memory while waiting for the object store.
         drop(snapshot);
         let read = self
             .group
@@ -89,7 +93,8 @@ impl Queue {
         Ok(Some((checkpoint, value)))
     }
 
-    /// A record that is on its way or in the overlay, empty if it was deleted; and the version whose base has it otherwise.
+    /// Looks for a record in the head and the overlay. A deleted record is empty. Also returns the snapshot
+    /// whose base must be searched if nothing was found.
     fn in_memory(&self, record: &[u8]) -> (Option<Bytes>, Arc<Snapshot>) {
         let state = self.state.lock();
         let snapshot = self.database.published.load_full();
@@ -97,7 +102,7 @@ impl Queue {
         (state.head.record(record).or_else(in_overlay), snapshot)
     }
 
-    /// What an earlier request with this key left; None for a new key that there is room for.
+    /// Returns the recorded result for `key`, or `None` for a new key that is within the limit on keys.
     pub(super) fn admit_key(&self, key: &Key) -> Result<Option<Recorded>, Error> {
         let recorded = self.recorded(key)?;
         if recorded.is_none() {
@@ -106,10 +111,11 @@ impl Queue {
         Ok(recorded)
     }
 
-    /// What was kept under the key: on its way, in the overlay or in the base.
+    /// Looks for the key's record in the head, the overlay and the base.
     ///
-    /// INVARIANT: what the base said counts only as long as its checkpoint is the newest: a record may have gone from the overlay into the
-    /// next. Tested by `a_key_that_reaches_the_base_while_its_twin_waits_is_found`.
+    /// INVARIANT: an earlier lookup in the base is valid only while its checkpoint is the newest, because a
+    /// record may have moved from the overlay into a later checkpoint. Tested by
+    /// `a_key_that_reaches_the_base_while_its_twin_waits_is_found`.
     fn recorded(&self, key: &Key) -> Result<Option<Recorded>, Error> {
         let (in_memory, snapshot) = self.in_memory(&key.record);
         let lacks = |at: &Arc<Checkpoint>| self.group.pages.stored_keys.lacks(at, &key.record);
@@ -125,7 +131,7 @@ impl Queue {
         self.recall(&key.asked, stored)
     }
 
-    /// What the record that is `stored` under a key says to this request. Counts replays and conflicts.
+    /// Compares the `stored` record with this request. Counts replays and conflicts.
     fn recall(&self, key: &IdempotencyKey, stored: Option<Bytes>) -> Result<Option<Recorded>, Error> {
         let Some(value) = stored.filter(|value| !value.is_empty()) else {
             return Ok(None);
@@ -140,8 +146,8 @@ impl Queue {
         recalled
     }
 
-    /// INVARIANT: what is refused is a new key, and never is a key dropped early to make room
-    /// (`keys_beyond_the_limit_are_refused_until_the_time_of_others_is_over`).
+    /// INVARIANT: at the limit, new keys are rejected. An existing key is never evicted early. Tested by
+    /// `keys_beyond_the_limit_are_refused_until_the_time_of_others_is_over`.
     fn check_key_capacity(&self) -> Result<(), Error> {
         let state = self.state.lock();
         let published = self.database.published.load();
@@ -155,11 +161,11 @@ impl Queue {
         Err(Error::new(Code::Quota, message))
     }
 
-    /// A step without pages, where a request that wrote has made none: it set a value to what it was, or found no row.
+    /// Adds an empty commit for a write that changed no page, for example because it matched no row.
     ///
-    /// INVARIANT: its key is kept too. A twin that comes late would overwrite what others have written since. Tested by
-    /// `a_write_that_changes_no_page_is_not_done_again`.
-    /// LIMIT: not in a database without pages, which has no page size yet.
+    /// INVARIANT: the key of such a write is recorded too. Otherwise a late retry could overwrite what other
+    /// clients have written since. Tested by `a_write_that_changes_no_page_is_not_done_again`.
+    /// LIMIT: this does not work in a database without pages, which has no page size yet.
     pub(super) fn add_commit_for_record(&self, commit_count_before: u64) {
         let state = &mut *self.state.lock();
         let extent = state.head.extent();
@@ -176,12 +182,12 @@ impl Queue {
         }
     }
 
-    /// Keeps the reply with the request's commits, if it committed anything.
+    /// Records the reply together with the request's commits, if it made any.
     pub(super) fn record(&self, key: &Key, commit_count_before: u64, request: &dyn Erased) -> Recorded {
         if self.state.lock().head.commit_count == commit_count_before {
             return Recorded::Nothing;
         }
-        // Not under the lock, for which Raft waits: the reply may be large.
+        // Encode the reply outside the lock: it may be large, and Raft waits for the lock.
         let (record, recorded) =
             idempotency::remember(&key.asked, request.record(), self.options.keys_kept_for);
         self.state.lock().head.remember(record);

@@ -1,17 +1,24 @@
-//! The commit queue of one database: requests in, merged entries out, answers when they are applied.
+//! The commit queue of one database. A Raft entry costs far more than a short write, so the [`Queue`] runs
+//! writes one at a time, merges their commits into shared entries, and replies when those are applied.
 //!
 //! # Flow
-//! 1. A request that writes is queued (here). If nobody drives the queue, the request's own thread does for at most [`INLINE_TIME_MAX`],
-//!    since a hand-over to another thread costs more than a short statement; an SQL thread goes on with what is left.
-//! 2. The `driver` gives the writer's turn to one job after the other. A request runs on the shared `writer` connection, as SQLite
-//!    transactions of its own, unless its idempotency key is known (`keys`); a stream runs on its own connection.
-//! 3. Each SQLite commit is one of the `steps` on top of the head. Only the holder of the turn sees it.
-//! 4. Whenever fewer than `flights_max` entries are in the air, and no request waits or enough are merged, all steps so far
-//!    are proposed (`takeoff`) as one `entry`. Without peers one joins another in the air only if enough are merged. A small one waits for what else its
-//!    event loop has ready (`boarding`).
-//! 5. Raft reports the outcome (`landing`): those who waited for the entry are answered, the next one takes off, and the queue is driven on.
+//! 1. A write request is queued. If no driver runs, the request's own thread drives the queue for at most
+//!    [`INLINE_TIME_MAX`], because a thread switch costs more than a short statement. An SQL thread continues
+//!    with the remaining work.
+//! 2. The `driver` grants the write lock to one job at a time. A request runs its own SQLite transactions on
+//!    the shared `writer` connection, unless its idempotency key is already recorded (`keys`). A stream runs
+//!    on its own connection.
+//! 3. Each SQLite commit joins the head's pending batch (`pending_commits`). Only the holder of the write
+//!    lock sees it.
+//! 4. The batch is proposed (`propose`) as one `entry` when fewer than `flights_max` proposals are in flight,
+//!    and either no request waits or the batch is large enough. Without peers, a second concurrent proposal
+//!    always needs a large enough batch. A small batch also waits for the other ready tasks of its event loop
+//!    (`group_commit`).
+//! 5. Raft reports the outcome (`completion`). The waiting clients get their replies, the next batch is
+//!    proposed, and the driver continues.
 //!
-//! LIMIT: requests that wait for the turn, and for their entry; bytes of an entry, beyond which it goes in parts; entries in the air.
+//! LIMIT: the number of requests that wait for the write lock or for their entry, the size of an entry (a
+//! larger commit is chunked), and the number of proposals in flight.
 
 mod completion;
 mod driver;
@@ -47,13 +54,13 @@ use writer::Writer;
 
 pub(super) use completion::{disk_full, not_proposed, outcome_to_result};
 
-/// The queue, shared by its requests, its driver and Raft's callbacks.
+/// The commit queue, shared by its requests, its driver and Raft's callbacks.
 pub(super) struct Queue {
-    /// What the connections to this database share.
+    /// The quotas that all connections to this database share.
     pub(super) quotas: Quotas,
     pub(super) database: Arc<group::Database>,
     pub(super) group: Arc<Group>,
-    /// All of the node, which its overlays share room with.
+    /// All groups of the node. Their overlays share one memory limit.
     pub(super) groups: Arc<Groups>,
     pub(super) options: Arc<Options>,
     pub(super) counters: Arc<Counters>,
@@ -62,12 +69,12 @@ pub(super) struct Queue {
     pub(super) threads: Arc<SqlThreads>,
     lane: Arc<Lane>,
     state: Mutex<State>,
-    /// The shared writer's connection; only the driver has it.
+    /// The shared writer connection. Only the driver uses it.
     writer: Mutex<Option<Writer>>,
     transactions: AtomicU64,
-    /// Parts of large transactions that were applied.
+    /// The number of chunks that have been applied.
     pub(super) parts_arrived: AtomicU64,
-    /// How many moves want the transaction that holds the write lock to be rolled back.
+    /// The number of moves that are waiting to roll back the transaction that holds the write lock.
     evictions: watch::Sender<usize>,
 }
 
@@ -84,17 +91,19 @@ struct State {
     head: Head,
     jobs: WaitQueue<Job>,
     is_write_locked: bool,
-    /// The step on which the request began that an SQL thread runs: until it makes its own, all that is fresh is others'.
+    /// The head's commit count when the current request started on an SQL thread. While the count is
+    /// unchanged, the pending batch has only commits of other requests.
     runs_on: Option<u64>,
     commits: Option<Commits>,
-    /// A driver runs or is about to.
+    /// A driver is running or has been scheduled.
     is_driven: bool,
     first_pending: Option<Instant>,
-    /// The round of the event loop on which the first of what is fresh ran is not over.
+    /// A group-commit window is open.
     is_window_open: bool,
-    /// When a loop that serves others too last brought a request.
+    /// When the last request arrived from a contended event loop.
     last_write: Option<Instant>,
-    /// What is in the air goes in parts, and alone: nothing is proposed until it has landed. This makes members drop them if it fails.
+    /// Set while a chunked commit is in flight. Nothing else is proposed until it completes. If it fails, the
+    /// value is proposed so that the members drop its chunks.
     in_parts: Option<Abandonment>,
 }
 
@@ -110,13 +119,13 @@ impl State {
     }
 }
 
-/// What the present unit has committed.
+/// The commits of the current unit.
 #[derive(Clone, Copy)]
 struct Commits {
-    /// Versions that the first and the newest of them will be part of.
+    /// The versions that will contain its first and its newest commit.
     first: Version,
     newest: Version,
-    /// Of the pages that they added to entries.
+    /// The bytes of pages that the commits added to entries.
     bytes: u64,
 }
 
@@ -128,12 +137,12 @@ enum Job {
     WriteLock(oneshot::Sender<WriteLockGuard>),
 }
 
-/// The writer's turn, held by a stream; given back when dropped.
+/// The write lock, held by a stream. Dropping the guard releases it.
 ///
-/// INVARIANT: while it is taken nothing is discarded.
+/// INVARIANT: the head discards nothing while the lock is held.
 pub(super) struct WriteLockGuard {
     queue: Arc<Queue>,
-    /// In which this node led when it gave the turn; 0 if it did not.
+    /// The Raft term in which the lock was granted, or 0 if this node was not the leader.
     pub(super) term: u64,
 }
 
@@ -144,7 +153,7 @@ impl Drop for WriteLockGuard {
     }
 }
 
-/// Kept by a stream that waits for the turn: dropped, it leaves the line.
+/// Held by a stream that waits for the write lock. Dropping it removes the stream from the wait queue.
 struct Waits<'a> {
     queue: &'a Queue,
     place: u64,
@@ -156,12 +165,12 @@ impl Drop for Waits<'_> {
     }
 }
 
-/// Who has the turn.
+/// The kind of job that holds the write lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Holder {
-    /// A request of the queue: nothing that it did is proposed until it ends.
+    /// A queued request. None of its commits is proposed until it ends.
     Request,
-    /// A stream: each of its commits may be proposed at once.
+    /// A stream. Each of its commits may be proposed immediately.
     Stream,
 }
 
@@ -204,7 +213,7 @@ impl Queue {
         })
     }
 
-    /// Queues a request that writes. Answers its place in the line.
+    /// Queues a write request. Returns its place in the wait queue.
     pub(super) fn push(
         self: &Arc<Self>,
         request: Box<dyn Erased>,
@@ -215,14 +224,14 @@ impl Queue {
         Ok(place)
     }
 
-    /// Queues a request that writes, and if nobody drives the queue, drives it here and now as long as that is brief.
+    /// Like [`Self::push`], but drives the queue inline if no driver runs.
     pub(super) fn push_inline(self: &Arc<Self>, request: Box<dyn Erased>) -> Result<u64, Error> {
         let place = self.enqueue(Job::Request { request, key: None })?;
         self.drive_inline();
         Ok(place)
     }
 
-    /// Waits for the writer's turn.
+    /// Waits for the write lock.
     pub(super) async fn acquire_write_lock(self: &Arc<Self>) -> Result<WriteLockGuard, Error> {
         let (sender, receiver) = oneshot::channel();
         let place = self.enqueue(Job::WriteLock(sender))?;
@@ -242,9 +251,9 @@ impl Queue {
         drop(self.evictions.subscribe().wait_for(|count| *count > 0).await);
     }
 
-    /// Nobody waits any more for what has this place, if it is still there.
+    /// Removes the job at `place` from the wait queue, if it is still there.
     pub(super) fn leave(&self, place: u64) {
-        // What it holds is let go outside of the lock.
+        // Drop the job outside the lock.
         let job = self.state.lock().jobs.leave(place);
         drop(job);
     }
@@ -269,78 +278,79 @@ impl Queue {
         Ok(place)
     }
 
-    /// Who counts what runs on the database's connections.
+    /// Returns an observer that collects statement statistics for this database.
     pub(super) fn observer(&self) -> Observer {
         Observer::new(Arc::clone(&self.counters.statements), self.database.id)
     }
 
-    /// How long the statements of one request may take.
+    /// The time limit for the statements of one request.
     pub(super) fn statement_time(&self) -> Duration {
         self.options
             .sql_limits(&self.database.limits.load())
             .statement_time
     }
 
-    /// Parts of large transactions that were applied: as long as there come more, their commit goes on.
+    /// The number of chunks that have been applied. While it grows, a chunked commit is making progress.
     pub(super) fn parts_arrived(&self) -> u64 {
         self.parts_arrived.load(Ordering::Relaxed)
     }
 
-    /// True while the overlay, or those of all databases together, are at their limit, or cannot become smaller.
+    /// Whether this database's overlay or the sum of all overlays is at its limit, or the overlay cannot
+    /// shrink.
     ///
-    /// LIMIT: what is on its way through Raft comes on top: two transactions of a database at most, if they are large, and what
-    /// `unpublished` lets all of them have.
+    /// LIMIT: commits in flight come on top of the limit. That is at most two large transactions per
+    /// database, within the node-wide limit of `unpublished`.
     pub(super) fn is_overlay_full(&self) -> bool {
         let most = self.options.overlay_node_bytes;
         self.is_own_overlay_full() || self.groups.overlay_bytes_before(most) >= most
     }
 
-    /// The same of its own alone.
+    /// Like [`Self::is_overlay_full`], but ignores the node-wide limit.
     pub(super) fn is_own_overlay_full(&self) -> bool {
         self.database.is_corrupt.load(Ordering::Relaxed)
             || self.database.published.load().overlay_bytes >= self.options.overlay_bytes
     }
 
-    /// Whether the unit that has the turn has committed anything.
+    /// Whether the unit that holds the write lock has committed anything.
     pub(super) fn has_commits(&self) -> bool {
         self.state.lock().commits.is_some()
     }
 
-    /// Discards so far.
+    /// See [`Head::generation`].
     pub(super) fn generation(&self) -> u64 {
         self.state.lock().head.generation
     }
 
-    /// True while nothing is queued, in the air or held.
+    /// Whether nothing is queued, pending or in flight, and the write lock is free.
     pub(super) fn is_idle(&self) -> bool {
         self.state.lock().is_idle()
     }
 
-    /// Bytes of pages that are in no entry yet.
+    /// The size of the pending batch.
     #[cfg(test)]
     pub(super) fn pending_bytes(&self) -> u64 {
         self.state.lock().head.pending_bytes
     }
 
-    /// The number of the last transaction that went in parts.
+    /// The transaction number of the last chunked commit.
     #[cfg(test)]
     pub(super) fn last_in_parts(&self) -> u64 {
         self.transactions.load(Ordering::Relaxed) - 1
     }
 
-    /// Requests that are in no entry yet.
+    /// The number of requests in the pending batch.
     #[cfg(test)]
     pub(super) fn pending_requests(&self) -> usize {
         self.state.lock().head.pending_requests
     }
 
-    /// Whether a driver runs or is about to.
+    /// Whether a driver is running or has been scheduled.
     #[cfg(test)]
     pub(super) fn is_driven(&self) -> bool {
         self.state.lock().is_driven
     }
 
-    /// Requests and streams that wait for the turn.
+    /// The number of requests and streams that wait for the write lock.
     #[cfg(test)]
     pub(super) fn waiting(&self) -> usize {
         self.state.lock().jobs.len()

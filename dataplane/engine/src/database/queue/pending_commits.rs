@@ -1,7 +1,8 @@
-//! What the holder of the turn does to the head: see it, put a commit on top of it, take that back. Called by the VFS, through `backend`.
+//! Operations of the write lock's holder on the [`Head`]: read it, add a commit, and undo commits. The VFS
+//! calls them through `backend`.
 //!
-//! INVARIANT: nothing is proposed on top of what another leader wrote that was made without knowing of it. Tested by
-//! `a_transaction_that_another_leader_has_overtaken_cannot_commit`.
+//! INVARIANT: a commit is never proposed on top of another leader's write that its transaction did not see.
+//! Tested by `a_transaction_that_another_leader_has_overtaken_cannot_commit`.
 
 use super::completion::not_applied;
 use super::{Commits, Queue};
@@ -14,7 +15,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 impl Queue {
-    /// The head, for a transaction that begins with the turn. None if nothing is left of a dropped database.
+    /// Returns a view of the head for a transaction that starts under the write lock. Returns `None` if the
+    /// database was dropped and its pages are gone.
     pub(in crate::database) fn head_view(&self, read_mode: ReadMode) -> Option<(HeadView, Began)> {
         let state = &mut *self.state.lock();
         let head = &mut state.head;
@@ -32,8 +34,8 @@ impl Queue {
         (head.view(&self.group.pages, read_mode), began)
     }
 
-    /// Takes over what is published. Not the nothing of a dropped database: what still runs is to hear of the drop at its commit, and not that
-    /// its tables are missing.
+    /// Moves the head to the published snapshot. The empty snapshot of a dropped database is skipped, so that
+    /// a running request learns of the drop when it commits instead of finding its tables missing.
     pub(super) fn rebase(&self, head: &mut Head) {
         let published = self.database.published.load_full();
         if published.version < head.base.version {
@@ -46,8 +48,9 @@ impl Queue {
         }
     }
 
-    /// Lets go of what has landed and of a version that is replaced. Else a database that nobody writes to any more would keep its last
-    /// transaction, and an overlay that is in the object store, in memory that no limit counts. Tested by `a_resting_database_lets_go_of_its_overlay`.
+    /// Releases completed proposals and the superseded snapshot. Otherwise an idle database would keep its
+    /// last transaction and an already materialized overlay in memory that no limit counts. Tested by
+    /// `a_resting_database_lets_go_of_its_overlay`.
     pub(in crate::database) fn catch_up(&self) {
         let mut state = self.state.lock();
         let before = (Arc::clone(&state.head.base), state.head.shared_in_flight());
@@ -55,12 +58,13 @@ impl Queue {
             true => self.rebase(&mut state.head),
             false => state.head.discard(self.database.published.load_full()),
         }
-        // Not under the lock: it may be hundreds of megabytes.
+        // Free the old layers outside the lock, because they may hold hundreds of megabytes.
         drop(state);
         drop(before);
     }
 
-    /// Whether what began at `began` may write: nothing came after it.
+    /// Checks that a transaction that started at `began` may write, which requires that nothing was committed
+    /// since.
     pub(in crate::database) fn check_newest(&self, began: Began) -> Result<(), Refusal> {
         self.check(&mut self.state.lock().head, began)
     }
@@ -82,7 +86,7 @@ impl Queue {
         }
     }
 
-    /// Takes what a transaction changed.
+    /// Adds a transaction's changes to the pending batch.
     pub(in crate::database) fn add_commit(
         &self,
         began: Began,
@@ -91,20 +95,20 @@ impl Queue {
     ) -> Result<(HeadView, Began), Refusal> {
         let state = &mut *self.state.lock();
         let head = &mut state.head;
-        // Under the same lock as what follows: another leader's commit may be published at any moment.
+        // Check and add under one lock, because another leader's commit may be published at any moment.
         self.check(head, began)?;
         let page_bytes = u64::from(batch.page_size.bytes());
         let bytes = u64::from(batch.page_count) * page_bytes;
         if bytes > self.database_bytes_max() && bytes > head.extent().bytes() {
             return Err(Refusal::Full);
         }
-        // LIMIT: what a request commits is one entry, however many transactions it makes: it has the limit of one. Others'
-        // may be in it already.
+        // LIMIT: all transactions of a request go into one entry, so together they have the size limit of one
+        // transaction. The batch may already hold commits of other requests.
         let most = self
             .transaction_bytes_max()
             .saturating_add(self.options.entry_bytes);
         let pending = head.bytes_with(&batch);
-        // A stream's may be in several, and have that limit together.
+        // The commits of a stream's unit may span several entries. The same limit applies to their sum.
         let own = state.commits.map_or(0, |commits| commits.bytes) + (pending - head.pending_bytes);
         let is_in_several = state
             .commits

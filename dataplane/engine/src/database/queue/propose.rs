@@ -1,9 +1,11 @@
-//! When the steps so far are proposed, and the proposal itself.
+//! Decides when the pending batch is proposed, and proposes it to Raft.
 //!
-//! INVARIANT: entries are proposed in the order of their versions: by who set `is_driven` only, and none while a commit that goes in parts is on
-//! its way ([`ChunkedCommit`]): the parts of the next one would take the place of its own. Nor does it set out while another is in the
-//! air, which would drop its parts if it came late (`group/deferred.rs`). Tested by `a_large_transaction_waits_for_what_is_in_the_air`.
-//! INVARIANT: a request's steps are never in two entries: proposing happens between requests, and before the first step of one.
+//! INVARIANT: entries are proposed in version order. Only the thread that set `is_driven` proposes. Nothing
+//! is proposed during a [`ChunkedCommit`], because the next commit's chunks would replace its chunks. A
+//! chunked commit starts only when no other proposal is in flight, because a delayed one would drop its
+//! chunks (`deferred.rs` in `orion-group`). Tested by `a_large_transaction_waits_for_what_is_in_the_air`.
+//! INVARIANT: the commits of a request never span two entries. A batch is proposed only between requests, or
+//! before the first commit of the running request.
 
 use super::completion::{not_applied, not_proposed, outcome_to_result};
 use super::entry::Load;
@@ -16,22 +18,23 @@ use orion_core::page::{Image, PageNo};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Bytes of pages that Raft's thread makes an entry of: some tens of microseconds' work.
+/// The largest batch, in bytes of pages, whose entry Raft's thread may build. It takes tens of microseconds.
 pub(super) const LIGHT: u64 = 64 << 10;
 
-/// A flight whose entry is not made yet.
+/// A proposal whose entry has not been built yet.
 ///
-/// INVARIANT: entries are made outside of the lock: one of 256 MiB takes a good part of a second, for which everybody who
-/// writes here, and Raft, would wait.
+/// INVARIANT: entries are built outside the queue's lock. An entry of 256 MiB takes a large part of a second,
+/// which would block Raft and all writers of the database.
 pub(super) struct ProposalDraft {
     pub(super) proposed: Arc<InFlightProposal>,
     pub(super) below: Below,
 }
 
 impl Queue {
-    /// Whether nobody gets the turn until something has landed.
+    /// Whether new jobs must wait until a proposal completes.
     ///
-    /// INVARIANT: also writes that add no page come to an end. Tested by `no_more_run_than_may_wait_while_nothing_lands`.
+    /// INVARIANT: the backpressure also applies to writes that add no page. Tested by
+    /// `no_more_run_than_may_wait_while_nothing_lands`.
     pub(super) fn is_full(&self, head: &Head) -> bool {
         head.pending_bytes >= self.options.entry_bytes || head.answers() >= self.options.waiting_max
     }
@@ -56,8 +59,8 @@ impl Queue {
             .iter()
             .filter(|waiting| !waiting.completed)
             .count();
-        // A lone disk syncs one entry after the other: a second one would only wait there, and cost as much as a fuller one. Members' disks
-        // and the ways to them work at the same time.
+        // A single disk syncs entries one after the other, so a second small entry would only wait there and
+        // cost as much as a larger one. With peers, the disks and the network work in parallel.
         let gains_by_haste = in_flight_count == 0 || self.group.has_peers();
         let is_due = (gains_by_haste && !state.is_held() && (state.jobs.is_empty() || state.is_write_locked))
             || state.head.pending_requests >= self.options.merge_requests
@@ -68,7 +71,7 @@ impl Queue {
         if in_flight_count >= self.options.flights_max || !is_due {
             return None;
         }
-        // A stream that holds the turn may be about to add to it; each of its commits is complete in itself.
+        // A stream may still hold the write lock. That is safe, because each of its commits is complete.
         let mut layer = state.head.pending.take()?;
         layer.fill_gap(state.head.extent());
         if in_flight_count > 0 && layer.bytes_max() > self.options.entry_bytes {
@@ -82,10 +85,11 @@ impl Queue {
         Some(ProposalDraft { proposed, below })
     }
 
-    /// A request goes on to run: what others finished before it is proposed as soon as it is due, unless the request has committed
-    /// something itself. Called by the driver's own thread, on which alone `runs_on` is set.
+    /// Called periodically during a long request. Proposes the commits of earlier requests once they are due,
+    /// unless this request has committed too. Only the driver's thread sets `runs_on` and proposes here.
     ///
-    /// LIMIT: nothing is proposed while SQLite waits for the object store, or for one call of a function, nor once the request has committed something.
+    /// LIMIT: nothing is proposed while SQLite waits for the object store or is inside one function call, or
+    /// after the request's first commit.
     pub(in crate::database) fn goes_on(self: &Arc<Self>) {
         let proposal_draft = {
             let state = &mut *self.state.lock();
@@ -102,8 +106,9 @@ impl Queue {
         }
     }
 
-    /// An entry has landed: it is let go, and what was merged meanwhile takes off from this thread, Raft's, if that is quick. The way to an SQL
-    /// thread and back takes longer than making a small entry. What else is to do is left to a driver.
+    /// Called on Raft's thread when a proposal has completed. Releases it and proposes the pending batch
+    /// directly if that is cheap, because a switch to an SQL thread takes longer than building a small entry.
+    /// A driver does all other work.
     pub(super) fn propose_next(self: &Arc<Self>) {
         let proposal_draft = {
             let state = &mut *self.state.lock();

@@ -1,6 +1,6 @@
-//! The connection that all requests of a commit queue share, and one request's run on it. Called by the driver only.
+//! Runs queued requests on the [`Writer`], the connection that they share. Only the driver calls this module.
 //!
-//! INVARIANT: a request is kept or undone as a whole, and a connection that saw what was undone is not used again.
+//! INVARIANT: a request is kept or undone as a whole. A connection that saw undone commits is not reused.
 
 use super::driver::{Begun, Pace};
 use super::{Holder, Key, Queue};
@@ -20,16 +20,16 @@ pub(super) struct Writer {
     connection: Connection,
     backend: Arc<ConnectionBackend>,
     generation: u64,
-    /// Those that it was opened with.
+    /// The limits that the connection was opened with.
     limits: Limits,
     used: Instant,
-    /// It is one of those that the node keeps.
+    /// The connection is within the node's limit on idle writers, so it stays open.
     is_kept: bool,
     _counted: Counted,
 }
 
 impl Writer {
-    /// Runs what is left of a request, and leaves no transaction behind.
+    /// Runs the rest of a request, and rolls back any transaction that it leaves open.
     fn resume(&mut self, request: &mut dyn Erased, pace: Pace) -> Progress {
         let progress = match pace {
             Pace::Blocking(_) => self.backend.spend(|| request.resume(&mut self.connection)),
@@ -44,19 +44,19 @@ impl Writer {
     }
 }
 
-/// What came of running a request.
+/// The result of running a request.
 enum Ran {
-    /// It ran.
+    /// The request has finished.
     Done,
-    /// It was not brief, and did nothing yet.
+    /// The request must restart on an SQL thread. It has committed nothing.
     Unfinished(Box<dyn Erased>),
-    /// What it committed was undone: the writer's connection must not be used again. If it was not brief, it is to
-    /// begin anew.
+    /// The request's commits were undone, so the connection must not be reused. Holds the request if it must
+    /// restart on an SQL thread.
     Undone(Option<Box<dyn Erased>>),
 }
 
 impl Queue {
-    /// Runs one request. Answers what is left of it if it is not brief, which `pace` may demand.
+    /// Runs one request. Returns the job if `pace` is inline and the request needs an SQL thread.
     pub(super) fn run(
         self: &Arc<Self>,
         request: Box<dyn Erased>,
@@ -71,7 +71,7 @@ impl Queue {
         let mut slot = self.writer.lock();
         let limits = **self.database.limits.load();
         let is_outdated = |writer: &Writer| writer.generation != generation || writer.limits != limits;
-        // Opening a connection, and looking for a key, may wait for the object store.
+        // Opening a connection and looking up a key may both wait for the object store.
         let needs_blocking = key.is_some() || slot.as_ref().is_none_or(is_outdated);
         if needs_blocking && matches!(pace, Pace::Inline(_)) {
             return Some(Begun::Request {
@@ -96,7 +96,7 @@ impl Queue {
         writer.used = Instant::now();
         let is_shareable = writer.connection.is_shareable();
         if !is_shareable || matches!(ran, Ran::Undone(_)) || self.is_surplus(writer) {
-            // This may be a thread that serves connections.
+            // This thread may be an event loop.
             orion_core::contention::block_in_place_if(writer.connection.is_slow_to_close(), || *slot = None);
         } else {
             writer
@@ -107,21 +107,22 @@ impl Queue {
             Ran::Done | Ran::Undone(None) => None,
             Ran::Unfinished(request) | Ran::Undone(Some(request)) => Some(Begun::Request {
                 request,
-                // One with a key begins patiently, and so never comes back.
+                // A request with a key never runs inline, so it never restarts.
                 key: None,
                 generation,
             }),
         }
     }
 
-    /// LIMIT: the node keeps `writers_node_max` writers that nobody waits for. Those that it has stay, and not the newest: written in turn,
-    /// each database would else find its own closed. Tested by `writers_beyond_the_nodes_limit_are_not_kept`.
+    /// LIMIT: the node keeps at most `writers_node_max` idle writers. It keeps the oldest ones: if it kept
+    /// the newest, round-robin writes would always find their connection closed. Tested by
+    /// `writers_beyond_the_nodes_limit_are_not_kept`.
     fn is_surplus(&self, writer: &mut Writer) -> bool {
         writer.is_kept |= self.counters.writers.load(Ordering::Relaxed) <= self.options.writers_node_max;
         !writer.is_kept && self.state.lock().jobs.is_empty()
     }
 
-    /// The shared writer's connection, opened if need be, with nothing in its cache that was discarded.
+    /// Returns the shared writer, and opens it if necessary. Its cache holds no discarded pages.
     fn writer<'a>(
         self: &Arc<Self>,
         slot: &'a mut Option<Writer>,
@@ -155,10 +156,10 @@ impl Queue {
             .ok_or_else(|| Error::new(Code::Internal, "no writer"))
     }
 
-    /// Runs one request, as long as `pace` allows.
+    /// Runs one request for as long as `pace` allows.
     ///
-    /// INVARIANT: what was not brief is undone before it begins anew, so that nothing runs twice. Tested by
-    /// `a_write_that_is_not_brief_runs_exactly_once`.
+    /// INVARIANT: an inline attempt is undone before the request restarts, so nothing is applied twice.
+    /// Tested by `a_write_that_is_not_brief_runs_exactly_once`.
     fn run_on(
         self: &Arc<Self>,
         writer: &mut Writer,
@@ -174,7 +175,8 @@ impl Queue {
                 self.reply_when_visible(request, |request, at| request.reply(at, Some(recorded)));
                 return Ran::Done;
             }
-            // INVARIANT: not before the record that it conflicts with is durable. Tested by `a_conflict_waits_for_the_first_request`.
+            // INVARIANT: a conflict is reported only after the conflicting record is durable. Tested by
+            // `a_conflict_waits_for_the_first_request`.
             Err(error) if error.code == Code::IdempotencyConflict => {
                 request.keep();
                 self.reply_when_visible(request, |request, at| request.reply(at.and(Err(error)), None));
@@ -209,7 +211,8 @@ impl Queue {
             request.reply(Err(Error::undone(&error)), None);
             return Ran::Undone(None);
         }
-        // As a whole, so that it can be sent again: under a key its error would else be kept as its reply.
+        // Fail the whole request so that it can be retried. Otherwise the statement's error would be recorded
+        // as the reply for its idempotency key.
         if was_overloaded {
             self.undo(before);
             let message = format!("nothing was done: {OVERLOADED}");
@@ -217,7 +220,7 @@ impl Queue {
             return Ran::Undone(None);
         }
         if !request.keep() {
-            // Its client left. What it committed is in no entry: nobody saw it but this connection.
+            // The client has left. The commits are in no entry yet, and only this connection has seen them.
             self.counters.given_up.fetch_add(1, Ordering::Relaxed);
             self.undo(before);
             return Ran::Undone(None);
@@ -225,13 +228,15 @@ impl Queue {
         if key.is_some() && writer.connection.has_written() {
             self.add_commit_for_record(before.commit_count);
         }
-        // INVARIANT: what was committed under a key stands on the state in which the key was looked for: another leader may have
-        // committed the same since. Tested by `a_key_that_another_leader_used_meanwhile_is_not_used_again`.
+        // INVARIANT: a commit with a key builds on the state in which the key was looked up, because another
+        // leader may have used the same key since. Tested by
+        // `a_key_that_another_leader_used_meanwhile_is_not_used_again`.
         let has_old_key = key.is_some() && {
             let head = &self.state.lock().head;
             head.generation != looked_at && head.commit_count != before.commit_count
         };
-        // INVARIANT: a request that had no transaction open is never told SQLITE_BUSY_SNAPSHOT: it did not choose what it began on. Tested by
+        // INVARIANT: a request without an open transaction never gets SQLITE_BUSY_SNAPSHOT, because it did
+        // not choose its snapshot. Tested by
         // `a_request_that_another_leader_overtakes_is_not_told_that_it_is_busy`.
         if writer.backend.take_overtaken() || has_old_key {
             self.undo(before);
@@ -247,7 +252,7 @@ impl Queue {
         Ran::Done
     }
 
-    /// Calls `reply` when all that the request saw is applied, if its client still waits then.
+    /// Calls `reply` once everything that the request saw is applied, if its client is still waiting.
     fn reply_when_visible(
         &self,
         request: Box<dyn Erased>,
@@ -256,7 +261,7 @@ impl Queue {
         self.answer_when_visible(Holder::Request, lodge(request, reply));
     }
 
-    /// Closes the shared writer's connection if no request ran on it for `time`.
+    /// Closes the shared writer if it has been idle for `time`.
     pub(in crate::database) fn close_writer(&self, time: Duration) {
         if let Some(mut writer) = self.writer.try_lock() {
             writer.take_if(|writer| writer.used.elapsed() >= time);

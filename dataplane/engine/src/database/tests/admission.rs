@@ -1,4 +1,4 @@
-//! Requests that were let in by keys of before.
+//! Tests of requests that were authorized with keys that have since been replaced.
 
 use super::{Setup, until};
 use crate::database::{Admission, ForwardTo, RequestOptions};

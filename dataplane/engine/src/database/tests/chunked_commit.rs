@@ -1,4 +1,4 @@
-//! Transactions that go in parts.
+//! Tests of chunked commits.
 
 use super::{Setup, until};
 use crate::database::chunked_commit::ChunkedCommit;

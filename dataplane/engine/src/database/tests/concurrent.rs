@@ -1,6 +1,6 @@
-//! Transactions of many clients at once are as if one had run after the other: in the order in which they entered themselves
-//! into a journal, stock SQLite answers each statement alike, and ends with the same content. What others read meanwhile was
-//! so at one point of that order.
+//! Tests that concurrent transactions are serializable. Each transaction records itself in a journal.
+//! Replayed in journal order, stock SQLite must return the same results and end with the same content. Every
+//! concurrent read must match one point in that order.
 
 use super::{Setup, run};
 use orion_api::Value;
@@ -20,7 +20,7 @@ const TRANSACTIONS: i64 = 40;
 
 const JOURNAL: &str = "CREATE TABLE journal (at INTEGER PRIMARY KEY AUTOINCREMENT, client, number)";
 
-/// What a reader looks at.
+/// The queries of a reader.
 const QUERIES: [&str; 3] = [
     "SELECT * FROM t0 ORDER BY id",
     "SELECT count(*), sum(n) FROM t1",
@@ -32,7 +32,8 @@ struct Transaction {
     outcomes: Vec<Outcome>,
 }
 
-/// Savepoints, and what ends a transaction half-way, are among them: neither may touch what a neighbour did.
+/// Random scripts, including savepoints and aborted transactions. Neither may affect another request's
+/// writes.
 fn scripts(random: &mut StdRng) -> Vec<String> {
     let mut seed = [0; 32];
     random.fill(&mut seed);
@@ -67,7 +68,7 @@ async fn transact(setup: &Setup, first: &str, inner: impl IntoIterator<Item = St
     }
 }
 
-/// Its requests, by their numbers. Each enters itself into the journal first, whatever becomes of the rest.
+/// Runs one client's numbered requests. Each first records itself in the journal, even if the rest fails.
 async fn write(setup: &Setup, client: i64, mut random: StdRng) -> Vec<((i64, i64), Transaction)> {
     let mut committed = Vec::new();
     for number in 0..TRANSACTIONS {

@@ -1,4 +1,4 @@
-//! Clients that leave, or wait too long, while their request has the writer's turn.
+//! Tests of clients that disconnect or time out while their request holds the write lock.
 
 use super::{Setup, on, run, until};
 use crate::database::{IdempotencyKey, Progress, Recorded, RequestOptions, Work};

@@ -1,4 +1,4 @@
-//! What requests are told when something breaks: the truth, and in time.
+//! Tests that requests get a truthful and timely error when something fails.
 
 use super::{Database, RequestOptions, Setup, on, run};
 use crate::database::{Progress, Work};
@@ -124,7 +124,7 @@ async fn a_panic_on_the_writer_commits_nothing_and_the_next_request_is_served() 
     setup.node.stop().await;
 }
 
-/// Commits a row together with rows of a temporary table, for which there is no room any more.
+/// Commits a row together with rows of a temporary table that exceed the temporary space.
 struct ExceedsTempSpace {
     temp: Arc<Quota>,
     done: usize,

@@ -1,5 +1,5 @@
-//! Random SQLite transactions, as the VFS hands them over, from the writer's head through entries and the
-//! state machine to the published version, against a model of all pages.
+//! Compares random transactions with a model of all pages, on their path from the VFS through the head, the
+//! entries and the state machine to the published version.
 
 use super::super::backend::ConnectionBackend;
 use super::super::queue::Holder;
@@ -68,7 +68,7 @@ async fn what_the_writer_saw_is_what_all_members_have() {
     let mut random = StdRng::seed_from_u64(orion_testkit::seed::seed());
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
-    // Some entries are too large, so that they go in parts.
+    // Some commits exceed this, so that they are chunked.
     options.database.entry_bytes = 4 << 10;
     let node = Node::start(options).await.expect("starts");
     node.create(None, "app", Limits::default(), None)
@@ -102,7 +102,7 @@ async fn what_the_writer_saw_is_what_all_members_have() {
         queue.answer_when_visible(Holder::Stream, Box::new(move |at| drop(sender.send(at))));
         visible.push(applied);
         drop(write_lock);
-        // Often the next ones go on while these are in the air.
+        // The next transactions often start while these are in flight.
         if random.random_bool(0.3) {
             for applied in visible.drain(..) {
                 applied.await.expect("an answer").expect("applied");

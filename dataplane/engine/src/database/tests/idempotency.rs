@@ -1,4 +1,4 @@
-//! Requests with a key: one execution, one answer.
+//! Tests that a request with an idempotency key runs once, and that its retries get the same reply.
 
 use super::{Database, Error, RequestOptions, Setup, until};
 use crate::database::{Finished, IdempotencyKey, Progress, Recorded, Work};
@@ -372,7 +372,8 @@ async fn a_key_that_reaches_the_base_while_its_twin_waits_is_found() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     setup.materialize().await;
-    // In line: the first, a turn that lasts, the twin. The base has told both that it has no such key.
+    // Queued: the original, a long holder of the write lock, and the retry. Neither request found the key in
+    // the base.
     let queue = Arc::clone(&setup.database.queue);
     let before = queue.acquire_write_lock().await.expect("the turn");
     let first = send(&setup);

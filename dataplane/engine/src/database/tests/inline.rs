@@ -1,4 +1,5 @@
-//! Requests that begin where they are, and are not brief: they go on on an SQL thread, and nothing runs twice.
+//! Tests of requests that start inline and are too slow. They restart on an SQL thread, and nothing is
+//! applied twice.
 
 use super::{Setup, run, until};
 use crate::database::inline::TOLERATED;
@@ -29,7 +30,7 @@ async fn a_write_that_is_not_brief_runs_exactly_once() {
     ];
     let mut expected = 0;
     for (unit, rows) in units.iter().zip([1, 3, 3, 1, 2000]) {
-        // The first run reads and finds out that it writes; the second is brief, as far as anybody knows.
+        // The first run starts as a read and turns out to write. The second is expected to be short.
         for _ in 0..3 {
             for result in setup.run(unit).await {
                 result.expect("it runs");

@@ -1,4 +1,4 @@
-//! Limits: typed errors, and nothing half done.
+//! Tests that exceeding a limit returns a typed error and leaves no partial work.
 
 use super::{Setup, on, run};
 use crate::database::counters::Counted;
@@ -434,7 +434,7 @@ async fn a_write_after_a_change_of_limits_may_wait_for_the_object_store() {
     // No page is in memory, but those that connections keep.
     let setup = Setup::start(dir.path(), |options| options.page_cache_bytes = 1).await;
     for statement_ms in [10_000, 20_000, 30_000] {
-        // A text of its own, so that it is tried where the request is.
+        // A new text has no hint, so it is tried inline.
         let insert = format!("INSERT INTO t (v) VALUES ({statement_ms})");
         setup.run(&[&insert]).await[0].as_ref().expect("inserted");
         setup.materialize().await;

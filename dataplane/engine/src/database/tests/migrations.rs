@@ -1,4 +1,4 @@
-//! A schema that changes under readers, the shared writer and the connections of streams: clients see one database.
+//! Tests that readers, the shared writer and streams all see schema changes consistently.
 
 use super::{Setup, on};
 use orion_sqlite::sql::{Error, StatementResult, Value};

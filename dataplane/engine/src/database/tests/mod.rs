@@ -1,4 +1,4 @@
-//! Databases over a whole node: turns, answers, limits and what they say when something fails.
+//! Tests of databases on a whole node: the write lock, replies, limits and errors.
 
 mod admission;
 mod chunked_commit;
@@ -88,7 +88,7 @@ impl Setup {
         .await;
     }
 
-    /// Waits until that many requests and streams wait for the turn.
+    /// Waits until that many requests and streams wait for the write lock.
     async fn until_waiting(&self, many: usize) {
         until("somebody waits for the turn", || {
             self.database.queue.waiting() == many

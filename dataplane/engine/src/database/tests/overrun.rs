@@ -1,4 +1,4 @@
-//! Statements that SQLite does not end.
+//! Tests of statements that SQLite cannot interrupt.
 
 use super::{Setup, on, run, until};
 use crate::database::{Database, Progress, RequestOptions, Work};
@@ -14,13 +14,13 @@ use tokio::task::JoinHandle;
 
 const INSERT: &str = "INSERT INTO t (v) VALUES (1)";
 const COUNT: &str = "SELECT count(*) FROM t";
-/// Too long a value to be brief.
+/// The value is too long for an inline run.
 const ON_A_THREAD: &str = "SELECT length(randomblob(100000))";
 
 /// While this lives, its unit computes on the thread that it names.
 type Hold = Arc<OnceLock<Pid>>;
 
-/// Computes between two scripts, and looks at no clock.
+/// Computes between two scripts, and never checks for a timeout.
 struct Stuck {
     before: Script,
     hold: Weak<OnceLock<Pid>>,
@@ -61,7 +61,7 @@ impl Work for Stuck {
         while self.hold.strong_count() > 0 {
             std::hint::spin_loop();
         }
-        // As a statement does that comes to its end without another look.
+        // This imitates a statement that ends without another check for interrupts.
         connection.clear_interrupt();
         self.after.resume(connection)
     }

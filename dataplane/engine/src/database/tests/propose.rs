@@ -1,4 +1,4 @@
-//! When what is merged is proposed.
+//! Tests of when the pending batch is proposed.
 
 use super::{Setup, run, until};
 use futures::FutureExt;

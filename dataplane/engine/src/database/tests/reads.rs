@@ -1,4 +1,5 @@
-//! Reads on shared connections: of one version, never of an older one than was seen, and without what a first run left.
+//! Tests that reads on shared connections see one version, never go back in time, and keep nothing from an
+//! inline attempt.
 
 use super::{Setup, number};
 use crate::database::{Progress, RequestOptions, Work};
@@ -24,7 +25,7 @@ async fn a_transaction_that_needs_a_page_of_the_base_reads_one_version() {
     let setup = setup.restart(dir.path()).await;
     let near = "SELECT length(v) FROM t WHERE id = 1";
     for id in (100..5000).step_by(100) {
-        // A text of its own, so that it is tried where the request is, and has not the page there.
+        // A new text is tried inline, where the page is not available.
         let far = format!("SELECT length(v) FROM t WHERE id = {id}");
         let results = setup.run(&["BEGIN", near, &far, "COMMIT"]).await;
         assert!(results.iter().all(Result::is_ok), "{results:?}");

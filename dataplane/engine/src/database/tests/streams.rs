@@ -57,9 +57,9 @@ async fn an_idle_transaction_is_rolled_back_and_its_next_request_says_so() {
     .await;
     let stream = setup.stream();
     on(&stream, &["BEGIN IMMEDIATE", INSERT]).await.expect("it runs");
-    // Gets the turn only when the watchdog has taken it from the stream.
+    // This gets the write lock only after the watchdog has taken it from the stream.
     setup.run(&[INSERT]).await[0].as_ref().expect("inserted");
-    // Whoever does not look at the first answer writes nothing by itself either.
+    // A client that ignores the first error must not autocommit its later statements.
     for sql in [INSERT, COUNT, "COMMIT"] {
         let results = on(&stream, &[sql]).await.expect("the stream goes on");
         let error = results[0].as_ref().expect_err("the transaction is gone");
@@ -160,7 +160,7 @@ async fn transactions_that_keep_too_much_of_old_versions_are_rolled_back() {
                 setup.materialize().await;
             }
         }
-        // Beside the newest there is room for three.
+        // The limit allows three versions besides the newest.
         let (old, new) = versions.split_at(2);
         for stream in old.iter().flatten() {
             until("it is rolled back", || stream.is_autocommit()).await;
@@ -341,7 +341,7 @@ async fn a_transaction_gives_up_its_turn_with_the_leader() {
     setup.node.stop().await;
 }
 
-/// Writes a row, and waits before it does, where that is not brief.
+/// Waits and then writes a row. It does not run inline.
 struct WritesLate {
     looked: mpsc::UnboundedSender<()>,
     goes_on: blocking::Receiver<()>,

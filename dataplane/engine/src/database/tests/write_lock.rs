@@ -1,4 +1,4 @@
-//! A stream that waits for the writer's turn behaves like a connection that waits for SQLite's lock.
+//! Tests that a stream that waits for the write lock behaves like a connection that waits for SQLite's lock.
 
 use super::{Setup, on};
 use crate::database::Stream;

@@ -1,4 +1,4 @@
-//! Waking, giving way and stopping, on real threads.
+//! Tests of waking, demoting and stopping real threads.
 
 use super::*;
 use std::sync::atomic::AtomicBool;
@@ -15,7 +15,7 @@ fn nice_value() -> i32 {
     getpriority_process(None).expect("the system says")
 }
 
-/// Begins a task in the lane that runs until what this answers is dropped.
+/// Starts a task in the lane that runs until the returned sender is dropped.
 fn occupy(threads: &SqlThreads, lane: &Arc<Lane>) -> mpsc::Sender<()> {
     let (release, held) = mpsc::channel::<()>();
     let (begun, begins) = mpsc::channel();
@@ -46,7 +46,7 @@ fn until(threads: &SqlThreads, what: &str, holds: impl Fn(&mut State) -> bool) {
     }
 }
 
-/// Until no thread is awake, and the relief thread watches no more closely than this.
+/// Waits until no thread is awake and the watchdog polls no more often than `watch`.
 fn until_all_idle(threads: &SqlThreads, watch: Watch) {
     until(threads, "all rest", |state| {
         state.awake == 0 && state.watch <= watch
@@ -143,7 +143,7 @@ fn a_heavy_task_gives_way_and_its_thread_is_replaced() {
         };
         threads.submit(&hostile, spins).expect("queued");
     }
-    // Each of them begins only when the one before has given way: there is one thread.
+    // There is one thread, so each task starts only after the previous one was demoted.
     let ids: Vec<Pid> = (0..3)
         .map(|_| begins.recv_timeout(DEADLINE).expect("a thread for each"))
         .collect();

@@ -1,6 +1,7 @@
-//! Creating a database: the owner and name chains in the object store decide, and the group's log follows.
+//! Creates a database. The owner and name chains in the object store decide, and the group's log follows.
 //!
-//! CRASH: after the chains and before `Create`, the name is taken by an id that no catalog has: the next create of that name completes it.
+//! CRASH: after the chains and before `Create`, the name belongs to an id that no catalog has. The next
+//! create of that name completes it.
 
 use super::{DatabaseInfo, LifecycleError};
 use crate::node::Hosted;
@@ -83,7 +84,8 @@ impl Hosted {
         {
             created = self.chains.create(&name, &first).await?;
         }
-        // Not with a key: a twin of this request may win the name, and count on the object. Tested by `a_refused_create_leaves_no_object`.
+        // Keep the object if there is a key, because a concurrent retry may win the name and rely on it.
+        // Tested by `a_refused_create_leaves_no_object`.
         if !is_keyed && created.name != NameClaim::Won {
             self.purge_unmade(id).await;
         }
@@ -101,8 +103,9 @@ impl Hosted {
             // Or another one completed it as its own, when only the name was there.
             Claim::AlreadyOurs(_) | Claim::Lost(_) => return Err(LifecycleError::Exists(name)),
         }
-        // INVARIANT: a key gets the database of its own id, or none. The interrupted create has taken effect after all, and its own
-        // repetition finds it. Tested by `a_create_with_a_key_takes_no_database_of_another_key`.
+        // INVARIANT: a key gets the database with its own id, or none. The interrupted create has now taken
+        // effect, and its own retry will find it. Tested by
+        // `a_create_with_a_key_takes_no_database_of_another_key`.
         let is_others = is_keyed && made != id;
         let limits = if is_others { Limits::default() } else { limits };
         let imported = imported.filter(|_| !is_others);
@@ -134,8 +137,8 @@ impl Hosted {
         }
     }
 
-    /// INVARIANT: a member without databases starts on any store (`lineage.rs`). With one it would never start
-    /// there again, nor could it be recovered. Tested by
+    /// INVARIANT: a database is created only on the group's own store. A member without databases starts on
+    /// any store (`lineage.rs`), but with one it could neither restart there nor be recovered. Tested by
     /// `an_empty_group_takes_no_database_on_another_object_store`.
     pub(super) async fn check_store(&self) -> Result<(), LifecycleError> {
         match self.group.catalog.served() == 0 && !self.store_knows_group().await? {
@@ -165,10 +168,12 @@ impl Hosted {
         }
     }
 
-    /// Whether a database of this id was dropped, in one of the node's groups or in another.
+    /// Whether a database with this id was dropped, in any group.
     ///
-    /// INVARIANT: no id comes again on one node, whose cache would give it the pages that it had. Tested by `no_group_of_a_node_takes_an_id_that_another_has_had`.
-    /// LIMIT: of other nodes' groups only the last databases of the name: each costs two requests, and a name that each test run takes has thousands.
+    /// INVARIANT: a node never reuses an id, because its cache would return the old pages. Tested by
+    /// `no_group_of_a_node_takes_an_id_that_another_has_had`.
+    /// LIMIT: for groups on other nodes, only the most recent databases of the name are checked. Each costs
+    /// two requests, and a name that every test run uses has thousands.
     async fn is_spent(
         &self,
         name: &DatabaseName,
@@ -191,7 +196,8 @@ impl Hosted {
         owner.group == self.group.name && owner.incarnation < self.group.incarnation
     }
 
-    /// Whether the object store knows a group of this name and incarnation, and one of this group's members began it.
+    /// Whether the object store has a group of this name and incarnation that one of this group's members
+    /// founded.
     pub async fn store_knows_group(&self) -> Result<bool, LifecycleError> {
         let founder = self
             .chains
@@ -200,8 +206,9 @@ impl Hosted {
         Ok(founder.is_some_and(|founder| self.group.ever_had(founder) != Some(false)))
     }
 
-    /// Ends a database that an earlier incarnation of this group made, and that was lost with it before the archive had it. Its base
-    /// may have pages, and records of keys, of writes that were lost: a new database never begins with them. False if it is none.
+    /// Drops a database that an earlier incarnation created and lost before it was archived. Its base may
+    /// hold pages and idempotency records of lost writes, which a new database must never inherit. Returns
+    /// false if the holder is not such a database.
     async fn bury_lost(
         &self,
         holder: DatabaseId,
@@ -252,7 +259,8 @@ impl Hosted {
         Ok(())
     }
 
-    /// A name that is held by a database that no `Create` followed: it was interrupted. Of two that complete it one gets it.
+    /// Handles a name whose create was interrupted before `Create`. If two requests complete it, one gets the
+    /// database.
     async fn orphan(
         &self,
         holder: DatabaseId,
@@ -265,8 +273,8 @@ impl Hosted {
             return Err(exists());
         }
         if let Some(owner) = self.chains.current(holder).await? {
-            // INVARIANT: not what a later incarnation made, which a forgotten member would write into. Tested by
-            // `a_forgotten_member_takes_no_database_of_the_recovered_group`.
+            // INVARIANT: a member of a superseded incarnation never takes a database of a later one. Tested
+            // by `a_forgotten_member_takes_no_database_of_the_recovered_group`.
             let is_ours = self.is_own(&owner) && owner.cause == Cause::Created && owner.epoch == Epoch(1);
             return if is_ours { Ok(holder) } else { Err(exists()) };
         }

@@ -1,6 +1,8 @@
-//! Dropping a database, and purging its objects later: the group's log decides, and the chains in the object store follow.
+//! Drops a database, and later purges its objects. The group's log decides, and the chains in the object
+//! store follow.
 //!
-//! CRASH: after `Drop` and before the name is free: the next drop or create of that name frees it, or the leader within a minute.
+//! CRASH: after `Drop` and before the name is freed. The next drop or create of that name frees it, or the
+//! leader does within a minute.
 
 use super::{DatabaseInfo, LifecycleError, Meant};
 use crate::node::Hosted;
@@ -20,10 +22,11 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-/// LIMIT: drops that are finished in one turn, the newest first. A new leader does that again for a whole day's, and purges would wait.
+/// LIMIT: the drops that one pass finishes, newest first. A new leader repeats a whole day's drops, which
+/// would otherwise delay purges.
 const FINISHED_PER_PASS_MAX: usize = 1000;
 
-/// After that nobody tries any more to say in the object store that a database is dropped, until it is purged.
+/// After this time, a drop is no longer recorded in the object store until the database is purged.
 const FINISHED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
 /// Databases that are purged at once: each is some seven requests in a row.
@@ -61,14 +64,15 @@ impl Hosted {
         database.tombstone(&self.group.name, self.group.incarnation, Uuid::new_v4())
     }
 
-    /// An error if the database is another group's by now. True if the object store says that it is dropped, or a purge has begun to
-    /// delete what it says.
+    /// Fails if the database now belongs to another group. Returns true if the object store shows it as
+    /// dropped, or a purge has started to delete its owner chain.
     async fn check_owns(&self, database: &group::Database) -> Result<bool, LifecycleError> {
         match self.chains.current(database.id).await? {
             _ if database.is_leaving() => Err(LifecycleError::Moving),
             Some(owner) if owner.is_dropped() => Ok(true),
             Some(owner) if owner.epoch > database.epoch => {
-                // INVARIANT: who finds that its group was recovered acknowledges nothing more. Tested by `a_leader_that_meets_the_recovered_group_serves_no_more`.
+                // INVARIANT: a leader that finds that its group was recovered acknowledges nothing more.
+                // Tested by `a_leader_that_meets_the_recovered_group_serves_no_more`.
                 if owner.group == self.group.name && owner.incarnation > self.group.incarnation {
                     self.group.retire_as_recovered();
                 }
@@ -79,10 +83,11 @@ impl Hosted {
         }
     }
 
-    /// Says in the object store that a database is dropped, and frees its name. May be repeated.
+    /// Records in the object store that a database is dropped, and frees its name. This is idempotent.
     ///
-    /// INVARIANT: only after the log has its `Drop`. Whoever recovers the group believes a tombstone: a database that was served on after a
-    /// drop that failed would be left out. Tested by `a_manifest_is_carried_out_once_whenever_its_server_dies`.
+    /// INVARIANT: this happens only after `Drop` is in the log. Recovery trusts a tombstone, so it would omit
+    /// a database that stayed in service after a failed drop. Tested by
+    /// `a_manifest_is_carried_out_once_whenever_its_server_dies`.
     pub(in crate::node) async fn finish_drop(
         &self,
         database: &group::Database,
@@ -103,8 +108,8 @@ impl Hosted {
         Ok(())
     }
 
-    /// Ends what interrupted drops left, deletes the objects of databases that were dropped long enough ago, and later their tombstones,
-    /// as long as this node leads, until `stop`.
+    /// While this node leads and until `stop`: finishes interrupted drops, purges databases whose retention
+    /// has passed, and later removes their tombstones.
     pub(in crate::node) async fn purge_dropped(self: Arc<Hosted>, stop: CancellationToken) {
         let mut ticks = tokio::time::interval(Duration::from_secs(60));
         // Nobody asks for a tick while another node leads.
@@ -124,7 +129,7 @@ impl Hosted {
         }
     }
 
-    /// One turn. Answers what is `finished` for the next one: the drops that left nothing to be tried again.
+    /// Runs one pass. Returns `finished` for the next pass: the drops that need no retry.
     async fn tidy_dropped(&self, finished: &HashSet<DatabaseId>) -> HashSet<DatabaseId> {
         let (mut due, mut unfinished, mut still_finished) = (Vec::new(), Vec::new(), HashSet::new());
         for (database, at_ms) in self.dropped() {
@@ -167,11 +172,13 @@ impl Hosted {
         self.group.catalog.all().into_iter().filter_map(dropped).collect()
     }
 
+    /// Deletes the objects of a dropped database from the object store.
     pub async fn purge(&self, database: &group::Database) -> Result<(), Box<dyn Error + Send + Sync>> {
-        // INVARIANT: only what is this group's: one that was recovered meanwhile has its objects in the same place.
+        // INVARIANT: only this group's objects are deleted. A recovered incarnation uses the same paths.
         self.finish_drop(database).await?;
         let bases = &self.group.pages.bases;
-        // A materialization may wait for a merge. Tested by `a_purge_ends_the_merge_that_a_materialization_waits_for`.
+        // A materialization may be waiting for a merge. Tested by
+        // `a_purge_ends_the_merge_that_a_materialization_waits_for`.
         drop(
             bases
                 .without_merges(database.id, database.writing_base.lock())

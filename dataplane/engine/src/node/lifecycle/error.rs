@@ -1,4 +1,4 @@
-//! What can go wrong in the life of a database, and the codes for it.
+//! Errors of database lifecycle operations, and their client error codes.
 
 use orion_api::{Code, DatabaseName, GroupName};
 use orion_group::group;
@@ -13,12 +13,12 @@ pub enum LifecycleError {
     /// A database of this name exists.
     #[error("a database named {0} exists")]
     Exists(DatabaseName),
-    /// The key's database was made too late for the archive.
+    /// The idempotency key's database was lost in a recovery, because it had not been archived yet.
     #[error(
         "the database {0} of this idempotency key was made shortly before all disks were lost, and nothing of it was recovered; create it with another key, or delete its object and apply that again"
     )]
     Lost(DatabaseName),
-    /// There is none.
+    /// The database does not exist.
     #[error("there is no database {0}")]
     NotFound(String),
     /// This node is not a member of that group.
@@ -39,10 +39,10 @@ pub enum LifecycleError {
     /// A group cannot be created, for this reason.
     #[error("group \"{0}\" cannot be created: {1}")]
     GroupRefused(GroupName, String),
-    /// It would be more than the group takes.
+    /// The group has reached its limit on databases.
     #[error("the group has {0} databases, as many as `limits.databases` allows: drop one, or raise that")]
     Full(usize),
-    /// The group cannot end.
+    /// The group cannot end while it has databases.
     #[error("the group holds {0} databases: drop them first")]
     Holds(usize),
     /// The group has ended.
@@ -50,7 +50,7 @@ pub enum LifecycleError {
         "the group {0} has ended, and takes no databases: begin another one, with an empty data directory"
     )]
     Ended(GroupName),
-    /// The group lives on without this member.
+    /// The group was recovered without this member.
     #[error("the group {0} was recovered, and this member is of an incarnation that is over")]
     Over(GroupName),
     /// The object store does not know the group.
@@ -61,22 +61,22 @@ pub enum LifecycleError {
     /// What an ended group has in the object store is not deleted yet.
     #[error("not all of the group is deleted yet; ask again: {0}")]
     NotDeleted(String),
-    /// The group writes a format that does not know this.
+    /// The group's format level is too low for the feature.
     #[error(
         "the group writes format level {level}, and {what} needs {needs}: it is raised when all members read it, or by `orion db groups set-format-level`"
     )]
     Format {
-        /// What was wished.
+        /// The requested feature.
         what: &'static str,
-        /// The level that is written.
+        /// The group's current level.
         level: u32,
-        /// The first that knows it.
+        /// The lowest level that supports the feature.
         needs: u32,
     },
-    /// The chains.
+    /// An owner or name chain in the object store could not be read or written.
     #[error("the object store did not go along")]
     Owner(#[from] orion_storage::owner::Error),
-    /// The group.
+    /// The group's log did not accept the change.
     #[error("the group did not go along")]
     Group(#[from] group::Error),
 }

@@ -6,8 +6,8 @@
 //! 3. It writes the pages and makes a checkpoint.
 //! 4. It claims the name and logs `Import`, which adds the database and removes the marker.
 //!
-//! CRASH: between 1 and 4. The next leader finds a marker without a running import, frees the name and deletes
-//! the base. Tested by `an_import_that_a_crash_ends_leaves_nothing`.
+//! CRASH: between 1 and 4. The next leader finds a marker without a running import, frees the name and
+//! deletes the base. Tested by `an_import_that_a_crash_ends_leaves_nothing`.
 
 use super::LifecycleError;
 use super::create::usable_name;
@@ -35,23 +35,33 @@ const OUTCOME_WAIT: Duration = Duration::from_secs(10);
 
 /// A checked SQLite file, and the database that it is to become.
 pub struct FileImport {
+    /// The id of the new database.
     pub id: DatabaseId,
+    /// The name of the new database.
     pub name: DatabaseName,
+    /// The limits of the new database.
     pub limits: Limits,
+    /// The SQLite file to import.
     pub file: Arc<File>,
+    /// The page count and page size of the file.
     pub extent: Extent,
+    /// Cancels the import.
     pub cancel: CancellationToken,
 }
 
 /// Why an import failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
+    /// The database could not be created.
     #[error(transparent)]
     Create(#[from] LifecycleError),
+    /// The pages could not be written to the object store.
     #[error("the pages could not be written to the object store")]
     Store(#[from] base::Error),
+    /// The file could not be read.
     #[error("the server's copy of the file could not be read")]
     File(#[from] std::io::Error),
+    /// The import was cancelled.
     #[error("the import was cancelled")]
     Cancelled,
 }

@@ -1,4 +1,4 @@
-//! Finding a group's databases by name, and what is known of them.
+//! Finds a group's databases by name, and describes them as [`DatabaseInfo`].
 
 use super::LifecycleError;
 use crate::node::Hosted;
@@ -28,9 +28,9 @@ pub struct DatabaseInfo {
     pub size_bytes: u64,
     /// Bytes that are not yet in the object store.
     pub overlay_bytes: u64,
-    /// This node could not add them to it: what it has of the database is damaged or gone.
+    /// This node could not materialize the overlay, because its data of the database is corrupt or missing.
     pub is_stuck: bool,
-    /// This node could not merge its tables there, which comes before that.
+    /// This node could not merge the database's tables in the object store, which materialization needs.
     pub is_unmergeable: bool,
     /// When it was created, by the clock of the node that did it.
     pub created_at_ms: u64,
@@ -40,7 +40,7 @@ pub struct DatabaseInfo {
     pub purged_at_ms: Option<u64>,
     /// Its limits; 0 is the node's default.
     pub limits: Limits,
-    /// Whose signature counts under its tokens; None: the group's.
+    /// The database's own keys for verifying tokens. With `None`, the group's keys apply.
     pub token_keys: Option<Arc<TokenKeys>>,
     /// How fresh its reads are, and how long its objects stay.
     pub policy: Policy,
@@ -81,7 +81,7 @@ pub struct Summed {
     pub checksum: Checksum,
 }
 
-/// A database by its name. Who knows its id too means no other one that has the name by now.
+/// Identifies a database by name. With an id, it does not match a later database of the same name.
 #[derive(Clone, Copy, Debug)]
 pub struct Meant<'a> {
     pub(in crate::node) name: &'a str,
@@ -138,10 +138,10 @@ impl Hosted {
         }
     }
 
-    /// For the leader, which is to change it.
+    /// Finds a database that the leader is about to change.
     ///
-    /// INVARIANT: one that was replaced says neither that there is none, nor that it is as wished. Tested by
-    /// `a_leader_that_nobody_confirms_says_nothing_of_databases`.
+    /// INVARIANT: a deposed leader reports neither that the database is missing nor that it already has the
+    /// requested settings. Tested by `a_leader_that_nobody_confirms_says_nothing_of_databases`.
     pub(super) async fn find_meant(
         &self,
         Meant { name, id }: Meant<'_>,
@@ -154,8 +154,8 @@ impl Hosted {
         }
     }
 
-    /// The checksum of a database's pages as this node has them, at the newest version that is applied here. `None` if
-    /// there is no such database.
+    /// The checksum of a database's pages at the newest version that this node has applied. Returns `None` if
+    /// the database does not exist.
     pub(in crate::node) async fn checksum(&self, name: &str) -> Result<Option<Summed>, WalkError> {
         let Some(snapshot) = self
             .group

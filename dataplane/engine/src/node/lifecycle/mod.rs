@@ -1,7 +1,7 @@
-//! Databases of a group come and go: create, list, change, drop, purge.
+//! The lifecycle of a group's databases: create, list, change, drop and purge.
 //!
-//! Both the group's log and the chains in the object store have to know of a create or a drop. Each step may be repeated after a crash, by the
-//! same request or by another one.
+//! A create or drop must be recorded both in the group's log and in the chains in the object store. Each step
+//! can be repeated after a crash, by the same request or by another one.
 
 mod create;
 mod drop;

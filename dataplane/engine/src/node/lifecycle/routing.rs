@@ -1,4 +1,5 @@
-//! The databases of all of a node's groups as one list: each call goes to the group that has the name.
+//! Presents the databases of all of a node's groups as one list, and routes each call to the group that has
+//! the name.
 
 use super::lookup::Summed;
 use super::{DatabaseInfo, LifecycleError, Meant};
@@ -51,7 +52,8 @@ impl Node {
         self.of(name).get(name)
     }
 
-    /// Creates a database in a group; none: in the home. With the same `operation` it may be repeated until its outcome is known.
+    /// Creates a database in the given group, or by default in the home group. With the same `operation`, the
+    /// call can be repeated until its outcome is known.
     pub async fn create(
         &self,
         group: Option<&GroupName>,
@@ -87,19 +89,20 @@ impl Node {
         }
     }
 
-    /// The checksum of a database's pages as this node has them, at the newest version that is applied here. `None` if
-    /// there is no such database.
+    /// The checksum of a database's pages at the newest version that this node has applied. Returns `None` if
+    /// the database does not exist.
     pub async fn checksum(&self, name: &str) -> Result<Option<Summed>, WalkError> {
         self.of(name).checksum(name).await
     }
 
-    /// All pages of a database at one version that holds everything acknowledged by now, and its size. Only where its group is led.
+    /// Returns all pages and the size of a database, at a version that contains every acknowledged write.
+    /// This node must lead its group.
     pub async fn copy(&self, name: &str) -> Result<(Walk, u64), LifecycleError> {
         self.of(name).copy(name).await
     }
 
-    /// Changes a database's limits. Whoever uses it is held to them from its next statement on; a stream to
-    /// the bytes of a transaction once it is opened anew.
+    /// Changes a database's limits. They apply from each client's next statement. An open stream keeps its
+    /// limit on transaction size.
     pub async fn change_limits(
         &self,
         database: impl Into<Meant<'_>>,
@@ -109,7 +112,7 @@ impl Node {
         self.of(meant.name).change_limits(meant, change).await
     }
 
-    /// Says whose signature counts under a database's tokens.
+    /// Sets the keys that verify a database's tokens.
     pub async fn set_token_keys(
         &self,
         database: impl Into<Meant<'_>>,

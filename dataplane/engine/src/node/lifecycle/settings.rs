@@ -1,4 +1,5 @@
-//! Changing a database's limits, token keys and policies. Each is one entry, and none where it is as wished already.
+//! Changes a database's limits, token keys and policies. Each change is one log entry, or none if the setting
+//! already has the requested value.
 
 use super::{DatabaseInfo, LifecycleError, Meant};
 use crate::node::Hosted;
@@ -7,8 +8,8 @@ use orion_api::admin::{POLICY_FORMAT, TOKEN_KEYS_FORMAT};
 use orion_core::entry::{self, Kind, Limits, Policy, TokenKeys};
 
 impl Hosted {
-    /// Changes a database's limits. Whoever uses it is held to them from its next statement on; a stream to
-    /// the bytes of a transaction once it is opened anew.
+    /// Changes a database's limits. They apply from each client's next statement. An open stream keeps its
+    /// limit on transaction size.
     pub(in crate::node) async fn change_limits(
         &self,
         meant: Meant<'_>,
@@ -29,7 +30,7 @@ impl Hosted {
         Ok(self.info(&database))
     }
 
-    /// Says whose signature counts under a database's tokens: on each member from when it has applied that.
+    /// Sets the keys that verify a database's tokens. Each member uses them once it has applied the entry.
     pub(in crate::node) async fn set_token_keys(
         &self,
         meant: Meant<'_>,

@@ -1,9 +1,9 @@
-//! What must hold, looked at all the time and at the end.
+//! The [`Checker`] verifies these properties during a run and at its end:
 //!
-//! - No node's group stops of itself.
-//! - Never two nodes that answer strong reads by their lease.
-//! - A version of a database is the same on all nodes, and so is the state after an entry.
-//! - Appends and strong reads are linearizable, and what was acknowledged is there in the end.
+//! - No node's group stops by itself.
+//! - No two nodes serve strong reads under a lease at the same time.
+//! - A version of a database is identical on all nodes, and so is the state after an entry.
+//! - Appends and strong reads are linearizable, and every acknowledged append is present at the end.
 
 use super::World;
 use super::member::RunningNode;
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Bytes of a page: a list has room in it.
+/// The page size, which is enough for one list.
 pub(super) const PAGE: usize = 512;
 
 /// Databases; a list is a page of one.
@@ -36,7 +36,7 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    /// The law was broken; the first time counts.
+    /// Records a violation. Only the first one is kept.
     pub(super) fn broken(&self, how: String) {
         self.violation.lock().get_or_insert(how);
     }
@@ -63,7 +63,7 @@ impl Checker {
         all.filter(|operation| operation.ended.is_some()).count()
     }
 
-    /// Looks at all nodes.
+    /// Checks all nodes.
     pub(super) fn check(&self, running_nodes: &[RunningNode]) {
         let certain: Vec<u64> = running_nodes
             .iter()

@@ -1,4 +1,5 @@
-//! Clients: appends with versions at whoever serves, and strong reads at any node.
+//! Simulated clients. They send versioned appends to a node that acts as leader, and strong reads to any
+//! node.
 
 use super::World;
 use super::checker::{DATABASES, PAGE, name_of, page_of, read};
@@ -45,7 +46,7 @@ pub(super) async fn run(world: Arc<World>, stop: CancellationToken) {
 }
 
 async fn append(world: &World, anybody: &RunningNode, list: i64, element: i64) {
-    // Mostly somebody who serves; there may be two who believe so.
+    // Usually pick a node that acts as leader. Two nodes may do so at once.
     let serving: Vec<RunningNode> = world
         .running_nodes()
         .into_iter()
@@ -130,7 +131,7 @@ async fn create(running: &RunningNode) {
             limits: None,
             name_position: 1,
         };
-        // Who does not lead cannot, and what is there already is refused.
+        // This fails on a follower and for an existing database.
         let _ = running.group.write(Kind::Create(create)).await;
     }
 }

@@ -1,8 +1,8 @@
-//! The clock of a simulated node: it runs slower than the others' by up to what the lease allows for, and jumps ahead as if
-//! the machine had slept.
+//! The clock of a simulated node. It may run slow by as much as the lease tolerates, and may jump ahead as if
+//! the machine had been suspended.
 //!
-//! Raft's own times run by the runtime's clock, the same for all nodes. Only ratios count: a leader whose clock runs
-//! slow by a fifth is one whose followers' clocks run fast by a quarter.
+//! Raft's timers use the runtime's clock, which all nodes share. Only ratios matter: a leader's clock that is
+//! slow by a fifth is equivalent to followers' clocks that are fast by a quarter.
 
 use orion_core::clock::{Boottime, Simulated};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,7 +1,7 @@
-//! A log in memory, with a disk that is slow: what was not flushed is lost with the process.
+//! An in-memory log on a slow simulated disk. A crash loses everything that was not flushed.
 //!
-//! Like the real one: jobs reach the disk in their order, as many at once as are waiting, all of them or none.
-//! The real one is shown against damage and faults by its own tests (`log/tests`).
+//! As in the real log, jobs reach the disk in order, and all waiting jobs form one atomic batch. The real log
+//! has its own tests for corruption and faults (`log/tests` in `orion-raft`).
 
 use super::Broken;
 use super::rng::SimRng;
@@ -156,7 +156,8 @@ impl Flusher {
                 .await
                 .is_none();
             if is_over && self.rng.happens(0.5) {
-                // CRASH: before the first byte of the frame was written. Else all of it was, and nobody was told.
+                // CRASH: before the first byte of the frame. The other case is a complete frame that was not
+                // acknowledged.
                 return;
             }
             let mut dones = Vec::new();

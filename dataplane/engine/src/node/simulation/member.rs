@@ -1,5 +1,5 @@
-//! A simulated node: what survives its process, and its process, if it runs: what `Node::start` makes of the group, with
-//! another log and another network.
+//! A simulated node. A [`Member`] holds the state that survives a crash. A [`RunningNode`] is its process:
+//! the group as `Node::start` builds it, with a simulated log and network.
 
 use super::World;
 use super::clock::Drifting;

@@ -1,20 +1,25 @@
-//! A group of three to five nodes on one thread, with a clock that stands still while anybody has something to do: from one
-//! seed, always the same run.
+//! A deterministic simulation of a group of three to five nodes. It runs on one thread, and time advances
+//! only when all tasks are idle, so a seed always produces the same run.
 //!
-//! Real is what decides: openraft, the state machine, leadership, lease, read indexes, members, hand-over, format levels,
-//! local snapshots, how nodes find and join their group, and the calls between nodes down to their protobuf
-//! (`peer/network.rs`, `peer/service.rs`). Simulated are the log (`disk.rs`), what carries the calls (`net.rs`), the
-//! clocks (`clock.rs`), and the clients, who write pages without SQLite.
+//! The code that makes decisions is real: openraft, the state machine, leadership, leases, read indexes,
+//! membership, handover, format levels, local snapshots, discovery and joining, and peer calls down to their
+//! protobuf (`peer/network.rs` and `peer/service.rs` in `orion-raft`). The log (`disk.rs`), the transport
+//! (`net.rs`), the clocks (`clock.rs`) and the clients, which write pages without SQLite, are simulated.
 //!
-//! Not here: SQLite and the commit queue, HTTP and requests that are passed on, the real log and its threads, TLS and gRPC's
-//! connections, materialization and the archive. Raft's timers run at one rate on all nodes; only the clocks of
-//! promises drift. Local snapshots are written at once, and never fail. Each has tests of its own.
+//! Not covered: SQLite and the commit queue, HTTP and forwarding, the real log and its threads, TLS and gRPC
+//! connections, materialization and the archive. Each has its own tests. Raft's timers run at the same rate
+//! on all nodes, and only the lease clocks drift. Local snapshots are instant and never fail.
 //!
-//! LIMIT: of the rules that keep data safe four are shown to be found out when they are broken (`tests.rs`). Those that take a
-//! rarer order of events than so few runs have are shown by the models (`raft/lease_model.rs`, `group/read_model.rs`).
+//! LIMIT: `tests.rs` shows for four safety rules that a violation is detected. Rules whose violation needs a
+//! rarer order of events are covered by the lease and read models (`lease_model.rs`, `read_model.rs`).
 //!
-//! By hand: `ORION_SEED=1 ORION_ROUNDS=10000 cargo test … a_group_keeps_its_promises_in_each_run -- --nocapture`; one run again:
-//! `ORION_ROUNDS=1` with the seed that was named.
+//! To run it manually:
+//!
+//! ```text
+//! ORION_SEED=1 ORION_ROUNDS=10000 cargo test … a_group_keeps_its_promises_in_each_run -- --nocapture
+//! ```
+//!
+//! To repeat one run, set `ORION_ROUNDS=1` and the reported seed.
 
 mod checker;
 mod clients;
@@ -193,7 +198,7 @@ impl World {
             .running_nodes()
             .into_iter()
             .filter(|running| running.group.serves());
-        // Of two who believe so the newer one is right.
+        // If two nodes act as leader, the one with the newer term is right.
         serving.max_by_key(|running| running.group.metrics().current_term)
     }
 
@@ -320,7 +325,7 @@ fn run(seed: u64, broken: Broken) -> Outcome {
     outcome
 }
 
-/// Runs it on this thread, with a clock that stands still while anybody has something to do.
+/// Runs a scenario on this thread, with a clock that advances only when all tasks are idle.
 fn on_one_thread<T>(seed: u64, scene: impl Future<Output = T>) -> T {
     raft::choose(Some(seed));
     let runtime = tokio::runtime::Builder::new_current_thread()

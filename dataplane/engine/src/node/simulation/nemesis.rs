@@ -1,4 +1,4 @@
-//! What goes wrong, and what operators do meanwhile.
+//! Injects faults and concurrent operator actions into a simulation.
 
 use super::World;
 use super::member::{Member, RunningNode};
@@ -22,7 +22,7 @@ pub(super) async fn faults(world: Arc<World>) {
         let Some(victim) = world.rng.pick(&running_nodes) else {
             continue;
         };
-        // Whoever leads is where it hurts.
+        // Faults on the leader are the most revealing.
         let leader = running_nodes
             .iter()
             .find(|running| running.group.serves())
@@ -73,8 +73,9 @@ async fn kill(world: &Arc<World>, node: u64) {
     });
 }
 
-/// All disks stall, and then all processes die at once. One that dies alone gets from the others what its disk has lost, and a quick
-/// disk has mostly written an entry before anybody is told of it: a flush that is missing would hardly ever show.
+/// Stalls all disks and then kills all processes at once. Otherwise a missing flush would rarely show: a
+/// single crashed node recovers entries from its peers, and a fast disk usually writes before the
+/// acknowledgement.
 async fn cut_power(world: &Arc<World>) {
     const STALL_MS: u64 = 100;
     let members = Vec::from_iter(
@@ -225,8 +226,8 @@ fn can_do_without(world: &World, voters: &BTreeSet<u64>, node: u64) -> bool {
     others.peek().is_some() && others.all(|voter| world.member(*voter).is_some())
 }
 
-/// A disk is lost only where the others are enough, whatever comes: while voters change, a quorum of the old ones and one of
-/// the new are needed, which may have another member in common than those that are left.
+/// A disk may be lost only if the remaining ones always suffice. A membership change needs a quorum of the
+/// old voters and one of the new voters, and these may overlap in the lost member.
 fn can_lose_its_disk(world: &World, leader: &RunningNode, node: u64) -> bool {
     let metrics = leader.group.metrics();
     let committed = metrics.committed_membership_config;

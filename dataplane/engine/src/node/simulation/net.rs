@@ -1,8 +1,8 @@
-//! The network of a simulation: the calls that nodes make, without connections under them.
+//! The simulated network, which carries calls between nodes without real connections.
 //!
-//! What a call carries takes its time, each piece its own; within a stream nothing overtakes, between streams everything
-//! does. A cut holds up what is under way, as TCP would, and breaks it when it lasts. A stream that is reset fails
-//! for the one who reads it, while what it sent still arrives. A single call may arrive twice.
+//! Each message has its own delay. Order is preserved within a stream, but not between streams. A partition
+//! delays messages as TCP would, and breaks the call if it lasts. A reset stream fails for its reader, while
+//! the data that the reader sent still arrives. A unary call may arrive twice.
 
 use super::rng::SimRng;
 use bytes::Bytes;
@@ -79,7 +79,7 @@ impl Net {
         self.state.lock().hosts.insert(address.to_owned(), host);
     }
 
-    /// Makes the ways of a node, in one of its lives.
+    /// Creates the transports for one run of a node's process.
     pub(super) fn dialer(self: &Arc<Net>, node: u64, running: CancellationToken) -> Box<dyn Dial> {
         Box::new(Dialer {
             net: Arc::clone(self),

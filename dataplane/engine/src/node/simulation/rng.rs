@@ -1,4 +1,4 @@
-//! All that is random in a run, from one seed, and the trace of what happened.
+//! [`SimRng`], the seeded source of all randomness in a run, which also records the trace of events.
 
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
@@ -10,10 +10,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Lines that are kept for whoever looks into a violation.
+/// The number of trace lines that are kept for debugging a violation.
 const KEPT: usize = 3000;
 
-/// Dice and diary.
+/// The random number generator and the event trace.
 pub(super) struct SimRng {
     begun: Instant,
     rng: Mutex<SmallRng>,

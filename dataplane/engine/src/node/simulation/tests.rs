@@ -1,4 +1,4 @@
-//! The runs.
+//! Random simulation runs, runs with injected bugs, and scripted scenarios.
 
 use super::clients::{Observed, commit};
 use super::member::RunningNode;
@@ -22,9 +22,9 @@ use tokio::time::Instant;
 /// The number of runs in the long tier. `ORION_ROUNDS` overrides it.
 const ROUNDS: u64 = 40;
 
-/// Runs that found something: in 133 two nodes led for certain; in 135, 259 and 20261131 groups were not well again after
-/// changes of members; in 571 the simulation took a disk that a quorum of the old voters needed. A seed is the same run only as
-/// long as what happens in it is the same, so each defect of the product has a test of its own besides.
+/// Regression seeds: two leaders (133), no recovery after membership changes (135, 259, 20261131), and the
+/// loss of a disk that the old voters' quorum needed (571). A seed reproduces its run only while the code
+/// behaves the same, so each product defect also has its own test.
 const FOUND: [u64; 5] = [133, 135, 259, 571, 20_261_131];
 
 /// Runs in which a broken rule must be found out.
@@ -160,7 +160,8 @@ async fn with_voters(seed: u64, many: usize) -> (Arc<World>, RunningNode) {
     (world, leader)
 }
 
-/// The answers to an append reach a leader long after it was replaced. Random runs have that once in hundreds.
+/// The responses to an append reach a leader long after it was replaced. Only one in hundreds of random runs
+/// has this.
 async fn answers_come_late(seed: u64) -> Option<String> {
     const LATE_MS: u64 = 2000;
     let (world, leader) = three_voters(seed).await;
@@ -194,7 +195,8 @@ fn late_answers_give_a_replaced_leader_no_lease() {
     assert_finds_out(InjectedBug::LeaseFromTheAnswer, answers_come_late);
 }
 
-/// The lease rests on the promise of one follower alone, which is started again as the leader is cut off. The other asks for its vote.
+/// The lease depends on one follower's promise. That follower restarts as the leader is partitioned, and the
+/// other follower asks for its vote.
 async fn the_promising_voter_restarts(seed: u64) -> Option<String> {
     let (world, leader) = three_voters(seed).await;
     let mut followers = world
@@ -450,7 +452,8 @@ fn voters_with_slow_disks_elect_a_leader() {
         &[0, 0, 1000, 1000],
     ];
     for flushes_ms in disks {
-        // Four for the election, one for a rival's vote, the leader's first entry, and the commit; and one that is under way.
+        // Four for the election, one each for a rival's vote, the leader's first entry and the commit, and
+        // one that is already in progress.
         let flushes = 8 * flushes_ms.iter().max().expect("followers");
         assert_fails_over(flushes_ms, Duration::from_millis(1500 + flushes));
     }

@@ -1,5 +1,5 @@
-//! A whole node in process and its archive, of which old objects are merged and deleted while it is read, and by somebody who may
-//! die at any moment.
+//! Tests of archive maintenance on a whole node. Old objects are merged and deleted during reads, by a task
+//! that may crash at any point.
 
 use super::archived::{Writer, assert_replays, chain, do_something, node, recovery};
 use super::{options, run};

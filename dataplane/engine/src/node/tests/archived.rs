@@ -1,5 +1,4 @@
-//! A whole node in process and its archive: what a replay finds, what writers do to each other, what is let go, and what a
-//! recovered group is.
+//! Tests of the log archive on a whole node: replay, competing writers, retention and recovery of a group.
 
 pub(super) use super::recovery;
 use super::{Script, options, run, until, until_first_entries_are_written, writes};
@@ -723,7 +722,7 @@ async fn copied(dir: &Path) -> crate::node::Options {
 async fn the_copy_that_archives_later_writes_into_no_base() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut of_copy = copied(dir.path()).await;
-    // It looks at its start, and then only when it is asked to.
+    // The archiver runs at startup, and then only on request.
     of_copy.archive = Some(Options {
         interval: Duration::from_secs(3600),
         ..Options::default()
@@ -1433,7 +1432,7 @@ async fn a_wish_to_recover_is_carried_out_once() {
     let [first, late, second] = [1, 2, 3].map(Uuid::from_u128);
     assert_eq!(told(first).await, 2);
     assert_eq!(told(first).await, 2, "nobody began it yet");
-    // This one finds a group that can begin, which is what it wishes for.
+    // This one finds a group that is ready to start, as it requested.
     assert_eq!(told(late).await, 2);
     let node = node_without_data(dir.path()).await.expect("begins");
     run(&node, "kept", &["INSERT INTO t VALUES (1)"]).await;
@@ -1466,7 +1465,7 @@ async fn a_look_under_load_writes_one_object() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
     options.runs_archiver = false;
-    // Some of a look's entries are on disk only, and some in memory.
+    // Some entries of one archiver pass are only on disk, and some are in memory.
     options.log.tail_bytes_max = 16 << 10;
     let node = Node::start(options).await.expect("starts");
     create_with(&node, "app", &["CREATE TABLE t (v)"]).await;

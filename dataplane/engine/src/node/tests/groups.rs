@@ -1,4 +1,5 @@
-//! Several groups in one process: each has a log, a leader and databases of its own; names and room are the node's.
+//! Tests of several groups in one process. Each has its own log, leader and databases. Names and memory
+//! limits are shared.
 
 use super::several::{group_of, leader, options_of};
 use super::{drop_and_purge, materialize, options, run, until};
@@ -148,7 +149,7 @@ async fn overlays_of_all_groups_share_the_nodes_room() {
     let dir = tempfile::tempdir().expect("a folder");
     let home = options(dir.path()).group;
     let mut options = of_two(dir.path());
-    // Nothing is materialized but for want of room.
+    // Only the overlay limit triggers materialization.
     (options.flush_bytes, options.flush_age) = (1 << 30, Duration::from_secs(3600));
     options.overlay_node_bytes = CAPACITY;
     options.database.overlay_node_bytes = CAPACITY;

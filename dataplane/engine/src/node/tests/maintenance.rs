@@ -1,4 +1,4 @@
-//! What stays in the object store, and what goes.
+//! Tests of which objects maintenance keeps in the object store and which it deletes.
 
 use super::{TIMEOUT, insert, options, rows, run, started, until, with_table};
 use crate::node::Node;

@@ -1,4 +1,4 @@
-//! A whole node in process: what was acknowledged is there after each kind of restart.
+//! Tests of a whole node in process. Acknowledged writes must survive every kind of restart.
 
 mod archive_maintenance;
 mod archived;
@@ -320,7 +320,7 @@ async fn a_database_whose_pages_are_lost_holds_up_no_other() {
     };
     let refused = tokio::time::timeout(TIMEOUT, refused).await;
     refused.expect("it is found out");
-    // Each is materialized before the room is full.
+    // Each is materialized before the overlay is full.
     for _ in 0..5 {
         let large = "INSERT INTO t (v) VALUES (hex(randomblob(100000)))";
         let written = run(&node, "other", &[large]).await;
@@ -479,7 +479,7 @@ async fn a_task_that_never_waits_is_not_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
     with_table(&node, "app").await;
-    // Short writes end where they are asked for: a thousand of them are one turn of this task.
+    // Short writes run inline, so this task runs a thousand of them without yielding.
     insert(&node, "app", 1000).await;
     assert_eq!(count(&node, "app").await, 1000);
     node.stop().await;
@@ -562,7 +562,7 @@ async fn notes_of_materialized_pages_are_bounded_over_all_databases() {
     let names: Vec<String> = (0..12).map(|number| format!("app{number}")).collect();
     for name in &names {
         with_table(&node, name).await;
-        // 26 pages: too few for a database to let go of its notes by itself.
+        // 26 pages are too few for a database to trim its page version index by itself.
         run(
             &node,
             name,

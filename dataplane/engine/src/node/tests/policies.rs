@@ -1,4 +1,4 @@
-//! Policies of single databases on a whole node, and how many databases it takes.
+//! Tests of per-database policies and of the limit on databases, on a whole node.
 
 use super::several::wait;
 use super::{options, started};

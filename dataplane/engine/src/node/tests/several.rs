@@ -1,4 +1,4 @@
-//! Several nodes in one process: what members answer each other.
+//! Tests of several nodes in one process, and of the calls between them.
 
 pub(super) use super::wait;
 use super::{Script, options, until, until_first_entries_are_written, writes};
@@ -124,7 +124,8 @@ async fn a_voter_that_was_started_again_waits() {
         request.leadership_transfer_from = transfer.then(|| Vote::new_committed(999, nodes[0].id().0));
         request
     };
-    // First: after a slow start the vote below is given, and then no pre-vote for a while (`raft/election.rs`).
+    // Do this first. After a slow start the vote below is granted, and pre-votes are then rejected for a
+    // while (`election.rs` in `orion-raft`).
     let voted = Member::vote(&*third.home.group, request(true), true).await;
     assert!(voted.is_ok(), "the leader itself wants it: {voted:?}");
     for pre in [true, false] {
@@ -329,7 +330,8 @@ async fn the_level_stays_until_an_operator_raises_it() {
     node.stop().await;
 }
 
-/// A leader and how its learner joined. Until the fault is dropped, a raise of the level whose client has left has the turn to change members.
+/// Returns a leader and its learner's join request. Until the fault is dropped, a format raise whose client
+/// has left holds the lock for membership changes.
 async fn in_a_raise(dir: &Path) -> (Arc<Node>, Join, orion_core::failpoints::Fault) {
     let mut options = options_of(dir, &[free_address()], 0);
     (options.format_level, options.raise_format) = (6, false);
@@ -439,7 +441,7 @@ async fn a_new_member_is_sent_no_log_of_pages() {
     for _ in 0..8 {
         super::run(&first, "app", &["INSERT INTO t VALUES (randomblob(500000))"]).await;
     }
-    // What is not archived stays in the log, and what the log has from its beginning on needs no snapshot.
+    // Unarchived entries stay in the log, and a log that is complete from its start needs no snapshot.
     wait(&first, "the log's beginning is archived", || {
         first.home.group.archived_below() > 1
     })
@@ -493,7 +495,7 @@ async fn a_newcomer_makes_no_gap_in_the_archive() {
     let addresses = [free_address(), free_address()];
     let options = |number| options_of(dir.path(), &addresses, number);
     let first = Node::start(options(0)).await.expect("starts");
-    // Nothing is archived while the test looks.
+    // Nothing is archived while the test checks.
     first.home.archivers.end().await;
     first
         .home
@@ -951,7 +953,7 @@ async fn a_revocation_safe_read_trusts_no_lease() {
     stop(nodes).await;
 }
 
-/// It answers heartbeats all the while, and the leader's disk has room.
+/// The member still responds to heartbeats, and the leader's disk has free space.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_whose_disk_stalls_does_not_keep_the_leaders_log() {
     use orion_core::failpoints::Fault;

@@ -1,4 +1,5 @@
-//! Keys of single databases on a whole node: they outlast restarts, and nobody gets them while a member may not know them.
+//! Tests of per-database token keys on a whole node. They survive restarts, and cannot be set while a member
+//! may not support them.
 
 use super::{options, started, until, until_first_entries_are_written};
 use crate::node::Node;
