@@ -108,7 +108,7 @@ impl ChunkedCommit {
             Outcome::Applied(_) => state.failed = outcome_to_result(&self.queue.group, outcome).err(),
             // The commit will not be proposed, so the transaction is certainly not applied.
             Outcome::NotLeader | Outcome::Unknown => {
-                let message = "this node does not lead the group any more; nothing was applied";
+                let message = "this node is no longer the leader; nothing was applied";
                 state.failed = Some(Error::not_leader(&self.queue.group, message));
             }
         }

@@ -133,7 +133,7 @@ impl Databases {
         if groups.iter().all(|group| group.catalog.secret().is_known()) {
             return Ok(());
         }
-        let message = "this node is not in its group yet; try another one";
+        let message = "this node has not joined its group yet; try another node";
         Err(Error::new(Code::Unavailable, message))
     }
 
@@ -156,9 +156,8 @@ impl Databases {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) | Err(_) => {
                 let name = &group.name;
-                let message = format!(
-                    "nobody who leads the group {name} confirmed which databases it has; nothing was done"
-                );
+                let message =
+                    format!("no leader of group {name} confirmed the list of databases; nothing was done");
                 Err(Error::not_leader(group, message))
             }
         }
@@ -245,7 +244,7 @@ impl Databases {
                 .await
                 .is_err()
             {
-                tracing::warn!("idle connections and old versions were not let go this time");
+                tracing::warn!("failed to release idle connections and old versions; retrying later");
             }
             let idle: Vec<Arc<Database>> = {
                 let mut open = self.open.lock();

@@ -47,7 +47,7 @@ impl Error {
 
     /// The wait for the write lock timed out.
     pub(super) fn busy() -> Error {
-        let message = "other writers of this database took too long, or the node is too busy; nothing was done, try again";
+        let message = "timed out waiting for the write lock: other writers took too long, or the node is too busy; nothing was done, try again";
         Error::new(Code::TransactionBusy, message)
     }
 
@@ -74,14 +74,14 @@ impl Error {
     /// A shared connection was in doubt, and what its request did was undone.
     pub(super) fn undone(error: &orion_sqlite::sql::Error) -> Error {
         Error {
-            message: format!("{error}; nothing of the request was done"),
+            message: format!("{error}; nothing was applied"),
             ..Error::sql(error)
         }
     }
 
     /// A stream's connection is in doubt: what it committed may be in an entry already.
     pub(super) fn in_doubt(error: &orion_sqlite::sql::Error) -> Error {
-        let message = format!("{error}; what the request committed may or may not be applied");
+        let message = format!("{error}; the request's commits may or may not be applied");
         Error::new(Code::CommitUnknown, message)
     }
 

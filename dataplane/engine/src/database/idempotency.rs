@@ -62,7 +62,7 @@ pub(super) fn recall(key: &IdempotencyKey, value: &Bytes) -> Result<Option<Recor
     let stored = Stored::decode(value.clone()).map_err(|error| {
         Error::new(
             Code::Corrupt,
-            format!("the record of the idempotency key: {error}"),
+            format!("cannot decode the record of the idempotency key: {error}"),
         )
     })?;
     if stored.expires_at_ms <= now_ms() {

@@ -51,18 +51,18 @@ pub(super) struct Joined {
 /// Why a task returns no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Dismissal {
-    #[error("too many requests wait for this database")]
+    #[error("too many requests are waiting for this database")]
     Full,
     #[error(
-        "nothing was done: this database's threads on this node are taken by statements that are long past their time limit, and that SQLite cannot end; they are free when those end, or the node is restarted"
+        "nothing was done: all of this database's threads on this node are running statements that are far past their time limit and that SQLite cannot interrupt; wait for them to finish, or restart the node"
     )]
     Blocked,
     #[error(
-        "a statement ran far past its time limit, within calls that SQLite cannot end; nothing of the request was done, and its transaction is over"
+        "a statement ran far past its time limit and SQLite cannot interrupt it; nothing was applied, and its transaction has ended"
     )]
     Stuck,
     #[error(
-        "a statement ran far past its time limit, within calls that SQLite cannot end; what the request had committed before it may or may not be applied"
+        "a statement ran far past its time limit and SQLite cannot interrupt it; earlier commits of the request may or may not be applied"
     )]
     StuckAfterCommit,
 }

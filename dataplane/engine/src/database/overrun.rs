@@ -149,7 +149,7 @@ impl Stopwatch {
             if !run.overruns(now, used()?) {
                 return None;
             }
-            tracing::warn!(database = %run.database, "a statement is stuck within calls that SQLite cannot end; its thread is left to it");
+            tracing::warn!(database = %run.database, "a statement is stuck and SQLite cannot interrupt it; abandoning its thread");
             run.stuck = Some(task.lane.block());
             task.dismiss();
         }

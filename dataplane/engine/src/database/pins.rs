@@ -78,7 +78,7 @@ impl Table {
             && let Some(pinned) = self.databases.values_mut().max_by_key(|pinned| pinned.bytes())
             && let Some(revoked) = pinned.take_oldest_large()
         {
-            tracing::warn!(database = %pinned.database.id, "a transaction is rolled back: open ones keep too much of old versions in memory");
+            tracing::warn!(database = %pinned.database.id, "rolling back a transaction: open transactions keep too much memory for old versions");
             revoked.cancel();
         }
     }

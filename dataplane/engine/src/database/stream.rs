@@ -93,12 +93,15 @@ impl Stream {
             streams => streams as usize,
         };
         let (max, whose) = match access {
-            Access::Read => (max - max / 4, ", and the rest is for tokens that may write"),
+            Access::Read => (
+                max - max / 4,
+                " (the rest are reserved for tokens that may write)",
+            ),
             Access::Write => (max, ""),
         };
         if database.streams.fetch_add(1, Ordering::AcqRel) >= max {
             database.streams.fetch_sub(1, Ordering::AcqRel);
-            let message = format!("{max} streams of this database are open already{whose}; close some");
+            let message = format!("this database already has {max} open streams{whose}; close some");
             return Err(Error::new(Code::Quota, message));
         }
         Ok(Stream {

@@ -332,7 +332,7 @@ impl SqlThreads {
         if unthrottled > 0 {
             tracing::warn!(
                 left_alone = unthrottled,
-                "statements did not end; they are left alone"
+                "some statements did not stop in time; shutting down without them"
             );
         }
     }

@@ -52,25 +52,25 @@ pub(super) struct Companion {
 /// Why a step did not succeed. It is tried again.
 #[derive(Debug, thiserror::Error)]
 enum Error {
-    #[error("the group's beginning could not be claimed")]
+    #[error("cannot claim the group in the object store")]
     Owner(#[from] orion_storage::owner::Error),
     #[error(transparent)]
     Group(#[from] group::Error),
     #[error(transparent)]
     Peer(#[from] peer::Error),
-    #[error("the group was begun by node {0}, and none of the peers knows its leader")]
+    #[error("the group was founded by node {0}, and none of the peers knows its leader")]
     NobodyLeads(NodeId),
     #[error(
-        "the group of this name in the object store was begun by node {0}, which is none of those that answer here"
+        "the group of this name in the object store was founded by node {0}, which is not among the reachable peers"
     )]
     FoundedByOtherNode(NodeId),
     #[error(
-        "peers are in a group of this name, and this node's object store knows of none: either that group has ended (stop all of its members, and this node begins another one), or the node has another object store than they"
+        "peers are in a group of this name, but this node's object store has no such group: either the group has ended (stop all of its members, and this node founds a new one), or the peers use a different object store"
     )]
     LeftOver,
-    #[error("no voter has begun the group in this node's object store")]
+    #[error("no voter has founded the group in this node's object store")]
     NotBegun,
-    #[error("the leader has not taken this node in yet: {0}")]
+    #[error("the leader has not added this node yet: {0}")]
     NotYet(String),
 }
 
@@ -112,7 +112,7 @@ impl Companion {
                             tracing::error!(group = %self.group.name, "{text}")
                         }
                         _ => {
-                            tracing::info!(group = %self.group.name, "not settled in the group yet: {text}{advice}")
+                            tracing::info!(group = %self.group.name, "not an active member of the group yet: {text}{advice}")
                         }
                     }
                     said = Some(problem);
@@ -180,7 +180,7 @@ impl Companion {
             let (name, incarnation) = (&self.group.name, self.group.incarnation);
             let founder = self.chains.founder(name, incarnation).await?;
             let founder =
-                founder.ok_or_else(|| Error::NotYet("nobody began the recovered group yet".into()))?;
+                founder.ok_or_else(|| Error::NotYet("no node has started the recovered group yet".into()))?;
             return self.join(&known, founder).await;
         }
         if !self.group.is_initialized().await? {
@@ -352,7 +352,7 @@ impl Companion {
             self.join_request(founder),
         );
         match tokio::time::timeout(ANSWER, control.join(request)).await {
-            Err(_) => Err(Error::NotYet("no answer in time".into())),
+            Err(_) => Err(Error::NotYet("the request timed out".into())),
             Ok(Err(status)) => Err(Error::NotYet(status.message().to_owned())),
             Ok(Ok(joined)) => Ok(joined.into_inner()),
         }

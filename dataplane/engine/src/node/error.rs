@@ -21,7 +21,7 @@ pub enum Error {
     },
     /// The node's identity file is damaged.
     #[error(
-        "{0} is missing or damaged, and does not say which node this is; restore the file from a copy, or start as a new node with an empty data directory, in which `objects` stays if that is the object store: what only the log holds is lost then, and a group that has no other member comes back by `orion recover`"
+        "{0} is missing or damaged, so this node's identity is unknown. Restore the file from a backup, or start as a new node with an empty data directory (keep its `objects` directory if that is the object store). A new node loses all data that is only in this node's log. If the group has no other member, restore it with `orion recover`"
     )]
     Identity(std::path::PathBuf),
     /// SQLite was built without what the service needs.
@@ -34,21 +34,21 @@ pub enum Error {
     #[error(transparent)]
     Group(#[from] group::Error),
     /// The object store's configuration is invalid.
-    #[error("the object store's settings")]
+    #[error("invalid object store settings")]
     Store(#[from] orion_storage::store::ConfigError),
     /// The data directory was used with another object store.
     #[error(
-        "this data directory is of a group {0} that was not begun in this object store; go back to the object_store.url of before, or copy all its objects to this one first"
+        "this data directory belongs to group {0}, which was not founded in this object store. Restore the previous object_store.url, or first copy all objects from the previous store to this one"
     )]
     OtherStore(GroupName),
     /// The object store is an older copy of the one that was used.
     #[error(
-        "this object store lacks what the database {0} has stored, and the end of the log archive: it is an older copy; go back to the object_store.url that was used last, or copy all its objects to this one first; if that one is lost, see `orion recover`"
+        "this object store is an older copy: it lacks data of database {0} and the end of the log archive. Restore the most recently used object_store.url, or first copy all objects from that store to this one. If that store is lost, see `orion recover`"
     )]
     OlderStore(DatabaseName),
     /// The data directory belongs to a group with another name.
     #[error(
-        "this data directory is of the group {found}, and `group` says {group}; correct that, or start with an empty data directory"
+        "this data directory belongs to group {found}, but `group` is set to {group}; correct the setting, or start with an empty data directory"
     )]
     OtherGroup {
         /// The configured group.
@@ -58,15 +58,15 @@ pub enum Error {
     },
     /// A new node's first request to the object store timed out.
     #[error(
-        "the object store gave no answer within {0:?}; check its endpoint, and that no firewall drops what is sent there"
+        "the object store gave no answer within {0:?}; check its endpoint, and that no firewall blocks it"
     )]
     StoreSilent(Duration),
     /// The group's founding record could not be read or written.
-    #[error("the object store did not say who began the group")]
+    #[error("cannot determine the group's founder from the object store")]
     Owner(#[from] orion_storage::owner::Error),
     /// The object store has a group of this name whose log is on another disk.
     #[error(
-        "the group {group} was begun by node {founder}, and its log is not in this data directory; start with the directory of that node. If it is lost, `orion recover` brings the group back from the object store; a new group needs another name or object store"
+        "group {group} was founded by node {founder}, and its log is not in this data directory. Start with that node's data directory. If it is lost, run `orion recover` to restore the group from the object store. To create a new group, use a different name or object store"
     )]
     OtherFounder {
         /// The group.
@@ -76,7 +76,7 @@ pub enum Error {
     },
     /// The group was recovered without this disk.
     #[error(
-        "the group {group} was recovered, and this data directory is of its incarnation {incarnation}, which is over; start with an empty data directory, in which `objects` stays if that is the object store. What was acknowledged and is not in the archive is in this one alone: keep it as long as anybody may miss it"
+        "group {group} was recovered, and this data directory belongs to its superseded incarnation {incarnation}. Start with an empty data directory (keep the `objects` directory if that is the object store). Do not delete the old data yet: it may hold the only copy of acknowledged writes that were not archived"
     )]
     Over {
         /// The group.
@@ -86,7 +86,7 @@ pub enum Error {
     },
     /// Another process is running with this node's id.
     #[error(
-        "node {node} runs at {address}, and this data directory is a copy of its own; start with an empty one to be another member"
+        "node {node} is already running at {address}, and this data directory is a copy of that node's; start with an empty data directory to join as a new member"
     )]
     Twin {
         /// The duplicate id.
@@ -95,10 +95,10 @@ pub enum Error {
         address: String,
     },
     /// A recovery was started and has not finished.
-    #[error("a recovery of the group {0} was begun and has not ended; run `orion recover` again")]
+    #[error("a recovery of group {0} was started and has not finished; run `orion recover` again")]
     BeingRecovered(GroupName),
     /// The snapshot that a recovered group starts from could not be fetched.
-    #[error("what was recovered cannot be fetched")]
+    #[error("cannot fetch the recovered state from the object store")]
     Seed(#[from] orion_group::archive::Error),
     /// The peer network failed.
     #[error(transparent)]

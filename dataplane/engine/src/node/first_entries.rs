@@ -38,14 +38,14 @@ pub(super) async fn keep_secret(group: Arc<Group>, stop: CancellationToken) {
 /// have rejected the second step after briefly losing the quorum. A leader that is no longer a voter hands
 /// over.
 pub(super) async fn end_changes(group: Arc<Group>, stop: CancellationToken) {
-    let unmet = "a change of members is not at its end";
+    let unmet = "cannot complete the membership change yet";
     after_each_change(&group, || group.end_change(), unmet, stop).await;
 }
 
 /// As the leader, records which formats this node reads. With `raises`, also raises the group's format level
 /// to the highest one that all members read.
 pub(super) async fn keep_format_level(group: Arc<Group>, raises: bool, stop: CancellationToken) {
-    let unmet = "the format level stays as it is";
+    let unmet = "cannot update the format level yet";
     after_each_change(&group, || keep(&group, raises), unmet, stop).await;
 }
 
@@ -86,7 +86,7 @@ async fn keep(group: &Group, raises: bool) -> Result<(), Error> {
     let level = group.readable_format();
     if raises && level > group.catalog.format_level() {
         group.raise_format(level).await?;
-        tracing::info!(group = %group.name, level, "all members read this format level: it is the group's from now on");
+        tracing::info!(group = %group.name, level, "raised the group's format level, because all members support it");
     }
     Ok(())
 }

@@ -59,7 +59,7 @@ impl Hosted {
                 served => Err(LifecycleError::Holds(served)),
             };
             refuse()?;
-            self.check_format("an end", END_FORMAT)?;
+            self.check_format("ending a group", END_FORMAT)?;
             match self.group.write(Kind::End(End {})).await {
                 // One was made meanwhile.
                 Err(group::Error::Refused(_)) => return refuse(),
@@ -76,7 +76,7 @@ impl Hosted {
             Ok(Ok(())) => self.is_empty.store(true, Ordering::Relaxed),
             Ok(Err(error)) => {
                 let error = error_chain::text(&*error);
-                tracing::warn!(group = %self.group.name, error, "what an ended group has in the object store is not all deleted yet");
+                tracing::warn!(group = %self.group.name, error, "the ended group's data is not fully deleted from the object store yet");
                 return Err(LifecycleError::NotDeleted(error));
             }
             // It goes on with the next request.

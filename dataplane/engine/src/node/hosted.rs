@@ -301,7 +301,7 @@ impl Hosted {
     pub(super) async fn hand_over(&self) {
         self.group.stop_campaigning();
         if self.group.serves() && self.group.hand_over().await {
-            tracing::info!(group = %self.group.name, "another node leads now");
+            tracing::info!(group = %self.group.name, "handed over leadership");
         }
     }
 
@@ -323,10 +323,10 @@ impl Hosted {
         match tokio::time::timeout(LAST_SNAPSHOT, self.group.snapshot()).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                tracing::warn!(group = %self.group.name, %error, "no local snapshot at the stop; the next start replays the log");
+                tracing::warn!(group = %self.group.name, %error, "the local snapshot at shutdown failed; the next start replays the log");
             }
             Err(_) => {
-                tracing::warn!(group = %self.group.name, "no local snapshot in time at the stop; the next start replays the log")
+                tracing::warn!(group = %self.group.name, "the local snapshot at shutdown timed out; the next start replays the log")
             }
         }
     }

@@ -63,8 +63,8 @@ impl Start<'_> {
         // A starting node cannot be queried for problems, so it reports an unreachable store by exiting,
         // without waiting for all retries. Only the first start does this, so a slow store works on the
         // second attempt.
-        let patience = if self.is_new { SILENCE } else { Duration::MAX };
-        let life = tokio::time::timeout(patience, self.chains.life(group)).await;
+        let timeout = if self.is_new { SILENCE } else { Duration::MAX };
+        let life = tokio::time::timeout(timeout, self.chains.life(group)).await;
         let life = life.map_err(|_| Error::StoreSilent(SILENCE))??;
         let own = life.incarnation();
         match &life {
@@ -91,10 +91,10 @@ impl Start<'_> {
                 });
             }
             Ok(Err(error)) => {
-                tracing::warn!(%group, error = error_chain::text(&error), "the object store does not say whether the group was recovered elsewhere")
+                tracing::warn!(%group, error = error_chain::text(&error), "cannot check in the object store whether the group was recovered elsewhere; starting anyway")
             }
             Err(_) => {
-                tracing::warn!(%group, "the object store does not say whether the group was recovered elsewhere")
+                tracing::warn!(%group, "cannot check in the object store whether the group was recovered elsewhere; starting anyway")
             }
         }
         Ok(())
@@ -139,7 +139,7 @@ impl Start<'_> {
         group::found(&seed, dir, self.node, place)?;
         // A leftover seed file is harmless.
         let _ = std::fs::remove_file(&seed);
-        tracing::info!(group = %recovered.group, incarnation = recovered.incarnation.0, "begins with what was recovered");
+        tracing::info!(group = %recovered.group, incarnation = recovered.incarnation.0, "starting the group from the recovered state");
         Ok(())
     }
 }

@@ -89,7 +89,7 @@ impl LineageCheck {
         let (founder, reach) = tokio::join!(founder, is_silent.run_until_cancelled(listed));
         let reach = reach.and_then(|reach| reach.ok()?.ok());
         if reach.is_none() {
-            tracing::warn!(%group, "the object store does not say how far the log archive reaches; a data directory from a backup would not be noticed");
+            tracing::warn!(%group, "cannot read the end of the log archive from the object store; a data directory restored from a backup would not be detected");
         }
         LineageCheck {
             founder,
@@ -141,7 +141,7 @@ impl LineageCheck {
                     && let Some(one) = self.in_doubt.iter().next()
                 {
                     let all = self.in_doubt.len();
-                    tracing::warn!(%one, all, "the object store does not answer of some databases; it is taken for the right one");
+                    tracing::warn!(%one, all, "cannot check some databases in the object store; assuming that it is the correct store");
                     break;
                 }
             }

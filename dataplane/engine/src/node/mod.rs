@@ -121,7 +121,7 @@ impl Node {
         let on_disk = on_disk.and_then(|started| {
             started
                 .inspect_err(
-                    |error| tracing::warn!(%error, "no page is cached on the disk until the next start"),
+                    |error| tracing::warn!(%error, "the disk cache is disabled until the next start"),
                 )
                 .ok()
         });
@@ -130,7 +130,7 @@ impl Node {
         let pages = Arc::new(pages.with_warming(options.base.waking_bytes > 0));
         let (stop_peers, answers_peers) = (CancellationToken::new(), TaskTracker::new());
         let for_maintenance =
-            Threads::for_maintenance().map_err(io("start the threads of upkeep for", dir))?;
+            Threads::for_maintenance().map_err(io("start the maintenance threads for", dir))?;
         let maintenance = for_maintenance.handle();
         let of_raft = Threads::of_raft().map_err(io("start Raft's threads for", dir))?;
         let raft = of_raft.handle();
@@ -139,7 +139,7 @@ impl Node {
             None => None,
             Some(cluster) => {
                 let of_handshakes =
-                    Threads::of_handshakes().map_err(io("start the thread of handshakes for", dir))?;
+                    Threads::of_handshakes().map_err(io("start the TLS handshake thread for", dir))?;
                 let threads = peer::Threads {
                     raft: raft.clone(),
                     requests: Handle::current(),
@@ -395,7 +395,7 @@ fn warn_of_unclaimed(disk: &Disk) {
     if !groups.is_empty() {
         tracing::warn!(
             groups,
-            "the log cannot get shorter until these groups start; add those that were not created at run time to `more_groups`"
+            "the log cannot be truncated until these groups start; add those that were not created at run time to `more_groups`"
         );
     }
 }

@@ -84,9 +84,9 @@ impl Node {
             self.disk().is_writable(),
             snapshot_lacks_space.load(Ordering::Relaxed),
         ) {
-            (false, _) => Some("the disk has no room for the log: nothing is written"),
+            (false, _) => Some("the disk has no space for the log: writes are refused"),
             (true, true) => {
-                Some("the disk has no room for a local snapshot: the log grows until there is one")
+                Some("the disk has no space for a local snapshot: the log grows until one can be written")
             }
             (true, false) => None,
         };
@@ -94,7 +94,7 @@ impl Node {
         let hangs = || {
             problem(
                 ProblemKind::DiskHangs,
-                "the disk does not answer: a write of the log does not end",
+                "the disk is not responding: a write to the log hangs",
             )
         };
         let of_disk = of_disk.or_else(|| self.disk().hangs().then(hangs));

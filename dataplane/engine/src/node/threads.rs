@@ -36,7 +36,7 @@ impl Threads {
         let mut builder = cores::runtime("orion-upkeep", cores::count().clamp(1, 4));
         builder.on_thread_start(|| {
             if let Err(error) = rustix::process::setpriority_process(None, MAINTENANCE_NICE) {
-                tracing::warn!(%error, "the priority of a thread that materializes cannot be lowered");
+                tracing::warn!(%error, "cannot lower the priority of a maintenance thread");
             }
         });
         Ok(Threads(Some(builder.build()?)))

@@ -54,7 +54,7 @@ impl Database {
                 elsewhere: Some(ForwardTo::Leader(self.group.name.clone())),
                 ..Error::new(
                     Code::Unavailable,
-                    "other keys count under the database's tokens since this one was checked; nothing was done, try again",
+                    "the database's token keys changed after this token was checked; nothing was done, try again",
                 )
             });
         }
@@ -89,13 +89,13 @@ impl Database {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(Error::not_leader(
                 &self.group,
-                "nobody who leads the database's group confirmed how new this copy is",
+                "no leader of the database's group confirmed that this replica is up to date",
             )),
             Err(_) => Err(Error {
                 elsewhere: Some(ForwardTo::Leader(self.group.name.clone())),
                 ..Error::new(
                     Code::StaleRead,
-                    "this copy was not confirmed to be the newest within the read time-out",
+                    "this replica was not confirmed to be up to date within the read timeout",
                 )
             }),
         }
@@ -129,7 +129,7 @@ impl Database {
         {
             return Err(Error::new(
                 Code::StaleRead,
-                "the session token is of another database or of a later epoch",
+                "the session token belongs to another database or to a later epoch",
             ));
         }
         if let Some(session) = options.session
@@ -137,7 +137,7 @@ impl Database {
         {
             return Err(Error::new(
                 Code::StaleRead,
-                "what the session token stands for was lost when the database's group was recovered: begin without it",
+                "the session token refers to writes that were lost when the database's group was recovered; retry without the token",
             ));
         }
         if !behind() {
@@ -154,7 +154,7 @@ impl Database {
                 elsewhere: (!self.group.is_current()).then(|| ForwardTo::Leader(self.group.name.clone())),
                 ..Error::new(
                     Code::StaleRead,
-                    "this copy did not become as fresh as asked within the read time-out",
+                    "this replica did not reach the requested freshness within the read timeout",
                 )
             })
     }

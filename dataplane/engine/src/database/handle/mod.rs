@@ -169,7 +169,7 @@ impl Database {
         if self.tables.get().is_some() && options.idempotency.is_some() {
             return Err(Error::new(
                 Code::InvalidRequest,
-                "the views cannot be written; leave the idempotency key away",
+                "the system views are read-only; omit the idempotency key",
             ));
         }
         if options.idempotency.is_none() && reads {

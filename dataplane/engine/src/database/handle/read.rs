@@ -136,7 +136,7 @@ impl Database {
 }
 
 fn no_page(leader: ForwardTo) -> Error {
-    let message = "this member could not read a sound page from the object store; nothing was done";
+    let message = "this member could not read a valid page from the object store; nothing was done";
     Error {
         elsewhere: Some(leader),
         ..Error::new(Code::Unavailable, message)

@@ -147,12 +147,12 @@ fn corrupt() -> Error {
 }
 
 fn overloaded() -> Error {
-    let message = "the object store does not keep up with the writes; try again later";
+    let message = "the object store cannot keep up with the writes; try again later";
     Error::new(Code::Overloaded, message)
 }
 
 fn ran_too_long() -> Error {
-    let message = "the request ran for longer than it may; nothing of it was done";
+    let message = "the request exceeded its time limit; nothing was applied";
     Error::new(Code::TransactionTimeout, message)
 }
 

@@ -86,14 +86,14 @@ fn of_several(answer: Answer) -> Answer {
     Box::new(move |at: Result<Position, Error>| {
         answer(at.map_err(|error| {
             let why = error.message;
-            let message = format!("{why}, but what the request committed before may be applied");
+            let message = format!("{why}; however, earlier commits of this request may have been applied");
             Error::new(Code::CommitUnknown, message)
         }));
     })
 }
 
 pub(super) fn not_applied(group: &Group) -> Error {
-    Error::not_leader(group, "an earlier commit was not applied; nothing of this was")
+    Error::not_leader(group, "an earlier commit failed; nothing was applied")
 }
 
 /// Converts a Raft outcome to the result for the waiting clients.
@@ -111,11 +111,11 @@ pub(in crate::database) fn outcome_to_result(group: &Group, outcome: Outcome) ->
         )),
         Outcome::NotLeader => Err(Error::not_leader(
             group,
-            "this node does not lead the group any more, or no majority answers it; nothing was applied",
+            "this node is no longer the leader or cannot reach a majority; nothing was applied",
         )),
         Outcome::Unknown => Err(Error::new(
             Code::CommitUnknown,
-            "this node stopped, or ceased to lead, before the outcome of the commit was known; it may or may not have been applied",
+            "this node stopped or lost leadership before the commit was confirmed; it may or may not have been applied",
         )),
     }
 }
@@ -123,7 +123,7 @@ pub(in crate::database) fn outcome_to_result(group: &Group, outcome: Outcome) ->
 pub(in crate::database) fn disk_full() -> Error {
     Error::new(
         Code::Overloaded,
-        "the log cannot grow: its disk is full, or no file can be made there (this node's own log says which). Writes are refused until it can; nothing was applied",
+        "the Raft log cannot grow: its disk is full or a file cannot be created (see the server log); writes are refused until this is fixed; nothing was applied",
     )
 }
 
@@ -135,7 +135,7 @@ pub(in crate::database) fn not_proposed(group: &Group, why: NotProposed) -> Erro
         NotProposed::DiskFull => disk_full(),
         NotProposed::Overloaded => Error::new(
             Code::Overloaded,
-            "the group has more to do than it can queue; nothing was applied",
+            "the group's proposal queue is full; nothing was applied",
         ),
     }
 }

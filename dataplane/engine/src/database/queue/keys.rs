@@ -156,7 +156,7 @@ impl Queue {
             return Ok(());
         }
         let message = format!(
-            "{kept} idempotency keys of this database are kept already; no more are taken until some are over"
+            "this database already has {kept} idempotency keys; new keys are refused until some expire"
         );
         Err(Error::new(Code::Quota, message))
     }

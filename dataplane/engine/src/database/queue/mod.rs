@@ -262,7 +262,7 @@ impl Queue {
         let mut state = self.state.lock();
         if state.jobs.len() >= self.options.waiting_max {
             let message = format!(
-                "{} requests wait for this database already; try again later",
+                "{} requests are already waiting for this database; try again later",
                 state.jobs.len()
             );
             return Err(Error::new(Code::Overloaded, message));

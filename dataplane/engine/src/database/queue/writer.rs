@@ -240,7 +240,7 @@ impl Queue {
         // `a_request_that_another_leader_overtakes_is_not_told_that_it_is_busy`.
         if writer.backend.take_overtaken() || has_old_key {
             self.undo(before);
-            let message = "this node lost the lead of the group while this ran; nothing was applied";
+            let message = "this node lost leadership while the request ran; nothing was applied";
             request.reply(Err(Error::not_leader(&self.group, message)), None);
             return Ran::Undone(None);
         }

@@ -164,7 +164,7 @@ impl Hosted {
     /// Deletes the owner chain of a database that no log has. Its create fails or succeeds all the same.
     async fn purge_unmade(&self, id: DatabaseId) {
         if let Err(error) = self.group.pages.bases.purge(id).await {
-            tracing::warn!(database = %id, error = error_chain::text(&error), "small objects of a database that never was are left");
+            tracing::warn!(database = %id, error = error_chain::text(&error), "cannot delete the leftover objects of a failed create");
         }
     }
 
@@ -235,7 +235,7 @@ impl Hosted {
         if !self.was_own(&owner) || owner.cause != Cause::Created {
             return Ok(false);
         }
-        tracing::warn!(%name, database = %holder, "a database of this name was made shortly before all disks were lost, and nothing of it was recovered; another one takes its name");
+        tracing::warn!(%name, database = %holder, "a database of this name was created shortly before all disks were lost, and was not recovered; a new database takes its name");
         self.undo(holder, name, first, owner.epoch).await?;
         Ok(true)
     }
@@ -322,7 +322,7 @@ pub(super) fn usable_name(name: &str) -> Result<DatabaseName, LifecycleError> {
     let name = parsed.map_err(|error| LifecycleError::Name(error.to_string()))?;
     if RESERVED.contains(&name.as_str()) || name.as_str().starts_with('_') {
         return Err(LifecycleError::Name(format!(
-            "\"{name}\" is a name that the service uses itself; choose another"
+            "\"{name}\" is a reserved name; choose another"
         )));
     }
     Ok(name)

@@ -124,7 +124,7 @@ impl Hosted {
             finished = tidied.unwrap_or_default();
             stop.run_until_cancelled(self.sweep_imports()).await;
             if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms())).await {
-                tracing::warn!(group = %self.group.name, error = error_chain::text(&error), "old tombstones were not let go; it will be tried again");
+                tracing::warn!(group = %self.group.name, error = error_chain::text(&error), "cannot remove old tombstones; retrying later");
             }
         }
     }
@@ -152,7 +152,7 @@ impl Hosted {
                 false => self.finish_drop(&database).await.map_err(Into::into),
             };
             let warn = |error: Box<dyn Error + Send + Sync>| {
-                tracing::warn!(database = %database.id, error = error_chain::text(&*error), "a dropped database was not tidied up; it will be tried again");
+                tracing::warn!(database = %database.id, error = error_chain::text(&*error), "cannot clean up a dropped database; retrying later");
             };
             result.map_err(warn).ok().map(|()| database.id)
         });

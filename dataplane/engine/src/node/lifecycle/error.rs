@@ -11,11 +11,11 @@ pub enum LifecycleError {
     #[error("{0}")]
     Name(String),
     /// A database of this name exists.
-    #[error("a database named {0} exists")]
+    #[error("a database named {0} already exists")]
     Exists(DatabaseName),
     /// The idempotency key's database was lost in a recovery, because it had not been archived yet.
     #[error(
-        "the database {0} of this idempotency key was made shortly before all disks were lost, and nothing of it was recovered; create it with another key, or delete its object and apply that again"
+        "database {0} was created with this idempotency key shortly before all disks were lost, and was not recovered; create it with a different key, or delete its resource and apply it again"
     )]
     Lost(DatabaseName),
     /// The database does not exist.
@@ -25,7 +25,7 @@ pub enum LifecycleError {
     #[error("this node has no group {0}")]
     NoGroup(GroupName),
     /// Another group, or another incarnation of this one, owns it.
-    #[error("the database {0} is owned elsewhere by now")]
+    #[error("database {0} is now owned by another group or incarnation")]
     NotOwner(DatabaseName),
     /// A move is handing the database over.
     #[error("the database is being moved to another group; nothing was done, try again")]
@@ -40,30 +40,32 @@ pub enum LifecycleError {
     #[error("group \"{0}\" cannot be created: {1}")]
     GroupRefused(GroupName, String),
     /// The group has reached its limit on databases.
-    #[error("the group has {0} databases, as many as `limits.databases` allows: drop one, or raise that")]
+    #[error(
+        "the group has {0} databases, the maximum that `limits.databases` allows; drop one or raise the limit"
+    )]
     Full(usize),
     /// The group cannot end while it has databases.
     #[error("the group holds {0} databases: drop them first")]
     Holds(usize),
     /// The group has ended.
     #[error(
-        "the group {0} has ended, and takes no databases: begin another one, with an empty data directory"
+        "the group {0} has ended and accepts no databases; start a new group with an empty data directory"
     )]
     Ended(GroupName),
     /// The group was recovered without this member.
-    #[error("the group {0} was recovered, and this member is of an incarnation that is over")]
+    #[error("the group {0} was recovered, and this member belongs to a superseded incarnation")]
     Over(GroupName),
     /// The object store does not know the group.
     #[error(
-        "the group {0} was not begun in this object store, and takes no databases: give it its own, or begin it anew with empty data directories"
+        "group {0} was not founded in this object store and accepts no databases; configure its original store, or start a new group with empty data directories"
     )]
     OtherStore(GroupName),
     /// What an ended group has in the object store is not deleted yet.
-    #[error("not all of the group is deleted yet; ask again: {0}")]
+    #[error("the group is not fully deleted yet; repeat the request: {0}")]
     NotDeleted(String),
     /// The group's format level is too low for the feature.
     #[error(
-        "the group writes format level {level}, and {what} needs {needs}: it is raised when all members read it, or by `orion db groups set-format-level`"
+        "the group writes format level {level}, but {what} needs {needs}; the level is raised when all members support it, or by `orion db groups set-format-level`"
     )]
     Format {
         /// The requested feature.
@@ -74,10 +76,10 @@ pub enum LifecycleError {
         needs: u32,
     },
     /// An owner or name chain in the object store could not be read or written.
-    #[error("the object store did not go along")]
+    #[error("the object store request failed")]
     Owner(#[from] orion_storage::owner::Error),
     /// The group's log did not accept the change.
-    #[error("the group did not go along")]
+    #[error("the group could not complete the request")]
     Group(#[from] group::Error),
 }
 

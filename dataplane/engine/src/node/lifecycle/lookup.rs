@@ -150,7 +150,7 @@ impl Hosted {
         let database = self.find_owned(name)?;
         match id.is_none_or(|id| id == database.id) {
             true => Ok(database),
-            false => Err(LifecycleError::NotFound(format!("{name} of that id"))),
+            false => Err(LifecycleError::NotFound(format!("{name} with that id"))),
         }
     }
 

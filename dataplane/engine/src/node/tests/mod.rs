@@ -265,7 +265,7 @@ async fn an_empty_group_takes_no_database_on_another_object_store() {
     let node = started(elsewhere).await;
     let refused = create(&node).await.expect_err("it would not start again");
     assert!(
-        refused.to_string().contains("not begun in this object store"),
+        refused.to_string().contains("not founded in this object store"),
         "{refused}"
     );
     node.stop().await;

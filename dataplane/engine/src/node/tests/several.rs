@@ -1389,7 +1389,7 @@ async fn a_replica_begins_no_group() {
     let dir = tempfile::tempdir().expect("a folder");
     let options = options_of_replica(dir.path(), &[free_address()], 0);
     let replica = Node::start(options).await.expect("starts");
-    until_it_says(&replica, "no voter has begun").await;
+    until_it_says(&replica, "no voter has founded").await;
     assert!(members_of(&replica).is_empty());
     replica.stop().await;
 }
