@@ -338,7 +338,7 @@ async fn a_data_directory_of_another_group_is_refused() {
     for _ in 0..2 {
         let refused = Node::start(mistyped.clone()).await.map(drop);
         let error = refused.expect_err("it would begin a second group").to_string();
-        assert!(error.contains("of the group default,"), "{error}");
+        assert!(error.contains("belongs to group default,"), "{error}");
     }
     started(options(dir.path())).await.stop().await;
 }
