@@ -1,18 +1,17 @@
-//! Old objects of a chain as one: a *bundle*.
+//! A *bundle* merges consecutive old objects of a chain into one, so that the archive has fewer objects.
 //!
 //! ```text
-//! archive/<group>/<incarnation>/<first index>-<end>     the objects from the first to the one that ends before `end`
+//! archive/<group>/<incarnation>/<first index>-<end>     covers the entries from <first index> to <end> - 1
 //! "ORIONBND" · format u32 · count u32
 //! index*     first index u64 · length u32
-//! object*    as it was, with its own checksums
+//! object*    unchanged, with its own checksums
 //! trailer    XXH3-64 of everything before · "ORIONEND"
 //! ```
-//! (little-endian). Objects are taken as they are, so that nothing that one says is lost: each has a moment up to which
-//! everything is there.
+//! Integers are little-endian. Objects are copied unchanged, so each keeps its own `complete_until_ms`.
 //!
-//! INVARIANT: only objects are taken that can be read and that go on from each other up to `end`, because what a bundle has is
-//! deleted elsewhere. Who lists while others merge may not see all, and must not claim what it did not see. Tested by
-//! `nothing_damaged_and_no_gap_is_bundled`.
+//! INVARIANT: a bundle contains only objects that decode and that are contiguous up to `end`, because the
+//! originals are deleted afterwards. A listing can miss objects while another node merges, and the bundle
+//! must not claim to cover those. Tested by `nothing_damaged_and_no_gap_is_bundled`.
 
 use super::Error;
 use super::object::{self, ArchiveId, Object};
@@ -27,7 +26,7 @@ const HEADER: usize = 8 + 4 + 4;
 const INDEX: usize = 8 + 4;
 const TRAILER: usize = 8 + 8;
 
-/// A bundle of these objects, each with its first index; `end` is the index behind their last entry.
+/// Encodes `objects`, each with its first index, as a bundle. `end` is the index after their last entry.
 pub(super) fn encode(archive_id: &ArchiveId, objects: &[(u64, Bytes)], end: u64) -> Result<Bytes, Error> {
     let ends = objects.iter().skip(1).map(|(first, _)| *first).chain([end]);
     for ((first, object), end) in objects.iter().zip(ends) {
@@ -56,7 +55,7 @@ pub(super) fn encode(archive_id: &ArchiveId, objects: &[(u64, Bytes)], end: u64)
     Ok(out.freeze())
 }
 
-/// The objects of the bundle at `path`.
+/// Splits the bundle at `path` into its objects, each with its first index.
 pub(super) fn decode(path: &Path, bundle: &Bytes) -> Result<Vec<(u64, Bytes)>, Error> {
     let damaged = || Error::damaged(path, "it does not have its checksum, or is no bundle");
     if bundle.len() < HEADER + TRAILER || &bundle[..8] != MAGIC {

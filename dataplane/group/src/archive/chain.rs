@@ -1,7 +1,8 @@
-//! The objects of one incarnation, as a chain.
+//! Lists, reads and writes the archive objects of one incarnation, which form a [`Chain`].
 //!
-//! INVARIANT: damage is believed when it was seen twice: one answer may be garbled on its way, and a chain ends for good where an
-//! object is damaged. Tested by `what_is_garbled_on_its_way_is_asked_for_again`.
+//! INVARIANT: an object counts as damaged only after two reads have failed. A single response may be
+//! corrupted in transit, and a damaged object ends the chain permanently. Tested by
+//! `what_is_garbled_on_its_way_is_asked_for_again`.
 
 use super::object::{self, ArchiveId, OBJECT_BYTES, Object};
 use super::{Error, bundle};
@@ -10,34 +11,37 @@ use object_store::path::Path;
 use orion_storage::store::{PutOutcome, Store};
 use std::cmp::Reverse;
 
-/// One incarnation's objects in one store. Cheap to clone.
+/// The archive objects of one incarnation in one object store. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Chain {
+    /// The object store that holds the archive.
     pub store: Store,
+    /// The group and incarnation of the archive.
     pub archive_id: ArchiveId,
 }
 
-/// One object of the store, by its name: an object of the chain, or a bundle of several.
+/// An item in a listing of the chain: a single object or a bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// Index of its first entry.
+    /// The index of the first entry.
     pub first: u64,
-    /// Of a bundle the index behind its last entry; of an object only its content says that.
+    /// For a bundle, the index after its last entry. `None` for a single object, whose name has no end.
     pub end: Option<u64>,
-    /// Its size.
+    /// The size in the object store.
     pub bytes: u64,
 }
 
-/// An object of the chain that was read.
+/// The first index of an object, and the result of decoding the object.
 pub type Found = (u64, Result<Object, Error>);
 
 impl Chain {
-    /// What begins at `from` or later, in order. A list.
+    /// Lists the parts that begin at `from` or later, in order. Costs one listing.
     ///
-    /// What is merged while it is listed may be missing; what is newer than the snapshot before the newest never is.
+    /// Parts that are merged during the listing may be missing. Parts after the second newest snapshot are
+    /// never merged, so they are always listed.
     pub async fn parts(&self, from: u64) -> Result<Vec<Part>, Error> {
         let root = self.archive_id.path();
-        // What begins at `from` comes after this; 0 has nothing before it.
+        // The listing starts after this path. Index 0 has no predecessor.
         let after = from.checked_sub(1).map(|before| self.archive_id.object(before));
         let depth = root.parts().count() + 1;
         let part = |path: &Path, bytes| {
@@ -49,7 +53,7 @@ impl Chain {
         Ok(parts)
     }
 
-    /// The object that begins at `first`, if there is one.
+    /// Returns the object that begins at `first`, if it exists.
     pub async fn get(&self, first: u64) -> Result<Option<Object>, Error> {
         match self.get_once(first).await {
             Err(Error::Damaged { .. }) => self.get_once(first).await,
@@ -64,7 +68,7 @@ impl Chain {
         }
     }
 
-    /// The objects that a part has; none if it is gone.
+    /// Returns the objects in a part, or `None` if the part was deleted.
     pub async fn read(&self, part: Part) -> Result<Option<Vec<Found>>, Error> {
         let read = self.read_once(part).await?;
         let is_damaged = |(_, object): &Found| matches!(object, Err(Error::Damaged { .. }));
@@ -74,7 +78,7 @@ impl Chain {
         }
     }
 
-    /// Whether a part has an entry with this index, or a later one.
+    /// Whether a part contains the entry at `index` or a later one.
     pub(super) async fn reaches(&self, part: Part, index: u64) -> Result<bool, Error> {
         let has = |(_, object): &Found| matches!(object, Ok(Object::Entries(entries)) if entries.last().is_some_and(|last| last.index >= index));
         Ok(self.read(part).await?.iter().flatten().any(has))
@@ -102,7 +106,7 @@ impl Chain {
         read.await.map(Some).map_err(|_| Error::Stopped)
     }
 
-    /// Puts an object that begins at `first`; answers what was there before it, if anything other was.
+    /// Puts an object at `first` if absent. Returns the existing object if a different one is there.
     pub async fn put(&self, first: u64, content: Bytes) -> Result<Option<Object>, Error> {
         match self
             .store
@@ -114,14 +118,14 @@ impl Chain {
         }
     }
 
-    /// Checksums of megabytes are not for a thread that serves connections.
+    /// Decodes on the blocking pool: checksums over megabytes would stall a thread that serves connections.
     async fn decode(&self, first: u64, found: Bytes) -> Result<Object, Error> {
         let archive_id = self.archive_id.clone();
         let decoded = tokio::task::spawn_blocking(move || object::decode(&archive_id, first, &found));
         decoded.await.map_err(|_| Error::Stopped)?
     }
 
-    /// Where a part is.
+    /// The path of a part in the object store.
     pub(super) fn path(&self, part: Part) -> Path {
         match part.end {
             None => self.archive_id.object(part.first),
@@ -132,7 +136,7 @@ impl Chain {
         }
     }
 
-    /// Deletes these. Answers how many.
+    /// Deletes `parts` and returns their number.
     pub(super) async fn delete(&self, parts: &[Part]) -> Result<u64, Error> {
         let paths = parts.iter().map(|part| self.path(*part)).collect();
         self.store.delete_all(paths).await?;
@@ -154,8 +158,9 @@ impl Part {
     }
 }
 
-/// The chain without what lies beside it, and that: objects and bundles that are in a bundle, because whoever merged them did
-/// not get to delete them, or was slow to write them. `parts` are all, in order.
+/// Splits the complete, ordered listing into the chain and the redundant parts. A part is redundant if a
+/// bundle covers it. That happens when a merge stopped before it deleted the originals, or when a slow writer
+/// put the part late.
 pub(super) fn sort_out(parts: Vec<Part>) -> (Vec<Part>, Vec<Part>) {
     let mut bundled = 0;
     parts.into_iter().partition(|part| {
@@ -165,24 +170,26 @@ pub(super) fn sort_out(parts: Vec<Part>) -> (Vec<Part>, Vec<Part>) {
     })
 }
 
-/// What may have entries from `next` on, of all parts in order.
+/// Returns the parts of the complete, ordered listing that may contain entries from `next` on.
 pub(super) fn behind(parts: Vec<Part>, next: u64) -> Vec<Part> {
     let (mut chain, _) = sort_out(parts);
-    // Of what begins before it, only the last one can reach beyond.
+    // Of the parts that begin at or before `next`, only the last can extend past it.
     let begins_before = chain.partition_point(|part| part.first <= next);
     chain.drain(..begins_before.saturating_sub(1));
     chain
 }
 
-/// The part before those [`behind`], which may reach beyond the first of them: after a gap a leader goes on behind its snapshot, while
-/// a successor that has the log may go on from the chain's end.
+/// Returns the part before those of [`behind`], which may overlap the first of them. After a gap, one leader
+/// continues after its snapshot, while a successor that still has the log may continue from the old end of
+/// the chain.
 pub(super) fn overlapping(parts: Vec<Part>, next: u64) -> Option<Part> {
     let (chain, _) = sort_out(parts);
     let begins_before = chain.partition_point(|part| part.first <= next);
     begins_before.checked_sub(2).map(|place| chain[place])
 }
 
-/// What has no entry from `next` on, of all parts in order. The newest may always have some.
+/// Returns the parts of the complete, ordered listing that have no entry from `next` on. The newest object is
+/// never included, because its end is unknown.
 pub(super) fn before(parts: &[Part], next: u64) -> Vec<Part> {
     let after = parts.iter().skip(1).map(|after| Some(after.first)).chain([None]);
     let is_over = |part: &Part, after: Option<u64>| part.end.or(after).is_some_and(|end| end <= next);
@@ -193,7 +200,8 @@ pub(super) fn before(parts: &[Part], next: u64) -> Vec<Part> {
     old.map(|(part, _)| *part).collect()
 }
 
-/// Which objects of a chain can be merged, each time into one, of those that end before `next`: neighbours, as many as fit.
+/// Plans bundles for the objects that end before `next`. Returns each bundle with its objects: as many
+/// neighbours as fit into [`OBJECT_BYTES`].
 pub(super) fn mergeable(chain: &[Part], next: u64) -> Vec<(Part, Vec<Part>)> {
     let mut merged: Vec<(Part, Vec<Part>)> = Vec::new();
     let mut is_open = false;
@@ -270,7 +278,7 @@ mod tests {
     struct Hour {
         /// Entries and size of each object since the one before.
         objects: Vec<(u64, u64)>,
-        /// How many steps whoever merges gets done before it dies.
+        /// How many steps the merge completes before it crashes.
         steps: usize,
         /// An object that a leader of long ago puts where one was merged: which, and its entries.
         stale: (prop::sample::Index, u64),
@@ -328,7 +336,7 @@ mod tests {
                 let next = *snapshots.last().expect("one");
                 snapshots.push(end);
                 merge(&mut stored, next, hour.steps);
-                // Whoever led when this was the end of the chain knows entries up to the snapshot at most.
+                // A leader from when the chain ended here knows entries only up to the snapshot.
                 let (at, entries) = &hour.stale;
                 let first = begun[at.index(begun.len())];
                 if first < next {

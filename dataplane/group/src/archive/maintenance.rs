@@ -1,18 +1,25 @@
-//! What is done to a group's archive when it has another snapshot: what is old goes, and what is left becomes fewer objects.
+//! Keeps a group's archive from growing without limit. [`Maintenance`] runs after each snapshot:
 //!
-//! 1. What no restorable moment needs is deleted ([`retention`]), in all incarnations up to this one. Of one that is over the
-//!    seals stay for ever, by which a leader that was cut off all the time learns that it is over.
-//! 2. Objects that end before the snapshot before the newest are merged into bundles: put if absent first, deleted then.
+//! 1. It deletes what no restorable point in time needs ([`retention`]), in this and all earlier
+//!    incarnations. The seals of an ended incarnation stay forever: a leader that was partitioned all along
+//!    learns from them that its incarnation has ended.
+//! 2. It merges the objects before the second newest snapshot into bundles. It puts each bundle if absent,
+//!    and then deletes the originals.
 //!
-//! It runs beside the archiver, which must not wait for it, and has no state: each time it begins with what is listed.
+//! Maintenance has its own task, so that the archiver never waits for it. It keeps no state: each run starts
+//! from a listing.
 //!
-//! INVARIANT: each entry that a restorable moment needs is in an object or a bundle at any time. Who listed before and reads
-//! after finds some gone, and lists again. Tested by `a_reader_misses_nothing_wherever_merging_died`.
-//! INVARIANT: a recovery of this incarnation needs none of the ones before: it begins with a snapshot of its own. One of an earlier
-//! incarnation, which others ended meanwhile, finds a part of its archive or nothing, and changes nothing any more.
-//! CRASH: objects lie beside a bundle that has them; readers pass over them, and the next time they go.
-//! LIMIT: under a steady load there are as many objects as were written since the snapshot before the newest, one for each
-//! snapshot before, and one for each 8 MiB. Three small lists for each incarnation that ever was, each time.
+//! INVARIANT: every entry that a restorable point needs is in an object or a bundle at all times. A reader
+//! whose listing is older than a merge finds objects missing, and lists again. Tested by
+//! `a_reader_misses_nothing_wherever_merging_died`.
+//! INVARIANT: recovering this incarnation needs no earlier one, because it starts with its own snapshot. A
+//! slow recovery of an earlier incarnation, which another attempt has completed, finds a partial or empty
+//! archive and changes nothing.
+//! CRASH: objects may remain next to a bundle that contains them. Readers skip them, and the next run deletes
+//! them.
+//! LIMIT: under steady load the archive has the objects written since the second newest snapshot, plus one
+//! for each earlier snapshot and one for each 8 MiB. Each run costs three small listings for every
+//! incarnation that has ever existed.
 
 use super::chain::{Chain, Part, before, mergeable, overlapping, sort_out};
 use super::object::{ArchiveId, Object};
@@ -31,37 +38,37 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// Objects that are fetched at once.
+/// The number of objects that are fetched concurrently.
 const AT_ONCE: usize = 8;
 
-/// Keeps the archive of one group small.
+/// Deletes and merges old objects in the archive of one group.
 #[derive(Clone)]
 pub struct Maintenance {
     pub(super) chain: Chain,
     pub(super) retention: Duration,
     pub(super) counters: Arc<Counters>,
-    /// There is another snapshot.
+    /// Notified when a new snapshot has been archived.
     pub(super) due: Arc<Notify>,
 }
 
 impl Maintenance {
-    /// Does what is to be done after each snapshot, until `stop`.
+    /// Runs maintenance after each snapshot, until `stop` is cancelled.
     pub async fn run(self, stop: CancellationToken) {
         while stop.run_until_cancelled(self.due.notified()).await.is_some() {
             if let Some(Err(error)) = stop.run_until_cancelled(self.once()).await {
-                // Nothing is lost, and the next snapshot is another occasion.
+                // No data is lost, and the next snapshot triggers another run.
                 tracing::warn!(group = %self.chain.archive_id.group, "old objects of the log archive stay as they are until its next snapshot: {}", error_chain::text(&error));
             }
         }
     }
 
-    /// There was a snapshot that nothing was done after.
+    /// Whether a snapshot was archived since the last run. Consumes the notification.
     #[cfg(any(test, feature = "testing"))]
     pub fn is_due(&self) -> bool {
         futures::FutureExt::now_or_never(self.due.notified()).is_some()
     }
 
-    /// Does it now.
+    /// Runs maintenance once.
     pub async fn once(&self) -> Result<(), Error> {
         let mut marks = Vec::new();
         for number in 1..=self.chain.archive_id.incarnation.0 {
@@ -99,16 +106,17 @@ impl Maintenance {
         }
     }
 
-    /// Lets go of snapshots before `index` and of entries up to it.
+    /// Deletes the snapshots before `index` and the entries up to `index`.
     ///
-    /// CRASH: without its snapshots nobody takes what is left of a chain for a whole one: it does not begin at 0, or it is whole.
+    /// CRASH: the snapshots are deleted first. The rest of the chain then cannot be mistaken for a complete
+    /// one: either it does not begin at index 0, or it is complete.
     async fn forget(&self, incarnation: Incarnation, index: u64) -> Result<(), Error> {
         let chain = self.of(incarnation);
         let old = snapshots::older(&chain.store, &chain.archive_id, index).await?;
         chain.store.delete_all(old).await?;
         let (parts, next) = (chain.parts(0).await?, index.saturating_add(1));
         let mut old = before(&parts, next);
-        // Where one begins right behind the snapshot, there may have been a gap.
+        // A part that begins right after the snapshot may follow a gap, so its predecessor may overlap it.
         if parts.iter().any(|part| part.first == next)
             && let Some(last) = overlapping(parts, next)
             && chain.reaches(last, next).await?
@@ -119,14 +127,14 @@ impl Maintenance {
             keep_seals(&chain, &mut old).await?;
         }
         if let Some((oldest, others)) = old.split_first() {
-            // Objects go in any order, the first of all before the others.
+            // A bulk delete has no order, and the oldest object must be deleted first.
             let deleted = chain.delete(&[*oldest]).await? + chain.delete(others).await?;
             self.counters.deleted.fetch_add(deleted, Relaxed);
         }
         Ok(())
     }
 
-    /// Merges what ends before `next`.
+    /// Merges the objects that end before `next` into bundles.
     pub async fn merge(&self, next: u64) -> Result<(), Error> {
         let (chain, beside) = sort_out(self.chain.parts(0).await?);
         self.chain.delete(&beside).await?;
@@ -141,7 +149,7 @@ impl Maintenance {
         let fetched = stream::iter(objects.to_vec()).map(|part| fetch(self.chain.clone(), part));
         let fetched: Vec<_> = fetched.buffered(AT_ONCE).try_collect().await?;
         let Some(fetched) = fetched.into_iter().collect::<Option<Vec<_>>>() else {
-            // Another leader was here.
+            // Another leader has merged or deleted these objects.
             return Ok(());
         };
         let (archive_id, end) = (self.chain.archive_id.clone(), whole.end.unwrap_or(whole.first));
@@ -157,7 +165,7 @@ impl Maintenance {
             }
         };
         fail::fail_point!("archive::before_bundle");
-        // One that is there already has the same entries, and is whole, or it is no reason to delete anything.
+        // An existing bundle has the same entries. The originals are deleted only if that bundle is intact.
         if let PutOutcome::Exists(found) = store.put_if_absent(&self.chain.path(whole), bundle).await? {
             bundle::decode(&self.chain.path(whole), &found)?;
         }
@@ -168,12 +176,12 @@ impl Maintenance {
     }
 }
 
-/// Takes the seals off the end of what may go. The newest object is not in it, but where there are two seals a leader may go on at the
-/// first.
+/// Removes trailing seals from the deletion list `old`. The list never includes the newest object, but a
+/// chain can have two seals, and a stale leader may try to continue at the first.
 async fn keep_seals(chain: &Chain, old: &mut Vec<Part>) -> Result<(), Error> {
     while let Some(last) = old.last() {
         match chain.get(last.first).await {
-            // What cannot be read may be one.
+            // An unreadable object may be a seal.
             Ok(Some(Object::Seal(_))) | Err(Error::Damaged { .. }) => {
                 old.pop();
             }
@@ -184,7 +192,7 @@ async fn keep_seals(chain: &Chain, old: &mut Vec<Part>) -> Result<(), Error> {
     Ok(())
 }
 
-/// An object as it is, with its first index; none if it is gone.
+/// Returns the first index and the raw bytes of an object, or `None` if it was deleted.
 async fn fetch(chain: Chain, part: Part) -> Result<Option<(u64, Bytes)>, Error> {
     let found = chain.store.get(&chain.path(part)).await?;
     Ok(found.map(|found| (part.first, found)))
@@ -225,7 +233,7 @@ mod tests {
         ] {
             assert!(old.put(first, object).await.expect("put").is_none());
         }
-        // With two snapshots of the next one nobody needs any moment of it.
+        // Once the next incarnation has two snapshots, nothing of this one is needed.
         let file = dir.path().join("state");
         std::fs::write(&file, "anything").expect("written");
         for index in [20, 30] {

@@ -1,34 +1,41 @@
-//! The log archive: a group's committed entries in the object store, about a second after they were committed, and the
-//! recovery of a group from it.
+//! The log archive lets a group survive the loss of all its disks. It copies committed entries to the object
+//! store about a second after their commit, and [`Recovery`] rebuilds the group from that copy.
 //!
 //! ```text
 //! archive/<group>/<incarnation>/<first index>          entries, see [`object`]
-//! archive/<group>/<incarnation>/<first index>-<end>    old ones as one, see [`bundle`]
+//! archive/<group>/<incarnation>/<first index>-<end>    merged old objects, see [`bundle`]
 //! archive/<group>/<incarnation>/snapshots/…            catalog and overlays at an index, see [`snapshots`]
 //! ```
-//! Numbers have 20 digits, so that lists are in order.
+//! Numbers have 20 digits, so that listings are in numeric order.
 //!
-//! # Words
-//! The *chain* of an incarnation is its objects in order. Each begins where the one before ended: its name is the index
-//! after the last one of that. A *gap* is where one does not. A *seal* is an object that ends the chain for good, written
-//! by whoever recovers the group ([`seal`]). A *snapshot* is the state machine at an index: the local snapshot of a leader. What can
-//! be recovered is the newest snapshot and the chain behind it, or, as long as there is none, the chain from index 0.
+//! # Terms
+//! - The *chain* of an incarnation is its objects in order. Each object is named by its first index, which
+//!   follows the last index of the previous object.
+//! - A *gap* is a place where an object does not continue the previous one.
+//! - A *seal* is an object that ends the chain permanently. A recovery writes it ([`seal`]).
+//! - A *snapshot* is the state machine at an index: a copy of a leader's local snapshot.
+//!
+//! A recovery restores the newest snapshot and the chain after it. Without a snapshot, it replays the chain
+//! from index 0.
 //!
 //! # Writing ([`Archiver`], on the leader)
-//! 1. Where to go on: behind the newest object, which is listed once in a leader's life (the log says from where to look).
-//! 2. Once an interval: if anything was applied since, it becomes an object, put if absent.
-//! 3. From time to time a snapshot, made beside that ([`snapshotter`]). Then what is older than the retention and before a
-//!    snapshot goes, and what is left of the times before becomes fewer objects ([`maintenance`]).
-//! 4. If the log does not have the next entry any more (the store was away for longer than the log is kept for it), a
-//!    snapshot is put first, and the chain goes on behind that: from then on nothing is missing any more.
+//! 1. A new leader lists the chain once, from the index that the log records as archived, and continues after
+//!    the newest object.
+//! 2. Once per interval, it writes the newly applied entries as one object, with put-if-absent.
+//! 3. From time to time a separate task uploads a snapshot ([`snapshotter`]). Then [`maintenance`] deletes
+//!    what is past the retention period and covered by a snapshot, and merges the other old objects.
+//! 4. The log may have lost the next entry, if the store was unreachable for longer than the log is kept. The
+//!    archiver then uploads a snapshot first and continues after it, which makes the group fully recoverable
+//!    again.
 //!
-//! INVARIANT: only committed entries get here, and those are the same on every member: whoever writes an object, a leader,
-//! or one that does not know yet that it leads no more, writes the truth. Writers can differ only in where an object
-//! ends; put-if-absent lets one win, and the other reads what won and goes on behind it. So a chain has no overlap, and
-//! never two contents for an index. (Beside it may lie what a bundle has too.) Tested by `writers_that_both_think_they_lead_make_one_chain`.
-//! INVARIANT: no commit waits for the archive: it reads the log beside everybody, and what it lags is kept in the log, up to a
-//! limit.
-//! CRASH: an object is there as a whole or not at all; the next leader finds out.
+//! INVARIANT: only committed entries are archived, and those are the same on every member. So even a deposed
+//! leader writes correct objects. Two writers can differ only in where an object ends. Put-if-absent lets one
+//! win, and the other reads the winning object and continues after it. A chain therefore has no overlap, and
+//! never two contents for one index. (Objects that a bundle also contains may remain next to it.) Tested by
+//! `writers_that_both_think_they_lead_make_one_chain`.
+//! INVARIANT: no commit waits for the archive. The archiver reads the log concurrently, and the log keeps
+//! unarchived entries up to a limit.
+//! CRASH: an object is written completely or not at all. The next leader finds out which from its listing.
 
 mod bundle;
 mod chain;
@@ -64,123 +71,125 @@ pub use snapshots::older as snapshots_before;
 pub use writer::Options;
 pub use writer::{Archiver, Counters};
 
-/// Why the archive cannot be written or read.
+/// An error from writing, reading or recovering the archive.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The object store.
+    /// A request to the object store failed.
     #[error("the object store did not go along")]
     Store(#[from] orion_storage::store::Error),
-    /// The group.
+    /// An operation on the group failed.
     #[error("the group did not go along")]
     Group(#[from] crate::group::Error),
-    /// The log.
+    /// The Raft log could not be read.
     #[error("the log cannot be read")]
     Log(#[from] orion_raft::log::Error),
-    /// A local file.
+    /// An operation on a local file failed.
     #[error("could not {what}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// What the system said.
+        /// The error from the operating system.
         #[source]
         source: std::io::Error,
     },
-    /// An object is not what was written.
+    /// An object is corrupt or missing.
     #[error("{path} is damaged: {detail}")]
     Damaged {
-        /// Which.
+        /// The path of the object.
         path: Path,
-        /// What is wrong.
+        /// What is wrong with the object.
         detail: String,
     },
-    /// An object of a format that this release does not know.
+    /// An object has a format that this release does not support.
     #[error("{path} has archive format {format}, which this release does not know")]
     Format {
-        /// Which.
+        /// The path of the object.
         path: Path,
-        /// The number found.
+        /// The format number in the object.
         format: u32,
     },
-    /// The archive has another history than this member.
+    /// The archive's history differs from this member's.
     #[error("{path} has another entry at index {index} than this member applied: the histories forked")]
     Forked {
-        /// Which object.
+        /// The path of the object that differs.
         path: Path,
-        /// Where.
+        /// The first index that differs.
         index: u64,
     },
-    /// Somebody recovered the group: this incarnation is over.
+    /// A recovery has ended this incarnation.
     #[error("the group was recovered: this incarnation of it is over")]
     Sealed,
-    /// The chains of owners and groups.
+    /// An owner chain or a group record could not be read or written.
     #[error("the owner chains did not go along")]
     Owner(#[from] orion_storage::owner::Error),
-    /// A base.
+    /// An operation on a base failed.
     #[error("a base failed")]
     Base(#[from] base::Error),
-    /// Writing what the archive holds into a base.
+    /// The replayed changes could not be written to a base.
     #[error("a database was not materialized")]
     Materialize(#[from] materialize::Error),
-    /// There never was such a group.
+    /// The group never existed in this object store.
     #[error(
         "no group {0} was ever begun in this object store: check `object_store.url`; without one the store is `objects` in the data directory"
     )]
     NeverBegun(GroupName),
-    /// A group without an archive, or without its beginning.
+    /// The group has no archive, or the archive has no usable starting point.
     #[error(
         "nothing of the group {0} is archived, or no snapshot of its archive is whole: there is nothing to begin from"
     )]
     NothingArchived(GroupName),
-    /// What was there is not there any more.
+    /// The archive ends earlier than it did in a previous read.
     #[error(
         "the log archive was read up to index {known} before, and only up to {found} now: run the recovery again; if it stays so, bring back what is missing or damaged in the object store"
     )]
     Shorter {
-        /// The index behind its end before.
+        /// The index after the last entry, in the previous read.
         known: u64,
-        /// The same now.
+        /// The index after the last entry, in this read.
         found: u64,
     },
-    /// A plan of an earlier release, which did not say what it was made from.
+    /// The plan names a checkpoint that is too old for the archive. Only plans of earlier releases can do
+    /// that, because they do not record how far the archive was replayed.
     #[error(
         "the recovery was planned to begin database {database} from version {planned}, and by now the log archive needs version {named}"
     )]
     Outdated {
-        /// Which.
+        /// The affected database.
         database: DatabaseId,
-        /// The version of the checkpoint that was planned.
+        /// The version of the planned checkpoint.
         planned: Version,
-        /// That of the one which the state is on top of.
+        /// The version of the checkpoint that the replayed state builds on.
         named: Version,
     },
-    /// Databases have lost their pages.
+    /// The object store has lost pages of these databases.
     #[error(
         "the object store does not have the pages any more that {} from: {}. Bring their objects back (older versions, a copy of the bucket), or give these databases up: --drop-lost <name> for each",
         match .0.len() { 1 => "a database begins", _ => "databases begin" },
         .0.iter().map(Lost::to_string).collect::<Vec<_>>().join(", ")
     )]
     BasesLost(Vec<Lost>),
-    /// A base that nobody has claimed is damaged, and what it is made from is not.
+    /// An earlier attempt left a damaged base that is still unclaimed. The source of that base is intact.
     #[error(
         "what an earlier attempt left in {0} is damaged: see that no other recovery runs, delete that folder alone, and run this one again"
     )]
     Unfinished(Path, #[source] Box<Error>),
-    /// A database belongs to somebody else by now.
+    /// The owner chain gives the database to another group, incarnation or epoch.
     #[error("database {} is owned by group {}, incarnation {}, epoch {}", .0.database, .0.group, .0.incarnation.0, .0.epoch)]
     OwnedByOtherGroup(Box<Owner>),
-    /// A task ended.
+    /// A background task was cancelled or has panicked.
     #[error("the node is stopping")]
     Stopped,
 }
 
-/// A database whose base has no checkpoint of the version that the archive goes on from, nor a newer one, or cannot be read there.
+/// A database that cannot be recovered. Its base has neither the checkpoint that the archive builds on nor a
+/// newer one, or that checkpoint is unreadable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lost {
-    /// Which.
+    /// The id of the database.
     pub database: DatabaseId,
-    /// Its name.
+    /// The name of the database.
     pub name: DatabaseName,
-    /// The version.
+    /// The version whose pages are lost.
     pub version: Version,
 }
 
@@ -196,7 +205,7 @@ impl std::fmt::Display for Lost {
 }
 
 impl Error {
-    /// Whether pages are gone or damaged. That stays so; everything else may be otherwise at the next attempt.
+    /// Whether pages are missing or damaged. Such an error is permanent, while any other may pass on a retry.
     fn is_loss(&self) -> bool {
         match self {
             Error::Base(error) | Error::Materialize(materialize::Error::Base(error)) => {
@@ -220,7 +229,7 @@ impl Error {
     }
 }
 
-/// Writes the seed of a recovered incarnation to `file`; where that is damaged, its copy.
+/// Downloads the seed of a recovered incarnation to `file`. Falls back to the copy if the seed is damaged.
 pub async fn fetch_seed(store: &Store, recovered: &Recovered, file: &std::path::Path) -> Result<(), Error> {
     let stored = snapshots::Stored::seed_of(recovered)?;
     let damage = match snapshots::download(store, &stored, file).await {
@@ -229,7 +238,8 @@ pub async fn fetch_seed(store: &Store, recovered: &Recovered, file: &std::path::
     };
     let (group, incarnation) = (recovered.group.clone(), recovered.incarnation);
     let all = snapshots::list(store, &object::ArchiveId { group, incarnation }).await?;
-    // Not the seed of another attempt, which may have given up other databases. Tested by `the_seed_of_another_attempt_is_no_copy`.
+    // The seed of another attempt is not a copy: that attempt may have dropped other databases. Tested by
+    // `the_seed_of_another_attempt_is_no_copy`.
     let Some(copy) = all
         .iter()
         .find(|other| **other != stored && other.is_same(&stored))
@@ -240,7 +250,8 @@ pub async fn fetch_seed(store: &Store, recovered: &Recovered, file: &std::path::
     snapshots::download(store, copy, file).await.map(drop)
 }
 
-/// The index behind everything that is archived of an incarnation. Two or three lists and a read.
+/// Returns the index after the last archived entry of an incarnation. Costs two or three listings and one
+/// read.
 pub async fn reach(store: &Store, group: &GroupName, incarnation: Incarnation) -> Result<u64, Error> {
     let (store, group) = (store.clone(), group.clone());
     let archive_id = object::ArchiveId { group, incarnation };

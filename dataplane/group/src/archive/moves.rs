@@ -1,14 +1,14 @@
-//! Moves that were running when a group lost its disks.
+//! Recovery of the moves that were running when a group lost its disks.
 //!
-//! Both groups archive the start of a move before it goes on, so the replayed state has a record of every
-//! move that can have changed an owner chain. The steps after that may be lost, and the chain tells how the
-//! move went on:
+//! Both groups archive the start of a move before they continue it. The replayed state therefore has a record
+//! of every move that can have changed an owner chain. The later steps may be lost, so the owner chain
+//! decides the outcome:
 //!
-//! - This group won the next epoch: the database is attached from the offer, and then recovered like any
+//! - If this group won the next epoch, the database is attached from the offer and then recovered like any
 //!   other.
-//! - The other group won it: the database has moved away (`Recovery::carry_all`).
-//! - Nobody has claimed it: a move that the archive shows before its release fails, and any other is resumed
-//!   by the new incarnation.
+//! - If the other group won it, the database has moved away (`Recovery::carry_all`).
+//! - If the epoch is unclaimed, a move that the archive shows before its release fails. The new incarnation
+//!   resumes any other move.
 
 use super::Error;
 use super::replayed::Replayed;

@@ -1,22 +1,25 @@
-//! One object of the archive: consecutive committed entries of a group, sorted by database.
+//! The format of an archive object: consecutive committed entries of a group, grouped by database.
 //!
 //! ```text
 //! "ORIONARC" · format u32 · 0 u32
-//! block*     entries of one database in order of their index; the first block may be the group's own
-//!   entry*     index u64 · length u32 · the entry as it stands in a log (`log::stored`), with its own checksum
-//! footer     protobuf `Footer`: whose it is, which entries, an index of the blocks with the checksum of each
+//! block*     entries of one database in index order; the first block may hold the group's own entries
+//!   entry*     index u64 · length u32 · the entry in log format (`log::stored`), with its own checksum
+//! footer     protobuf `Footer`: group, incarnation, entry range, and a block index with checksums
 //! trailer    length of the footer u32 · XXH3-64 of everything before the trailer · "ORIONEND"
 //! ```
-//! (little-endian). A reader of one database takes the footer and its block; a recovery takes all.
+//! Integers are little-endian. Reading one database needs only the footer and one block. A recovery reads the
+//! whole object.
 //!
-//! The footer repeats group, incarnation and first index, which are also in the path: an object that was copied under
-//! another name is not taken for what it is not.
+//! The footer repeats the group, incarnation and first index from the path, so that an object copied to
+//! another name is rejected.
 //!
-//! A *seal* has no blocks and no entries, but the operation that wrote it.
+//! A *seal* has no blocks and no entries. It records the id of the recovery operation that wrote it.
 //!
-//! Every format ends with this trailer, so that damage is never taken for a format that is not known: that stops a recovery.
+//! Every format version must end with this trailer. Otherwise damage could be mistaken for an unknown format,
+//! which aborts a recovery.
 //!
-//! LIMIT: an object is made and read as a whole in memory. The writer ends it at [`OBJECT_BYTES`] or after one entry.
+//! LIMIT: an object is encoded and decoded entirely in memory. The writer ends it at [`OBJECT_BYTES`], or
+//! after a single entry that is larger.
 
 use super::Error;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -33,7 +36,7 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Bytes of entries after which an object ends.
+/// The size of entries at which the writer ends an object.
 pub(crate) const OBJECT_BYTES: usize = 16 << 20;
 
 const MAGIC: &[u8; 8] = b"ORIONARC";
@@ -41,24 +44,24 @@ const END: &[u8; 8] = b"ORIONEND";
 const FORMAT: u32 = 1;
 const HEADER: usize = 16;
 const TRAILER: usize = 4 + 8 + 8;
-/// In front of an entry.
+/// The size of the index and length that precede each entry.
 const ENTRY_PREFIX: usize = 8 + 4;
-/// Enough for a block in the footer, and for the rest of it with the trailer.
+/// An upper estimate for one block's record in the footer, and for the rest of the footer with the trailer.
 const FOOTER_PART: usize = 256;
-/// Entries carry the number of their group on a node in their checksum; here there is only one.
+/// The log includes a node-local group number in each entry's checksum. The archive always uses this one.
 const GROUP: u32 = 0;
 
-/// Whose life of a log an object belongs to.
+/// Identifies the archive of one incarnation of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ArchiveId {
-    /// The group.
+    /// The name of the group.
     pub group: GroupName,
-    /// Which life of its log.
+    /// The incarnation of the group's log.
     pub incarnation: Incarnation,
 }
 
 impl ArchiveId {
-    /// Where its objects are.
+    /// The prefix of the archive's objects.
     pub fn path(&self) -> Path {
         Path::from_iter([
             "archive",
@@ -67,54 +70,54 @@ impl ArchiveId {
         ])
     }
 
-    /// Where the object that begins with `first` is.
+    /// The path of the object that begins at index `first`.
     pub fn object(&self, first: u64) -> Path {
         self.path().join(format!("{first:020}"))
     }
 }
 
-/// What an object holds.
+/// The decoded content of an archive object.
 #[derive(Clone, Debug)]
 pub enum Object {
-    /// Entries, in order of their index, without a gap.
+    /// Consecutive entries in index order.
     Entries(Entries),
-    /// The end of the chain: nothing of this incarnation comes after it.
+    /// The permanent end of the chain, with the id of the recovery operation that wrote it.
     Seal(Uuid),
 }
 
-/// Consecutive entries.
+/// The consecutive entries of one object.
 #[derive(Clone, Debug)]
 pub struct Entries {
-    /// In order of their index, at least one.
+    /// The entries in index order. Never empty.
     pub entries: Vec<Entry>,
-    /// Everything that was acknowledged before this is in this object or an earlier one: wall clock of the writer, ms
-    /// since 1970.
+    /// Every write acknowledged before this time is in this object or an earlier one. Unix milliseconds on
+    /// the writer's wall clock, or 0 if unknown.
     pub complete_until_ms: u64,
-    /// What is where.
+    /// The block index from the footer.
     pub(crate) blocks: Vec<Block>,
 }
 
 impl Entries {
-    /// Position of the last.
+    /// The log id of the last entry.
     pub fn last(&self) -> Option<LogId> {
         self.entries.last().map(RaftEntry::log_id)
     }
 }
 
-/// One database's part of an object.
+/// Describes the entries of one database in an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Block {
-    /// Whose; none: the group's own.
+    /// The database, or `None` for the group's own entries.
     pub(crate) database: Option<DatabaseId>,
-    /// Of its last commit.
+    /// The epoch of the last commit.
     pub(crate) epoch: Epoch,
-    /// The version that its first commit made; 0 if it has none.
+    /// The version that the first commit created, or 0 if the block has no commit.
     pub(crate) first_version: Version,
-    /// The version that its last commit made.
+    /// The version that the last commit created.
     pub(crate) last_version: Version,
-    /// Where it begins.
+    /// The byte offset of the block in the object.
     pub(crate) offset: u64,
-    /// Its bytes.
+    /// The length of the block in bytes.
     pub(crate) length: u64,
 }
 
@@ -132,14 +135,14 @@ struct Footer {
     complete_until_ms: u64,
     #[prost(message, repeated, tag = "6")]
     blocks: Vec<BlockMessage>,
-    /// 16 bytes in a seal, else empty.
+    /// The 16-byte operation id in a seal. Empty in any other object.
     #[prost(bytes = "bytes", tag = "7")]
     sealed_by: Bytes,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct BlockMessage {
-    /// 16 bytes, or none for the group's own.
+    /// The 16-byte database id. Empty for the group's own entries.
     #[prost(bytes = "bytes", tag = "1")]
     database: Bytes,
     #[prost(uint64, tag = "2")]
@@ -156,7 +159,7 @@ struct BlockMessage {
     sum: u64,
 }
 
-/// An object of `entries`, which are consecutive and at least one.
+/// Encodes `entries` as an object. They must be consecutive and not empty.
 pub fn encode(archive_id: &ArchiveId, entries: &[Entry], complete_until_ms: u64) -> Bytes {
     let mut bytes = HEADER + FOOTER_PART;
     let mut parts: BTreeMap<Option<DatabaseId>, Part<'_>> = BTreeMap::new();
@@ -181,7 +184,7 @@ pub fn encode(archive_id: &ArchiveId, entries: &[Entry], complete_until_ms: u64)
     end(out, &footer)
 }
 
-/// The object at `index` that ends the chain.
+/// Encodes a seal that ends the chain at `index`.
 pub fn encode_seal(archive_id: &ArchiveId, index: u64, operation: Uuid) -> Bytes {
     let mut out = BytesMut::new();
     begin(&mut out);
@@ -195,10 +198,11 @@ pub fn encode_seal(archive_id: &ArchiveId, index: u64, operation: Uuid) -> Bytes
     end(out, &footer)
 }
 
-/// The object that stands at `first` in the chain of `life`.
+/// Decodes the object at index `first` in the archive `archive_id`.
 ///
-/// INVARIANT: what is handed out passed the checksum of the object, of its block and of itself, is what its name says, and
-/// has no gap. Tested by `any_flipped_bit_or_cut_is_found` and `a_footer_of_another_length_is_refused`.
+/// INVARIANT: the returned entries have passed the object, block and entry checksums. They match the object's
+/// name and have no gap. Tested by `any_flipped_bit_or_cut_is_found` and
+/// `a_footer_of_another_length_is_refused`.
 pub(crate) fn decode(archive_id: &ArchiveId, first: u64, object: &Bytes) -> Result<Object, Error> {
     let path = archive_id.object(first);
     let damaged = |detail: &str| Error::Damaged {
@@ -241,7 +245,7 @@ pub(crate) fn decode(archive_id: &ArchiveId, first: u64, object: &Bytes) -> Resu
     }))
 }
 
-/// Whose entry it is, and what it commits.
+/// Returns the database that an entry belongs to and, for a commit, the epoch and version that it creates.
 fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
     let EntryPayload::Normal(proposal) = &entry.payload else {
         return (None, None);
@@ -275,7 +279,7 @@ fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
     }
 }
 
-/// A block that is being made.
+/// A block under construction.
 #[derive(Default)]
 struct Part<'a> {
     entries: Vec<&'a Entry>,
@@ -356,7 +360,8 @@ fn footer(path: &Path, object: &Bytes) -> Result<Footer, Error> {
     let start = start.ok_or_else(|| damaged("its footer lies outside of it"))?;
     let footer = Footer::decode(object.slice(start..body));
     let footer = footer.map_err(|_| damaged("its footer makes no sense"))?;
-    // The checksum does not cover the length in the trailer: bytes too many before a footer may read as fields of it.
+    // The checksum does not cover the footer length in the trailer. If that length is too large, the bytes
+    // before the footer may parse as footer fields.
     let blocks_end = match footer.blocks.last() {
         Some(last) => last.offset.checked_add(last.length),
         None => Some(HEADER as u64),
@@ -420,7 +425,7 @@ pub(super) mod tests {
         }
     }
 
-    /// The same object as a release with another format would write it.
+    /// Returns `object` as a release with another format number would write it.
     pub(in crate::archive) fn of_format(format: u32, object: &Bytes) -> Bytes {
         let mut bytes = object.to_vec();
         let body = bytes.len() - TRAILER;
@@ -503,7 +508,7 @@ pub(super) mod tests {
             let mut flipped = object.to_vec();
             let at = at.index(flipped.len());
             flipped[at] ^= 1 << bit;
-            // Bytes 12 to 16 mean nothing yet, and are in the checksum all the same.
+            // Bytes 12 to 16 are reserved, but the checksum covers them too.
             prop_assert!(decode(&archive_id(), first, &flipped.into()).is_err(), "bit {} of byte {}", bit, at);
             prop_assert!(decode(&archive_id(), first, &object.slice(..at)).is_err(), "cut at {}", at);
         }

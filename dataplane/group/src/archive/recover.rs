@@ -1,27 +1,35 @@
-//! Recovery of a group that lost every disk: from its archive and the bases' checkpoints to a new incarnation.
+//! Recovers a group that lost every disk. [`Recovery`] builds a new incarnation from the group's archive and
+//! the checkpoints of its bases.
 //!
-//! # Steps (each may be repeated by anyone after a crash; all attempts go on with the operation that `taken` names)
-//! 1. `groups/<group>/taken/<n>`: incarnation n is over. Its members find that when they start.
-//! 2. The archive of n is sealed: whoever still leads n finds the seal with its next object, and serves no more. What it wrote
-//!    before is replayed through the state machine, to the seal or the first gap.
-//! 3. `groups/<group>/planned/<n+1>`: up to where it was replayed, and the checkpoint that each database begins from: the one that
-//!    the log names, or a newer one, where the base has it and the archive does not reach so far, or where that one is gone. And
-//!    which databases have none of these, and are given up because somebody said so.
-//! 4. Each database: its base is cloned at that checkpoint under the next epoch, which copies no page; what the replay has
-//!    on top is materialized; the owner chain gets the epoch.
-//! 5. The state with these databases becomes the first snapshot in the archive of n + 1: its seed, in two copies.
-//! 6. `groups/<group>/recovered/<n+1>`: from now on a node without data begins n + 1 with the seed.
+//! # Steps
+//! Any process may repeat any step after a crash. All attempts use the operation id in `taken`.
 //!
-//! Moves that were running are settled by the owner chain: see [`moves`].
+//! 1. Write `groups/<group>/taken/<n>`, which ends incarnation n. Its members see the record when they start.
+//! 2. Seal the archive of n. A leader of n that is still running finds the seal when it writes its next
+//!    object, and stops serving. Replay the archive through the state machine, up to the seal or the first
+//!    gap.
+//! 3. Write the plan, `groups/<group>/planned/<n+1>`. It records where the replay ended and the checkpoint
+//!    that each database starts from. That is the checkpoint that the log names, or a newer one if the base
+//!    is ahead of the archive or the named one is gone. The plan also lists the databases that have no usable
+//!    checkpoint and that the user has agreed to drop.
+//! 4. Carry each database over. Clone its base at the checkpoint into the next epoch, which copies no pages.
+//!    Materialize the replayed changes on top, and claim the epoch in the owner chain.
+//! 5. Upload the resulting state as the *seed*, the first snapshot in the archive of n + 1, in two copies.
+//! 6. Write `groups/<group>/recovered/<n+1>`. From then on, a node without data starts n + 1 from the seed.
 //!
-//! INVARIANT: a recovery changes and deletes nothing of incarnation n; its archive goes when the next one has been there for the
-//! retention ([`maintenance`](super::maintenance)). A member of it that still runs writes below other epochs' paths.
-//! INVARIANT: whatever two attempts do, at once or one long after the other, both write the same: the plan fixes the entries and the
-//! checkpoints, the owner chain what came of them, and one `recovered` counts. (Their writers fence each other: one may end with an
-//! error.) Tested by `what_was_planned_is_recovered_whatever_came_later`.
-//! INVARIANT: nothing is taken while a database has lost its pages, unless it is to be given up; what is given up becomes a tombstone,
-//! whose objects stay for the retention of dropped ones. Tested by `a_database_that_lost_its_base_is_given_up_only_by_wish`.
-//! CRASH: before 6 no incarnation can begin; the recovery is run again.
+//! The owner chain decides the outcome of moves that were running: see [`moves`].
+//!
+//! INVARIANT: a recovery changes and deletes nothing of incarnation n. That archive is deleted once the next
+//! incarnation is older than the retention period ([`maintenance`](super::maintenance)). A member of n that
+//! is still running writes only to the paths of other epochs.
+//! INVARIANT: any two attempts write the same data, whether they run concurrently or far apart. The plan
+//! fixes the entries and the checkpoints, the owner chain fixes the resulting bases, and only one `recovered`
+//! record wins. (Their base writers fence each other, so one attempt may fail.) Tested by
+//! `what_was_planned_is_recovered_whatever_came_later`.
+//! INVARIANT: step 1 is refused while a database has lost its pages, unless the user has agreed to drop it. A
+//! dropped database becomes a tombstone, and its objects stay for the retention period of dropped databases.
+//! Tested by `a_database_that_lost_its_base_is_given_up_only_by_wish`.
+//! CRASH: no incarnation can start before step 6. Run the recovery again.
 
 use super::chain::Chain;
 use super::object::ArchiveId;
@@ -49,58 +57,65 @@ use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
-/// Looks before a loss is believed, and the pause between two.
+/// How many checks must see a loss to confirm it. [`CHECK_INTERVAL`] separates them.
 const CHECKS: usize = 3;
 const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 
-/// How long an archive is looked at to see whether it grows: three times as long as a leader waits for more by default.
+/// How long an archive is watched for new objects: three times the default archive interval.
 const WATCHED: Duration = Duration::from_secs(3);
 
-/// Databases that are worked on at once: each is some seventy requests in a row.
+/// The number of databases that are processed concurrently. Each needs about seventy sequential requests.
 const AT_ONCE: usize = 64;
 
-/// LIMIT: those of them whose changes are not [small](materialize::is_small), and take up to 50 MiB each.
+/// LIMIT: how many of those may have changes that are not [small](materialize::is_small). Each takes up to 50
+/// MiB of memory.
 const LARGE_AT_ONCE: usize = 8;
 
-/// How often it is said how far a step is.
+/// The interval between progress lines in the log.
 const PROGRESS: Duration = Duration::from_secs(10);
 
-/// Where a recovery reads and writes.
+/// The recovery of one group: its inputs and the stores that it uses.
 #[derive(Debug)]
 pub struct Recovery {
+    /// The object store that holds the archive.
     pub store: Store,
+    /// The owner chains and group records in that store.
     pub chains: Chains,
+    /// Access to the bases and their pages.
     pub pages: Arc<Pages>,
+    /// The group to recover.
     pub group: GroupName,
-    /// For files, which may vanish.
+    /// A scratch directory for temporary files.
     pub dir: PathBuf,
-    /// Databases that are dropped if their pages are lost. Others stop everything before it begins.
+    /// The databases that may be dropped if their pages are lost. Losing any other database stops the
+    /// recovery before it changes anything.
     pub may_drop: BTreeSet<DatabaseName>,
-    /// The incarnation that was lost. Where a newer one is there, nothing is left to be done. None: the newest is lost.
+    /// The incarnation that was lost. If a newer one exists, there is nothing to do. `None` means the newest.
     pub lost: Option<Incarnation>,
 }
 
-/// What came of a recovery.
+/// The result of a recovery.
 pub struct Outcome {
-    /// The incarnation that can begin.
+    /// The incarnation that can now start.
     pub recovered: Recovered,
-    /// What the archive held; nothing where an earlier attempt had done everything.
+    /// The replayed archive. `None` if an earlier attempt had already completed the recovery.
     pub replayed: Option<Replayed>,
-    /// The databases in it, tombstones included.
+    /// The databases of the new incarnation, including tombstones.
     pub databases: Vec<Arc<Database>>,
-    /// Those that became tombstones because their pages are lost.
+    /// The databases that were dropped because their pages are lost.
     pub given_up: Vec<DatabaseName>,
 }
 
 impl Recovery {
-    /// The newest incarnation that ever had a log, or is to get one.
+    /// Returns the newest incarnation that has had a log or is about to get one.
     pub async fn history(&self) -> Result<owner::GroupHistory, Error> {
         Ok(self.chains.life(&self.group).await?)
     }
 
-    /// What the archive of an incarnation holds. Changes nothing.
+    /// Replays the archive of an incarnation without changing anything.
     ///
-    /// INVARIANT: a wrong object store does not look like a group that has lost everything. Tested by `a_look_into_another_store_fails`.
+    /// INVARIANT: a misconfigured object store is not mistaken for a group that has lost all its data. Tested
+    /// by `a_look_into_another_store_fails`.
     pub async fn inspect(&self, incarnation: Incarnation) -> Result<Replayed, Error> {
         if incarnation == owner::GroupHistory::First.incarnation()
             && self.chains.founder(&self.group, incarnation).await?.is_none()
@@ -111,14 +126,14 @@ impl Recovery {
     }
 
     async fn replay(&self, incarnation: Incarnation, upto: u64) -> Result<Replayed, Error> {
-        // What it cached would hide from `read_what_is_needed` that a base has lost a page, until it is pushed out.
+        // Cached pages would keep `read_what_is_needed` from noticing that a base has lost them.
         let pages = Arc::new(self.pages.without_cache());
         let replayed = replayed::replay(&self.chain(incarnation), pages, &self.dir, upto).await?;
         moves::attach_claimed(&self.chains, (&self.group, incarnation), &replayed).await?;
         Ok(replayed)
     }
 
-    /// Whether somebody writes into the archive of an incarnation, as a leader does while it is written to.
+    /// Whether the archive of an incarnation is still growing, which means that a leader is accepting writes.
     pub async fn is_written(&self, incarnation: Incarnation) -> Result<bool, Error> {
         let chain = self.chain(incarnation);
         let before = chain.parts(0).await?;
@@ -126,7 +141,8 @@ impl Recovery {
         Ok(chain.parts(0).await? != before)
     }
 
-    /// The incarnation that is to be over when the wish of `id` is carried out: the one that was lost when it was said first.
+    /// Records the recovery request `id` and returns the incarnation that it ends. A repeated request returns
+    /// the incarnation that was recorded the first time.
     pub async fn record_request(&self, id: Uuid) -> Result<Incarnation, Error> {
         let lost = self.last_begun().await?;
         Ok(self
@@ -136,13 +152,14 @@ impl Recovery {
             .lost)
     }
 
-    /// The incarnation that is meant by who says now that the group is lost.
+    /// Returns the newest incarnation that has started. A recovery request made now refers to that one.
     pub async fn last_begun(&self) -> Result<Incarnation, Error> {
         let history = self.history().await?;
         let newest = history.incarnation();
         let is_begun = self.chains.founder(&self.group, newest).await?.is_some();
         match history {
-            // Lost only when it was there: such a one can begin, or be gone on with.
+            // An incarnation that never started cannot be lost. It can still start, or its recovery can
+            // resume.
             owner::GroupHistory::Again(_) | owner::GroupHistory::BeingRecovered(_) if !is_begun => {
                 Ok(Incarnation(newest.0 - 1))
             }
@@ -151,9 +168,9 @@ impl Recovery {
         }
     }
 
-    /// Recovers the newest incarnation. The caller knows that it is lost.
+    /// Recovers the newest incarnation. The caller must know that it is lost.
     ///
-    /// INVARIANT: where it is said which one is lost, a newer one is never ended. Tested by
+    /// INVARIANT: if `self.lost` names an incarnation, a newer one is never ended. Tested by
     /// `a_wish_to_recover_is_carried_out_once`.
     pub async fn run(&self) -> Result<Outcome, Error> {
         let mut known = 0;
@@ -172,14 +189,15 @@ impl Recovery {
                         _ => Err(Error::NeverBegun(self.group.clone())),
                     };
                 };
-                // INVARIANT: every step rests on put-if-absent. Tested by `nothing_is_recovered_on_a_store_without_conditions`.
+                // INVARIANT: every step relies on put-if-absent, so the store's support for it is checked
+                // first. Tested by `nothing_is_recovered_on_a_store_without_conditions`.
                 let founding = Founding {
                     group: self.group.clone(),
                     incarnation: old,
                     founder,
                 };
                 self.chains.try_conditions(&founding).await?;
-                // Before anything is ended: without an archive there is nothing to begin from.
+                // Check that recovery is possible before the old incarnation is ended.
                 let replayed = self.inspect(old).await?;
                 self.must_be_archived(&replayed)?;
                 self.choose_all(&replayed).await?;
@@ -232,19 +250,19 @@ impl Recovery {
         }
     }
 
-    /// Steps 2 and 3. Before, the archive was read up to `known`.
+    /// Steps 2 and 3. `known` is the index after the last entry that this attempt has already read, or 0.
     async fn settle(&self, taking: &Taking, known: u64) -> Result<(Replayed, Plan), Error> {
         let old = taking.incarnation;
         let sealed = self.chain(old).seal(taking.operation).await?;
-        // INVARIANT: a second attempt, to which nothing is `known`, believes a gap or damage only after several looks. Tested by
-        // `a_second_attempt_does_not_end_the_archive_where_it_was_garbled`.
+        // INVARIANT: a resumed attempt (`known` is 0) accepts a gap or damage only after several checks.
+        // Tested by `a_second_attempt_does_not_end_the_archive_where_it_was_garbled`.
         let is_short = |seen: &Replayed| known == 0 && matches!(seen.end, End::Gap { .. } | End::Damaged(_));
         let replayed =
             until_confirmed(|| self.inspect(old), |seen| seen.as_ref().is_ok_and(is_short)).await?;
         self.must_be_archived(&replayed)?;
         must_reach(&replayed, known)?;
         if sealed > 0 && replayed.end == End::Newest {
-            // It did not see the seal: the store's list was out of date.
+            // The replay did not reach the seal, so the store's listing was stale.
             must_reach(&replayed, sealed.max(replayed.next + 1))?;
         }
         fail::fail_point!("recover::after_seal");
@@ -253,13 +271,13 @@ impl Recovery {
         let Some(next) = plan.next.filter(|next| *next != replayed.next) else {
             return Ok((replayed, plan));
         };
-        // What another attempt planned from had less in it, or more.
+        // Another attempt wrote the plan from a shorter or longer replay. Replay to the same index.
         let replayed = self.replay(old, next).await?;
         must_reach(&replayed, next)?;
         Ok((replayed, plan))
     }
 
-    /// Step 3.
+    /// Step 3. Returns the existing plan if another attempt has written one.
     async fn plan(&self, replayed: &Replayed, new: Incarnation, operation: Uuid) -> Result<Plan, Error> {
         if let Some(plan) = self.chains.planned(&self.group, new).await? {
             return Ok(plan);
@@ -274,7 +292,8 @@ impl Recovery {
         Ok(self.chains.plan(&self.group, new, &plan).await?)
     }
 
-    /// The checkpoints that the databases' next epochs begin from, and the databases that are to be given up.
+    /// Returns the checkpoints that the next epochs start from, and the lost databases. Fails if a lost
+    /// database is not in `may_drop`.
     async fn choose_all(&self, replayed: &Replayed) -> Result<(Vec<Checkpoint>, Vec<Lost>), Error> {
         let mut active = replayed.state.databases();
         active.retain(|database| database.is_owned());
@@ -294,7 +313,7 @@ impl Recovery {
         }
     }
 
-    /// The databases whose pages are lost. Changes nothing.
+    /// Returns the databases whose pages are lost, without changing anything.
     pub async fn lost(&self, replayed: &Replayed) -> Result<Vec<Lost>, Error> {
         match self.choose_all(replayed).await {
             Ok((_, lost)) | Err(Error::BasesLost(lost)) => Ok(lost),
@@ -302,13 +321,13 @@ impl Recovery {
         }
     }
 
-    /// The checkpoint that a database's next epoch begins from.
+    /// Chooses the checkpoint that a database's next epoch starts from.
     async fn choose(&self, database: &Database) -> Result<Choice, Error> {
         match self.chains.current(database.id).await? {
-            // It was dropped or moved away since, and has no next epoch here.
+            // The database was dropped or moved after the archive's end, so it gets no epoch in this group.
             Some(owner) if owner.is_dropped() || owner.group != self.group => return Ok(Choice::Nothing),
             None if self.is_purged(database).await? => return Ok(Choice::Nothing),
-            // Somebody else deleted its chain of owners.
+            // The owner chain was deleted by something other than a purge.
             None => {
                 return Ok(Choice::Lost(lost(database, database.published.load().version)));
             }
@@ -318,9 +337,11 @@ impl Recovery {
         until_confirmed(check, |choice| matches!(choice, Ok(Choice::Lost(_)))).await
     }
 
-    /// Whether a database without a chain of owners was purged: a drop releases the name long before that.
+    /// Whether a database without an owner chain was purged. A drop releases the name long before the purge,
+    /// so the name chain tells.
     ///
-    /// INVARIANT: not where the store never had it. Tested by `a_database_whose_chains_are_missing_is_not_taken_for_purged`.
+    /// INVARIANT: a database that the store never had does not count as purged. Tested by
+    /// `a_database_whose_chains_are_missing_is_not_taken_for_purged`.
     async fn is_purged(&self, database: &Database) -> Result<bool, Error> {
         Ok(self.chains.was_released(&database.name, database.id).await?)
     }
@@ -350,9 +371,10 @@ impl Recovery {
         }
     }
 
-    /// All that step 4 reads of a base: its header, and the pages of which the archive has only differences.
+    /// Reads everything that step 4 will read from a base: the header, and the pages for which the archive
+    /// has only deltas.
     ///
-    /// INVARIANT: a base that lost a table keeps no other database from being recovered. Tested by
+    /// INVARIANT: a base that lost a table does not prevent the recovery of other databases. Tested by
     /// `a_database_that_lost_a_page_under_a_change_is_given_up_only_by_wish`.
     async fn read_what_is_needed(&self, snapshot: &Arc<Snapshot>, from: Checkpoint) -> Result<(), Error> {
         self.bases().header(&from).await?;
@@ -397,10 +419,12 @@ impl Recovery {
         for_each("carrying them over", replayed.state.databases(), carry).await
     }
 
-    /// Step 4 for a database that had its pages when the plan was made, and may have lost them since.
+    /// Step 4 for a database whose pages were intact at planning time, but may have been lost since.
     ///
-    /// INVARIANT: of an attempt that carries it and one that gives it up, which have one operation, each goes by what the owner chain has.
-    /// Tested by `a_database_that_is_given_up_while_it_is_carried_is_dropped` and `a_database_that_was_carried_and_lost_then_can_be_given_up`.
+    /// INVARIANT: if one attempt carries the database over while another attempt of the same operation drops
+    /// it, both follow the owner chain. Tested by
+    /// `a_database_that_is_given_up_while_it_is_carried_is_dropped` and
+    /// `a_database_that_was_carried_and_lost_then_can_be_given_up`.
     async fn carry_or_give_up(
         &self,
         database: &Arc<Database>,
@@ -433,9 +457,10 @@ impl Recovery {
         self.give_up(database, new, operation).await
     }
 
-    /// Whether the next epoch is nobody's yet, and what it begins from is whole.
+    /// Whether the next epoch is still unclaimed and its starting checkpoint is intact.
     ///
-    /// INVARIANT: such a database is not given up. Tested by `damage_in_what_an_attempt_left_gives_no_database_up`.
+    /// INVARIANT: such a database is never dropped. Tested by
+    /// `damage_in_what_an_attempt_left_gives_no_database_up`.
     async fn can_begin_anew(&self, database: &Database, from: Option<Checkpoint>) -> Result<bool, Error> {
         let owner = self.chains.current(database.id).await?;
         if owner.is_none_or(|owner| owner.epoch != database.epoch) {
@@ -451,7 +476,7 @@ impl Recovery {
         }
     }
 
-    /// Step 4.
+    /// Step 4 for one database.
     async fn carry(
         &self,
         database: &Arc<Database>,
@@ -465,7 +490,7 @@ impl Recovery {
                 return Err(Error::OwnedByOtherGroup(Box::new(owner)));
             }
             Some(owner) if owner.is_dropped() => return Ok(database.as_dropped(now_ms())),
-            // Nothing of it is there any more.
+            // The database was purged, so none of its objects remain.
             None if self.is_purged(database).await? => return Ok(database.as_dropped(0)),
             None => {
                 let lost = lost(database, database.published.load().version);
@@ -509,8 +534,8 @@ impl Recovery {
         }
     }
 
-    /// Step 4 for a database whose pages are lost. The name is released last: who comes after a crash finds the tombstone
-    /// and does the rest.
+    /// Step 4 for a database whose pages are lost: drops it. The name is released last. After a crash, the
+    /// next attempt finds the tombstone and completes the drop.
     async fn give_up(
         &self,
         database: &Arc<Database>,
@@ -519,7 +544,8 @@ impl Recovery {
     ) -> Result<Arc<Database>, Error> {
         let tombstone = database.tombstone(&self.group, new, operation);
         match self.chains.bury(&tombstone).await? {
-            // It was carried, and may be served by now. If this attempt's seed counts, the new incarnation ends the drop as any other.
+            // Another attempt has carried the database over, and it may be in use. If this attempt's seed
+            // wins, the new incarnation completes the drop like any other.
             Claim::AlreadyOurs(owner) if !owner.is_dropped() => {
                 let carried = database.in_epoch(owner.epoch, Snapshot::empty(database.id, owner.epoch));
                 return Ok(carried.as_dropped(now_ms()));
@@ -540,9 +566,10 @@ impl Recovery {
         Ok(database.as_dropped(now_ms()))
     }
 
-    /// The state on top of the checkpoint that was chosen for it.
+    /// Rebases the replayed state of a database onto the chosen checkpoint.
     ///
-    /// INVARIANT: never an older one than the state names: what changed between the two is not in the state any more.
+    /// INVARIANT: the checkpoint is never older than the one that the state names, because the state no
+    /// longer has the changes between the two.
     async fn at_checkpoint(
         &self,
         snapshot: &Arc<Snapshot>,
@@ -570,12 +597,13 @@ impl Recovery {
         }))
     }
 
-    /// Makes the base of `epoch` with everything that `snapshot` has. None where nothing was ever written, and where another
-    /// attempt has claimed the epoch: whose base counts, the next claim says.
+    /// Creates the base of `epoch` with the content of `snapshot`, and returns its checkpoint. Returns `None`
+    /// if the database was never written, or if another attempt has claimed the epoch. The claim that follows
+    /// decides which attempt's checkpoint counts.
     ///
-    /// INVARIANT: nothing is written into a base that may be served already. Who claims the epoch after the look here has the same
-    /// pages, and who serves it then fences this writer before it writes others. Tested by
-    /// `a_recovery_that_comes_late_changes_no_page`.
+    /// INVARIANT: nothing is written to a base that may already be in use. An attempt that claims the epoch
+    /// after the check here writes the same pages. A leader that then serves the database fences this writer
+    /// before it writes different pages. Tested by `a_recovery_that_comes_late_changes_no_page`.
     async fn store_in(
         &self,
         epoch: Epoch,
@@ -595,13 +623,14 @@ impl Recovery {
             writer.close().await?;
             return Ok(None);
         }
-        // Records whose time is over are left to the new incarnation: to find them all tables would have to be whole.
+        // Expired records are left to the new incarnation, because finding them needs every table to be
+        // intact.
         let stored = materialize::store(&self.pages, snapshot, &mut writer, 0).await?;
         writer.close().await?;
         Ok(Some(stored))
     }
 
-    /// The database in the epoch that the owner chain has for it.
+    /// Returns the database in the epoch and at the checkpoint that `owner` records.
     async fn carried(&self, database: &Arc<Database>, owner: &Owner) -> Result<Arc<Database>, Error> {
         let Some(checkpoint) = owner.checkpoint else {
             return Ok(database.in_epoch(owner.epoch, Snapshot::empty(database.id, owner.epoch)));
@@ -621,7 +650,8 @@ impl Recovery {
         operation: Uuid,
     ) -> Result<Recovered, Error> {
         if let Some(recovered) = self.chains.recovered(&self.group, new).await? {
-            // Another attempt was faster. The incarnation may live by now, and what was replayed here may have been let go.
+            // Another attempt finished first. The new incarnation may be running, and may have deleted the
+            // objects that this attempt replayed.
             return Ok(recovered);
         }
         let index = replayed.next - 1;
@@ -632,8 +662,8 @@ impl Recovery {
             let file = File::open(&file).map_err(Error::io("open the seed"))?;
             snapshots::upload(&self.store, &archive_id, file, index, taken_at_ms).await
         };
-        // INVARIANT: twice, as two snapshots are kept: nothing of its incarnation is of use without it. Tested by
-        // `a_damaged_seed_loses_nothing`.
+        // INVARIANT: the seed is uploaded twice, just as two snapshots are kept. Without it the archive of
+        // the new incarnation is useless. Tested by `a_damaged_seed_loses_nothing`.
         let (seed, _) = (upload().await?, upload().await?);
         fail::fail_point!("recover::after_seed");
         let recovered = Recovered {
@@ -651,8 +681,10 @@ impl Recovery {
     }
 }
 
-/// Which of the checkpoints that are `there` a database is recovered from, whose archive reaches `replayed` and names `named`. None if
-/// the archive has all of it; the error is the version whose pages are lost.
+/// Picks the checkpoint to recover a database from. `there` lists the checkpoints of its base. The archive
+/// ends at version `replayed` and builds on `named`.
+///
+/// Returns `None` if the archive holds the whole database. The error is the version whose pages are lost.
 pub(crate) fn starting_point(
     replayed: Version,
     named: Option<Checkpoint>,
@@ -662,14 +694,14 @@ pub(crate) fn starting_point(
     match (named, newest) {
         (_, Some(newest)) if newest.version > replayed => Ok(Some(newest)),
         (Some(named), _) if there.contains(&named) => Ok(Some(named)),
-        // The named one was given up, because a newer one had taken its place.
+        // The named checkpoint was deleted because a newer one had replaced it.
         (Some(named), Some(newest)) if newest.version > named.version => Ok(Some(newest)),
         (Some(named), _) => Err(named.version),
         (None, _) => Ok(None),
     }
 }
 
-/// What `work` makes of each of the databases, in their order.
+/// Runs `work` on the databases concurrently, logs the progress, and returns the results in order.
 async fn for_each<T, F: Future<Output = Result<T, Error>>>(
     step: &str,
     databases: Vec<Arc<Database>>,
@@ -693,8 +725,11 @@ async fn for_each<T, F: Future<Output = Result<T, Error>>>(
     Ok(made)
 }
 
-/// A loss is believed when it was seen several times: a member that still runs may have retired a checkpoint between two looks, a single
-/// answer may be damaged on its way, and SlateDB also calls it damage where another attempt was first to write a manifest.
+/// Repeats `check` while it reports a loss, up to [`CHECKS`] times. One report is not proof:
+///
+/// - A member that is still running may have deleted a checkpoint between two reads.
+/// - A single response may be corrupted in transit.
+/// - SlateDB also reports corruption when another attempt wrote a manifest first.
 async fn until_confirmed<F: Future>(
     check: impl Fn() -> F,
     is_loss: impl Fn(&F::Output) -> bool,
@@ -709,7 +744,7 @@ async fn until_confirmed<F: Future>(
     check().await
 }
 
-/// INVARIANT: what was read of the archive once is recovered, or nothing is.
+/// INVARIANT: the recovery restores every entry that was ever read from the archive, or it fails.
 fn must_reach(replayed: &Replayed, next: u64) -> Result<(), Error> {
     match replayed.next < next {
         true => Err(Error::Shorter {
@@ -720,9 +755,9 @@ fn must_reach(replayed: &Replayed, next: u64) -> Result<(), Error> {
     }
 }
 
-/// What a database's next epoch begins from.
+/// The starting point of a database's next epoch.
 enum Choice {
-    /// Nothing was ever materialized.
+    /// No checkpoint is needed: the database was never materialized, or it has left the group.
     Nothing,
     From(Checkpoint),
     Lost(Lost),
@@ -736,7 +771,7 @@ fn lost(database: &Database, version: Version) -> Lost {
     }
 }
 
-/// An earlier attempt did everything.
+/// The outcome when an earlier attempt has already completed the recovery.
 fn done(recovered: Recovered) -> Outcome {
     Outcome {
         recovered,

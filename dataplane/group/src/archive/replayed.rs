@@ -1,4 +1,5 @@
-//! Replaying the archive of an incarnation: reads only.
+//! Rebuilds a group's state from the archive of one incarnation. [`replay`] loads the newest intact snapshot
+//! and applies the chain after it. It never writes to the object store.
 
 use super::chain::{self, Chain};
 use super::object::Object;
@@ -17,50 +18,50 @@ use std::path::Path;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Objects that are fetched ahead.
+/// The number of objects that are prefetched.
 const AHEAD: usize = 4;
 
-/// What the archive holds.
+/// The result of replaying an archive.
 pub struct Replayed {
-    /// The state at its end.
+    /// The state after the last replayed entry.
     pub state: Replay,
-    /// The index behind its end.
+    /// The index after the last replayed entry.
     pub next: u64,
-    /// Everything that was acknowledged before this is in it: ms since 1970, 0 if nobody knows.
+    /// The state has every write acknowledged before this time. Unix milliseconds, or 0 if unknown.
     pub complete_until_ms: u64,
-    /// For each database the same of the object with its last commit.
+    /// For each database, the `complete_until_ms` of the object that has its last commit.
     pub committed_ms: HashMap<DatabaseId, u64>,
-    /// The snapshot that it began with.
+    /// The snapshot that the replay started from.
     pub snapshot: Option<Stored>,
-    /// Why it ends there.
+    /// Why the replay ended.
     pub end: End,
-    /// Entries from this index on are left out.
+    /// Entries from this index on are not replayed.
     upto: u64,
 }
 
-/// Why a replay ends where it does.
+/// Why a replay ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
-    /// Nothing is behind it.
+    /// The replay reached the end of the newest object.
     Newest,
-    /// A recovery sealed it.
+    /// The replay reached the seal of this recovery operation.
     Seal(Uuid),
-    /// The next object begins later: what is behind is lost.
+    /// The next object begins at a later index. All entries after the gap are lost.
     Gap {
-        /// Where it begins.
+        /// The first index of the object after the gap.
         found: u64,
     },
-    /// The next object is damaged: it and what is behind are lost.
+    /// The next object is damaged. Its entries and all later ones are lost.
     Damaged(String),
-    /// What is behind it is left out: an earlier attempt at the recovery did not have it.
+    /// The replay reached the end that an earlier attempt planned. Later entries are ignored.
     Planned,
 }
 
-/// Replays the newest snapshot that is whole, and the chain behind it to the first gap, but no entry from `upto` on. `dir` is for
-/// the snapshot's file.
+/// Replays the newest intact snapshot and the chain after it, up to the first gap or to index `upto`
+/// (exclusive). The snapshot is downloaded into `dir`.
 ///
-/// A leader that still runs lets go of what is before its newer snapshots, also while this reads it. So where something is
-/// missing and there is a newer snapshot by now, it begins again with that.
+/// A leader that is still running may delete objects before its newer snapshots during the replay. So if an
+/// object is missing and a newer snapshot has appeared, the replay restarts from that snapshot.
 pub(crate) async fn replay(
     chain: &Chain,
     pages: Arc<Pages>,
@@ -86,10 +87,10 @@ pub(crate) async fn replay(
     }
 }
 
-/// The snapshots that have nothing that is left out.
+/// Lists the snapshots that contain no entry from `upto` on.
 ///
-/// INVARIANT: not the seed of an attempt that did not count, which may have given up databases that were served. Tested by
-/// `a_replay_begins_with_the_seed_that_counted`.
+/// INVARIANT: the seeds of losing recovery attempts are excluded. Such an attempt may have dropped databases
+/// that the incarnation went on to serve. Tested by `a_replay_begins_with_the_seed_that_counted`.
 async fn list(chain: &Chain, upto: u64) -> Result<Vec<Stored>, Error> {
     let mut stored = snapshots::list(&chain.store, &chain.archive_id).await?;
     stored.retain(|stored| stored.index < upto);
@@ -104,10 +105,10 @@ async fn list(chain: &Chain, upto: u64) -> Result<Vec<Stored>, Error> {
     Ok(stored)
 }
 
-/// Replays what is in the chain behind the end.
+/// Replays the chain from `replayed.next` on.
 ///
-/// Objects are merged while they are read: one that was listed may be gone, and what took its place was not listed. So an end
-/// where something was missing is believed when another look comes to the same.
+/// Objects may be merged during the replay. A listed object is then gone, and its bundle is not in the
+/// listing. So a replay that missed an object ends only when a second pass stops at the same place.
 async fn go_on(chain: &Chain, replayed: &mut Replayed) -> Result<(), Error> {
     let mut seen = None;
     loop {
@@ -120,11 +121,11 @@ async fn go_on(chain: &Chain, replayed: &mut Replayed) -> Result<(), Error> {
     }
 }
 
-/// Lists once and replays what is there. False if something was missing.
+/// Lists the chain once and replays it. Returns false if an object was missing.
 async fn read(chain: &Chain, replayed: &mut Replayed) -> Result<bool, Error> {
     let parts = chain.parts(0).await?;
     if let Some(part) = chain::overlapping(parts.clone(), replayed.next) {
-        // Only what it adds counts: mostly that is nothing.
+        // Only entries from `replayed.next` on are applied. Usually this part has none.
         for (_, object) in chain.read(part).await?.into_iter().flatten() {
             if let Ok(Object::Entries(entries)) = object {
                 apply(replayed, &entries)?;
@@ -153,8 +154,10 @@ async fn read(chain: &Chain, replayed: &mut Replayed) -> Result<bool, Error> {
     Ok(is_whole)
 }
 
-/// Replays one object, if it goes on from the end. `damaged` is what is wrong with one that begins in what is there already:
-/// nobody knows whether it reaches beyond, until the next one is seen.
+/// Replays one object if it continues the replayed entries.
+///
+/// `damaged` holds the error of a damaged object that begins before `replayed.next`. Only the next object
+/// shows whether the damaged one had entries that are still needed.
 fn take(
     replayed: &mut Replayed,
     first: u64,
@@ -199,11 +202,11 @@ fn apply(replayed: &mut Replayed, object: &object::Entries) -> Result<(), Error>
             is_new = true;
         }
     }
-    // What it says of time is true of it as a whole.
+    // The object's timestamp is valid only if the object was applied to its end.
     if !is_new || object.last().is_some_and(|last| last.index >= replayed.upto) {
         return Ok(());
     }
-    // The newest that knows it: an earlier leader's clock may have been ahead.
+    // Use the timestamp of the newest object, not the maximum: an earlier leader's clock may have been ahead.
     if object.complete_until_ms > 0 {
         replayed.complete_until_ms = object.complete_until_ms;
     }
@@ -215,8 +218,8 @@ fn apply(replayed: &mut Replayed, object: &object::Entries) -> Result<(), Error>
     Ok(())
 }
 
-/// The newest of these snapshots that is whole, or nothing. Whatever else than damage is in the way ends the replay: it would come
-/// to less than there is.
+/// Starts from the newest intact snapshot in `stored`, or from an empty state. Only damage causes a fallback.
+/// Any other error fails the replay, because a fallback could recover less than the archive holds.
 async fn begin(
     chain: &Chain,
     pages: Arc<Pages>,
@@ -227,7 +230,7 @@ async fn begin(
     while let Some(newest) = stored.pop() {
         let mut loaded = load(chain, &pages, &newest, &file).await;
         if loaded.is_err() {
-            // As of the chain's objects, damage is believed when it was seen twice.
+            // As with the chain's objects, a snapshot counts as damaged only after two failed reads.
             loaded = load(chain, &pages, &newest, &file).await;
         }
         match loaded {
@@ -262,7 +265,7 @@ async fn begin(
     })
 }
 
-/// The state that a snapshot holds.
+/// Downloads a snapshot to `file` and loads its state.
 async fn load(chain: &Chain, pages: &Arc<Pages>, stored: &Stored, file: &Path) -> Result<Replay, Error> {
     snapshots::download(&chain.store, stored, file).await?;
     let mut state = Replay::new(Arc::clone(pages));
@@ -292,7 +295,7 @@ pub(super) mod tests {
         Arc::new(Pages::new(cache, bases, runtime, Duration::from_secs(30)))
     }
 
-    /// An object of two entries, complete until the moment of the index behind it.
+    /// An object with two entries. Its `complete_until_ms` equals the index after them.
     fn two(first: u64) -> Bytes {
         let entry = |index| Entry::new(log::log_id(1, 1, index), EntryPayload::Blank);
         let entries: Vec<Entry> = (first..first + 2).map(entry).collect();

@@ -1,26 +1,29 @@
-//! What of a group's archive may go: a pure function of its snapshots, those of incarnations that are over among them.
+//! Decides how much of a group's archive may be deleted. [`cut`] is a pure function of the archive's
+//! snapshots, including those of ended incarnations.
 
 use orion_storage::owner::Incarnation;
 use std::time::Duration;
 
-/// A snapshot in the archive; in the order of the group's history.
+/// A snapshot in the archive. Marks sort in the order of the group's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Mark {
-    /// Whose it is. The first of an incarnation is what the one before came to.
+    /// The incarnation of the snapshot. An incarnation's first snapshot is the final state of the previous
+    /// one.
     pub(crate) incarnation: Incarnation,
-    /// It holds everything up to this index.
+    /// The index of the last entry in the snapshot.
     pub(crate) index: u64,
-    /// When it was taken, ms since 1970.
+    /// When the snapshot was taken, in Unix milliseconds.
     pub(crate) taken_at_ms: u64,
 }
 
-/// Snapshots that stay, however old they are: should the newest be damaged, there is one more.
+/// The number of snapshots that are kept regardless of age, so that a damaged newest one has a fallback.
 const KEPT: usize = 2;
 
-/// The oldest snapshot that is needed: entries up to it, snapshots before it, and incarnations before its own may go.
+/// Returns the oldest snapshot that is still needed. The entries up to it, earlier snapshots and earlier
+/// incarnations may be deleted.
 ///
-/// Of the snapshots that are at least `retention` old the newest, but none of the newest [`KEPT`] but their oldest. A
-/// snapshot holds everything of each database that no checkpoint covers, so what goes is covered by both.
+/// That is the newest snapshot that is at least `retention` old and leaves [`KEPT`] snapshots. A snapshot
+/// holds all data that no checkpoint covers, so the two together cover everything that is deleted.
 pub(crate) fn cut(snapshots: &[Mark], now_ms: u64, retention: Duration) -> Option<Mark> {
     let mut newest_first = snapshots.to_vec();
     newest_first.sort_by_key(|mark| std::cmp::Reverse(*mark));

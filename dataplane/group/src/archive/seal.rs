@@ -1,16 +1,18 @@
-//! The end of a chain: nobody of an incarnation that is over goes on with it unnoticed.
+//! Sealing a chain, so that a leader of an ended incarnation cannot keep archiving unnoticed.
 //!
-//! A leader looks at the store only where its next object belongs, so a seal lies wherever that may be:
-//! 1. Behind the newest object, though a snapshot may hold more than the chain.
-//! 2. Behind the newest snapshot, if it does hold more: the log may have been let go before it was archived, and then the chain
-//!    goes on there.
+//! A leader accesses only the path of its next object, so a recovery puts a seal at each path that this can
+//! be:
 //!
-//! INVARIANT: in this order. A leader that made a snapshot for a gap looks at the first place before it goes on behind that: either it finds
-//! the seal, or its snapshot was there when the second place was chosen. Tested by
-//! `a_leader_whose_snapshot_holds_more_than_its_chain_finds_the_seal`.
-//! CRASH: the next attempt at the recovery puts what is missing.
-//! LIMIT: where the newest object is damaged nobody knows the place behind it. Members find out when they start, and a leader that
-//! still runs does not.
+//! 1. After the newest object, even if a snapshot is ahead of the chain.
+//! 2. After the newest snapshot, if that is ahead of the chain. The log may have been purged before it was
+//!    archived, and the chain then continues there.
+//!
+//! INVARIANT: the seals are written in this order. A leader that uploaded a snapshot to bridge a gap checks
+//! the first path before it continues. Either it finds the seal, or its snapshot already existed when the
+//! second path was chosen. Tested by `a_leader_whose_snapshot_holds_more_than_its_chain_finds_the_seal`.
+//! CRASH: the next recovery attempt writes the missing seals.
+//! LIMIT: if the newest object is damaged, its end is unknown and no seal is written. Members learn of the
+//! recovery when they start, but a leader that is still running does not.
 
 use super::chain::{Chain, Part};
 use super::object::{Object, encode_seal};
@@ -19,7 +21,8 @@ use orion_core::error_chain;
 use uuid::Uuid;
 
 impl Chain {
-    /// Ends the chain for good. Entries that come first stay in it. Answers the index behind them; 0 where nobody knows it.
+    /// Ends the chain permanently. Entries that win the race against the seal stay in the chain. Returns the
+    /// index after the last entry, or 0 if that is unknown.
     pub(super) async fn seal(&self, operation: Uuid) -> Result<u64, Error> {
         loop {
             let end = match self.end(0).await {
@@ -39,30 +42,32 @@ impl Chain {
         }
     }
 
-    /// False if entries are there.
+    /// Puts a seal at `index`. Returns false if an object with entries is already there.
     async fn seal_at(&self, index: u64, operation: Uuid) -> Result<bool, Error> {
         let seal = encode_seal(&self.archive_id, index, operation);
         let found = self.put(index, seal).await?;
         Ok(!matches!(found, Some(Object::Entries(_))))
     }
 
-    /// The index behind everything that is archived. Only what follows the newest snapshot is listed, where anything does.
+    /// Returns the index after the last archived entry. Lists only the objects after the newest snapshot,
+    /// unless there are none.
     pub(super) async fn reach(&self) -> Result<u64, Error> {
         let held = self.held().await?;
         match self.end(held).await? {
-            // The newest object may begin before the snapshot, and end behind it.
+            // The newest object may begin before the snapshot and end after it.
             0 if held > 0 => Ok(self.end(0).await?.max(held)),
             end => Ok(end),
         }
     }
 
-    /// The index behind the newest snapshot; 0 if there is none.
+    /// Returns the index after the newest snapshot, or 0 if there is none.
     async fn held(&self) -> Result<u64, Error> {
         let snapshots = snapshots::list(&self.store, &self.archive_id).await?;
         Ok(snapshots.last().map_or(0, |newest| newest.index + 1))
     }
 
-    /// The index behind the newest object, whatever is missing before it; a seal's own. 0 if none begins at `from` or later.
+    /// Returns the index after the newest object, ignoring earlier gaps. For a seal, that is the seal's own
+    /// index. Returns 0 if no object begins at `from` or later.
     async fn end(&self, from: u64) -> Result<u64, Error> {
         let Some(Part { first, end, .. }) = self.parts(from).await?.pop() else {
             return Ok(0);
@@ -73,7 +78,7 @@ impl Chain {
         match self.get(first).await? {
             Some(Object::Entries(entries)) => Ok(entries.last().map_or(first, |last| last.index + 1)),
             Some(Object::Seal(_)) => Ok(first),
-            // Whoever deletes and merges leaves the newest alone.
+            // Maintenance never deletes or merges the newest object.
             None => Err(Error::damaged(&self.archive_id.object(first), "it is gone")),
         }
     }
@@ -91,7 +96,7 @@ mod tests {
         let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
         let chain = archived(&store, dir.path()).await;
         let operation = Uuid::new_v4();
-        // A leader whose log was let go before it was archived goes on behind its snapshot.
+        // A leader whose log was purged before it was archived continues after its snapshot.
         let file = dir.path().join("later");
         std::fs::write(&file, "anything").expect("written");
         for (snapshot, seals) in [(None, vec![12]), (Some(20), vec![12, 21])] {

@@ -1,13 +1,16 @@
-//! Snapshots in the archive: the local snapshot of a leader (catalog and overlays) as objects.
+//! The format of snapshots in the archive. A leader's local snapshot (catalog and overlays) is split into
+//! parts, which a head object describes.
 //!
 //! ```text
-//! archive/<group>/<incarnation>/snapshots/<index>-<time>-<operation>/<part>    8 MiB of the file each, from 0
-//! archive/<group>/<incarnation>/snapshots/<index>-<time>-<operation>/head      what it is; written last
-//! head  "ORIONSNH" · format u32 · XXH3-64 of the rest, seeded with format - 1 · protobuf `Head`   (little-endian)
+//! archive/<group>/<incarnation>/snapshots/<index>-<time>-<operation>/<part>   8 MiB each, numbered from 0
+//! archive/<group>/<incarnation>/snapshots/<index>-<time>-<operation>/head     written last
+//! head  "ORIONSNH" · format u32 · XXH3-64 of the rest, seeded with format - 1 · protobuf `Head`
 //! ```
-//! The time is in the name, ms since 1970, so that what may go can be told from a list. The operation is a new one for each attempt: two leaders that write one for the same index never mix their parts.
+//! Integers are little-endian. The name includes the time in Unix milliseconds, so that retention needs only
+//! a listing. Each upload has a new operation id, so two leaders that upload the same index never mix their
+//! parts.
 //!
-//! CRASH: without a head there is no snapshot; its parts are garbage, which goes with the next that are let go.
+//! CRASH: a snapshot without a head does not exist. Its parts are deleted when later snapshots expire.
 
 use super::Error;
 use super::object::ArchiveId;
@@ -32,46 +35,46 @@ const PREFIX: usize = 8 + 4 + 8;
 const PART_BYTES: usize = 8 << 20;
 const HEAD: &str = "head";
 
-/// A snapshot that is whole.
+/// A completely uploaded snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// It holds everything up to this index.
+    /// The index of the last entry in the snapshot.
     pub index: u64,
-    /// Wall clock of the writer before it was taken, ms since 1970: everything that was acknowledged before is in it.
+    /// The snapshot has every write acknowledged before this time. Unix milliseconds on the writer's clock.
     pub(crate) taken_at_ms: u64,
-    /// Where its objects are.
+    /// The prefix of the snapshot's objects.
     pub folder: Path,
 }
 
-/// What a head says.
+/// The content of a head object.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Head {
-    /// It holds everything up to this index.
+    /// The index of the last entry in the snapshot.
     #[prost(uint64, tag = "1")]
     pub(crate) index: u64,
-    /// Wall clock of the writer before it was taken, ms since 1970: everything that was acknowledged before is in it.
+    /// The snapshot has every write acknowledged before this time. Unix milliseconds on the writer's clock.
     #[prost(uint64, tag = "2")]
     pub(crate) taken_at_ms: u64,
-    /// How many parts.
+    /// The number of parts.
     #[prost(uint64, tag = "3")]
     pub(crate) parts: u64,
-    /// Bytes of all.
+    /// The total size of the parts.
     #[prost(uint64, tag = "4")]
     pub(crate) bytes: u64,
-    /// XXH3-64 of all.
+    /// The XXH3-64 of the concatenated parts.
     #[prost(fixed64, tag = "5")]
     pub(crate) sum: u64,
-    /// Its own folder: a copy under another name is not taken.
+    /// The snapshot's own prefix, so that a copy under another name is rejected.
     #[prost(string, tag = "6")]
     pub(crate) folder: String,
 }
 
-/// Where the snapshots of a life are.
+/// The prefix of all snapshots of an incarnation.
 pub(crate) fn root(archive_id: &ArchiveId) -> Path {
     archive_id.path().join("snapshots")
 }
 
-/// Puts the local snapshot `file`, which holds everything up to `index`, into the archive.
+/// Uploads the local snapshot `file`, whose last entry is `index`, to the archive.
 pub(crate) async fn upload(
     store: &Store,
     archive_id: &ArchiveId,
@@ -95,7 +98,7 @@ pub(crate) async fn upload(
         bytes += part.len() as u64;
         let path = path_of(&folder, parts);
         if let Err(error) = store.put_if_absent(&path, part).await {
-            // The next attempt has another folder. What cannot be deleted now goes with the snapshots of its age.
+            // The next attempt uses another prefix. If this delete fails, retention removes the parts later.
             let _ = store
                 .delete_all((0..=parts).map(|part| path_of(&folder, part)).collect())
                 .await;
@@ -125,7 +128,7 @@ fn path_of(folder: &Path, part: u64) -> Path {
     folder.clone().join(format!("{part:020}"))
 }
 
-/// With `sum` continued over it.
+/// Reads `range` of the file. Returns the bytes, and `sum` updated with them.
 async fn next_part(file: Arc<File>, range: Range<u64>, mut sum: Xxh3) -> std::io::Result<(Bytes, Xxh3)> {
     let read = durable::run_blocking(move || {
         let len = range.end - range.start;
@@ -138,7 +141,7 @@ async fn next_part(file: Arc<File>, range: Range<u64>, mut sum: Xxh3) -> std::io
     read.await?
 }
 
-/// The snapshots that have a head, oldest first. One list.
+/// Returns the snapshots that have a head, oldest first. Costs one listing.
 pub(crate) async fn list(store: &Store, archive_id: &ArchiveId) -> Result<Vec<Stored>, Error> {
     let mut found: Vec<Stored> = store
         .list(&root(archive_id))
@@ -150,26 +153,26 @@ pub(crate) async fn list(store: &Store, archive_id: &ArchiveId) -> Result<Vec<St
     Ok(found)
 }
 
-/// The snapshot that `path` is the head of.
+/// Returns the snapshot whose head is at `path`, or `None` for any other path.
 fn head_of(path: &Path) -> Option<Stored> {
     let (folder, file) = path.as_ref().rsplit_once('/')?;
     (file == HEAD).then(|| Stored::at(Path::from(folder)))?
 }
 
 impl Stored {
-    /// The one that an incarnation began with.
+    /// The seed that a recovered incarnation started from.
     pub(super) fn seed_of(recovered: &Recovered) -> Result<Stored, Error> {
         let folder = Path::from(recovered.seed.as_str());
         let stored = Stored::at(folder.clone()).filter(|stored| stored.index == recovered.index);
         stored.ok_or_else(|| Error::damaged(&folder, "it is no snapshot's folder"))
     }
 
-    /// It is that one, or a copy of it.
+    /// Whether `other` is the same snapshot or a copy of it.
     pub(super) fn is_same(&self, other: &Stored) -> bool {
         (self.index, self.taken_at_ms) == (other.index, other.taken_at_ms)
     }
 
-    /// The snapshot of this folder, by its name.
+    /// Parses the name of a snapshot's folder.
     fn at(folder: Path) -> Option<Stored> {
         let mut numbers = folder.filename()?.split('-');
         let index = numbers.next()?.parse().ok()?;
@@ -182,7 +185,7 @@ impl Stored {
     }
 }
 
-/// What the head of a snapshot says.
+/// Reads and verifies the head of a snapshot.
 pub(crate) async fn head(store: &Store, stored: &Stored) -> Result<Head, Error> {
     let path = stored.folder.clone().join(HEAD);
     let found = store.get(&path).await?;
@@ -194,9 +197,9 @@ pub(crate) async fn head(store: &Store, stored: &Stored) -> Result<Head, Error> 
     }
 }
 
-/// Writes the file that was uploaded to `file`, and answers what its head says.
+/// Downloads a snapshot to `file` and returns its head.
 ///
-/// INVARIANT: what is written has the checksum that its head names, or this is an error.
+/// INVARIANT: the call fails unless the downloaded bytes match the checksum in the head.
 pub(crate) async fn download(store: &Store, stored: &Stored, file: &std::path::Path) -> Result<Head, Error> {
     let head = head(store, stored).await?;
     let mut out = File::create(file).map_err(Error::io("create a file for a snapshot"))?;
@@ -218,7 +221,7 @@ pub(crate) async fn download(store: &Store, stored: &Stored, file: &std::path::P
     Ok(head)
 }
 
-/// Paths of everything below the snapshots that end before `index`.
+/// Returns the paths of all objects of the snapshots before `index`, including incomplete uploads.
 pub async fn older(store: &Store, archive_id: &ArchiveId, index: u64) -> Result<Vec<Path>, Error> {
     let all = store.list(&root(archive_id)).await?.into_iter();
     let is_older = |path: &Path| {
@@ -229,7 +232,7 @@ pub async fn older(store: &Store, archive_id: &ArchiveId, index: u64) -> Result<
     Ok(all.filter(is_older).collect())
 }
 
-/// It covers the format too, so that a flipped bit there is not taken for a later release.
+/// The checksum covers the format number, so that a flipped bit there is not mistaken for a newer format.
 fn sum(format: u32, content: &[u8]) -> [u8; 8] {
     xxh3_64_with_seed(content, format.wrapping_sub(1).into()).to_le_bytes()
 }

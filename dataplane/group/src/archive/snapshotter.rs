@@ -1,13 +1,14 @@
-//! Puts a snapshot of a group into its archive when the archiver finds that one is due.
+//! Uploads a snapshot of a group to its archive when the archiver requests one.
 //!
-//! It has a task of its own, because a large snapshot is uploaded for minutes, and where the disk has no room for a local one it takes
-//! a minute to find out: the archiver goes on meanwhile, and a second of the log is all that a loss of the disks would cost. Only behind
-//! a gap, where the chain is of no use without a snapshot, the archiver makes one itself and waits for it.
+//! The [`Snapshotter`] has its own task. A large upload takes minutes, and on a full disk the local snapshot
+//! takes a minute to fail. The archiver continues meanwhile, so losing all disks still costs only about a
+//! second of the log. The archiver waits for a snapshot only after a gap, where the chain is useless without
+//! one.
 //!
-//! INVARIANT: nothing depends on when a snapshot arrives. The checkpoints that it names may be given up before: the chain
-//! behind it names those that took their place. Nothing of the chain goes or is merged for a snapshot that is not there
-//! ([`maintenance`](super::maintenance)), and a group's log is let go by what is in the chain alone.
-//! CRASH: an order ends with its task; whoever leads next looks how old the newest snapshot is.
+//! INVARIANT: nothing depends on when a snapshot arrives. The checkpoints that it names may already be
+//! deleted, because the chain after it names their replacements. [`maintenance`](super::maintenance) deletes
+//! and merges only on the basis of completed snapshots, and log purging depends on the chain alone.
+//! CRASH: a pending request is lost with its task. The next leader checks the age of the newest snapshot.
 
 use super::chain::Chain;
 use super::{Counters, Error, snapshots};
@@ -20,24 +21,24 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// Pause after a failure: each attempt may write as much as there is room for.
+/// The delay after a failure. It is long because each attempt may fill the free disk space.
 const RETRY_AFTER: Duration = Duration::from_secs(300);
 
-/// The same where no majority answered: nothing was written.
+/// The delay after a quorum did not confirm the leader. Such an attempt has written nothing.
 const UNCONFIRMED_RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// Makes the snapshots of one group that are ordered, one at a time.
+/// Takes and uploads the requested snapshots of one group, one at a time.
 #[derive(Clone)]
 pub struct Snapshotter {
     pub(super) group: Arc<Group>,
     pub(super) chain: Chain,
     pub(super) counters: Arc<Counters>,
     pub(super) order: Arc<Order>,
-    /// Whom to tell that there is another one.
+    /// Wakes maintenance after each snapshot.
     pub(super) made: Arc<Notify>,
 }
 
-/// What the archiver wants.
+/// The archiver's request for a snapshot.
 #[derive(Default)]
 pub(super) struct Order {
     placed: Notify,
@@ -45,7 +46,7 @@ pub(super) struct Order {
 }
 
 impl Snapshotter {
-    /// Makes what is ordered, until `stop`.
+    /// Serves snapshot requests until `stop` is cancelled.
     pub async fn run(self, stop: CancellationToken) {
         while stop
             .run_until_cancelled(self.order.placed.notified())
@@ -64,23 +65,24 @@ impl Snapshotter {
         }
     }
 
-    /// Wants a snapshot.
+    /// Requests a snapshot.
     pub(super) fn order(&self) {
         self.order.is_open.store(true, Relaxed);
         self.order.placed.notify_one();
     }
 
-    /// One was ordered, and is not there yet.
+    /// Whether a requested snapshot is still pending.
     pub fn is_ordered(&self) -> bool {
         self.order.is_open.load(Relaxed)
     }
 
-    /// Makes the one that is ordered now.
+    /// Takes and uploads the requested snapshot now.
     pub async fn once(&self) -> Result<(), Error> {
-        // Whoever leads by now orders its own.
+        // If this node is no longer the leader, the new leader requests its own snapshot.
         if self.group.serves() {
             let taken_at_ms = now_ms();
-            // INVARIANT: all that was acknowledged before that time is in it, which a leader that is cut off cannot say. Tested by
+            // INVARIANT: the snapshot has every write acknowledged before `taken_at_ms`. A partitioned leader
+            // cannot guarantee that. Tested by
             // `a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot`.
             self.group.catch_up(false).await?;
             self.make_as_of(taken_at_ms).await?;
@@ -90,10 +92,10 @@ impl Snapshotter {
         Ok(())
     }
 
-    /// Makes a snapshot of what is applied; answers the index behind it.
+    /// Archives a snapshot of the applied state, and returns the index after it.
     ///
-    /// LIMIT: also without a quorum, because nothing behind a gap is archived without it. Its time may then be later than what a successor
-    /// has acknowledged.
+    /// LIMIT: this does not check for a quorum, because nothing after a gap can be archived without the
+    /// snapshot. Its timestamp may therefore be later than writes that a successor has acknowledged.
     pub(super) async fn make(&self) -> Result<u64, Error> {
         self.make_as_of(now_ms()).await
     }

@@ -1,4 +1,6 @@
-//! The archiver: brings a group's committed entries into the archive while this node leads it. See the head of this module.
+//! The [`Archiver`] copies a group's committed entries to the archive while this node is the leader. It also
+//! tracks the *loss window*: the age of the oldest unarchived entry. The [parent module](super) describes the
+//! protocol.
 
 use super::chain::Chain;
 use super::maintenance::Maintenance;
@@ -21,22 +23,22 @@ use std::time::{Duration, Instant};
 use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
 
-/// How a log is archived.
+/// Settings of the archiver.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How often: about what is lost if all disks are.
+    /// How often new entries are archived. Losing all disks loses about this much time of writes.
     pub interval: Duration,
-    /// Bytes of log that are kept for an archive that lags. Past it there is a gap.
+    /// How many bytes of log are kept for a lagging archive. Beyond that, the archive gets a gap.
     pub log_bytes_max: u64,
-    /// How long what is archived stays.
+    /// How long archived data is kept.
     pub retention: Duration,
-    /// Age of the newest snapshot after which there is another, if anything was archived since.
+    /// A new snapshot is taken when the newest is this old, if anything was archived since.
     pub snapshot_age: Duration,
-    /// Archived bytes after which there is another, because all behind the newest is replayed at a recovery.
+    /// A new snapshot is taken after this many archived bytes. That bounds what a recovery must replay.
     pub snapshot_bytes: u64,
-    /// How often members are told what need not be kept in their logs.
+    /// How often the leader proposes a progress marker (`Archived`), which lets members purge their logs.
     pub tell: Duration,
-    /// How long nothing happens in a group before the note that they were told by is archived too.
+    /// How long a group must be idle before its last progress marker is archived too.
     pub quiet: Duration,
 }
 
@@ -44,48 +46,49 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             interval: Duration::from_secs(1),
-            // Some minutes of the heaviest load, and days of a light one.
+            // A few minutes of the heaviest load, or days of a light one.
             log_bytes_max: 1 << 30,
             retention: Duration::from_secs(168 * 3600),
             snapshot_age: Duration::from_secs(3600),
-            // Replayed in a few seconds.
+            // A recovery replays this much in a few seconds.
             snapshot_bytes: 512 << 20,
             tell: Duration::from_secs(10),
-            // An object for each time that a group comes to rest.
+            // This costs one object each time a group becomes idle.
             quiet: Duration::from_secs(600),
         }
     }
 }
 
-/// Pause after a failure.
+/// The delay after a failure.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
-/// How long the last object may take at a stop.
+/// The timeout for archiving the last entries at shutdown.
 const LAST: Duration = Duration::from_secs(5);
 
-/// What was done, for metrics.
+/// Archive statistics for metrics.
 #[derive(Debug, Default)]
 pub struct Counters {
-    /// Objects written.
+    /// The number of objects written.
     pub objects: AtomicU64,
-    /// Their bytes.
+    /// The total size of the objects written.
     pub bytes: AtomicU64,
-    /// Attempts that failed.
+    /// The number of failed attempts.
     pub failures: AtomicU64,
-    /// Times the log had been let go before it was archived.
+    /// How often the log was purged before it was archived.
     pub gaps: AtomicU64,
-    /// Snapshots written.
+    /// The number of snapshots uploaded.
     pub snapshots: AtomicU64,
-    /// Objects that went because they were old.
+    /// The number of objects deleted by retention.
     pub deleted: AtomicU64,
-    /// Objects that were merged into larger ones.
+    /// The number of objects merged into bundles.
     pub merged: AtomicU64,
-    /// Since when something is not archived.
+    /// The start of the loss window. `None` if everything is archived.
     lacking: Mutex<Option<Instant>>,
 }
 
 impl Counters {
-    /// Age of the oldest entry that is not archived, as far as the archiver looked: what would be lost with all disks.
+    /// The age of the oldest unarchived entry that the archiver has seen. Losing all disks would lose the
+    /// writes of this period.
     pub fn loss_window(&self) -> Duration {
         self.lacking
             .lock()
@@ -93,28 +96,29 @@ impl Counters {
     }
 }
 
-/// Archives one group while this node leads it.
+/// Archives one group while this node is its leader.
 pub struct Archiver {
     group: Arc<Group>,
     chain: Chain,
     options: Options,
     counters: Arc<Counters>,
-    /// Makes snapshots, by a task of its own.
+    /// Takes snapshots. The caller runs it as a separate task.
     pub snapshotter: Snapshotter,
-    /// What is done after each snapshot, by a task of its own.
+    /// Deletes and merges old objects. The caller runs it as a separate task.
     pub maintenance: Maintenance,
     lead: Option<Lead>,
-    /// What was applied when this member, which does not lead, last saw something new, and when that was.
+    /// On a follower: the applied index, and when it last changed or the archive was last checked.
     follows: (u64, Instant),
     doubt: Doubt,
-    /// What was said of a failure that lasts.
+    /// The last logged failure, so that a persistent failure is logged once.
     said: Option<String>,
 }
 
-/// Since when a member applies entries, and hears of no progress of the archive. They may lack for less: it hears each [`Options::tell`].
+/// Tracks since when a member has applied entries without learning of archive progress. This may overestimate
+/// the lag, because progress is announced only once per [`Options::tell`].
 #[derive(Debug, Default)]
 struct Doubt {
-    /// What it heard last, and what was applied then.
+    /// The last known `archived_below`, and the applied index at that time.
     heard: (u64, u64),
     since: Option<Instant>,
 }
@@ -122,7 +126,7 @@ struct Doubt {
 impl Doubt {
     fn note(&mut self, archived_below: u64, applied: u64) {
         if archived_below != self.heard.0 {
-            // The note by which it heard may be the only entry that lacks, which nobody misses.
+            // The progress marker itself may be the only unarchived entry, and losing it is harmless.
             self.end(archived_below, applied.min(archived_below));
         } else if applied > self.heard.1 {
             self.since.get_or_insert_with(Instant::now);
@@ -134,12 +138,12 @@ impl Doubt {
     }
 }
 
-/// What was applied at the looks that the archive has not caught up with, and when those were.
+/// The applied index and the time of each poll that the archive has not yet caught up with.
 #[derive(Debug, Default)]
 struct AppliedHistory(VecDeque<(u64, Instant)>);
 
 impl AppliedHistory {
-    /// LIMIT: a look for each object, of which the log keeps some dozens for the archive.
+    /// LIMIT: there is one poll per object, and the log keeps only a few dozen full objects for the archive.
     const MAX: usize = 1024;
 
     fn note(&mut self, applied: u64, at: Instant) {
@@ -148,32 +152,35 @@ impl AppliedHistory {
         }
     }
 
-    /// When the newest one was of those that an archive has caught up with, which ends before `next`.
+    /// Removes the polls that an archive ending before `next` covers, and returns the time of the newest.
     ///
-    /// INVARIANT: the loss window of an archive that keeps pace is its lag, not the time since it last had all. Tested by `a_steady_lag_is_a_steady_loss_window`.
+    /// INVARIANT: the loss window of an archive that keeps pace is its lag, not the time since it was last
+    /// fully caught up. Tested by `a_steady_lag_is_a_steady_loss_window`.
     fn passed(&mut self, next: u64) -> Option<Instant> {
         let many = self.0.partition_point(|(applied, _)| *applied < next);
         self.0.drain(..many).next_back().map(|(_, at)| at)
     }
 }
 
-/// What it knows while this node leads.
+/// The archiver's state while this node is the leader.
 struct Lead {
-    /// The term in which it was looked up, if this node certainly led then.
+    /// The term in which `next` was looked up, if this node held the leader lease then.
     term: Option<u64>,
-    /// Everything before this index is archived.
+    /// All entries before this index are archived.
     next: u64,
-    /// Everything that was applied by then is archived.
+    /// All entries applied before this time are archived.
     complete: Instant,
     checks: AppliedHistory,
-    /// The newest snapshot: when it was taken or ordered, ms since 1970. Looked up at the first object.
+    /// When the newest snapshot was taken or requested, in Unix milliseconds. Looked up after the first
+    /// object.
     snapshot_at_ms: Option<u64>,
-    /// Bytes archived since.
+    /// The bytes archived since that snapshot.
     bytes: u64,
     told: (u64, Instant),
 }
 
 impl Archiver {
+    /// Creates the archiver of `group`, with its snapshotter and maintenance. Starts no task.
     pub fn new(group: Arc<Group>, store: Store, options: Options, counters: Arc<Counters>) -> Archiver {
         let archive_id = ArchiveId {
             group: group.name.clone(),
@@ -206,7 +213,8 @@ impl Archiver {
         }
     }
 
-    /// Until the store is `trusted` nothing is written, and only the loss window is kept; then it [runs](Archiver::run).
+    /// Waits until the store is `trusted`, and then [runs](Archiver::run). Until then the archiver writes
+    /// nothing and only tracks the loss window.
     pub async fn run_when(mut self, trusted: Arc<SetOnce<()>>, stop: CancellationToken) {
         while !trusted.initialized() {
             if stop.is_cancelled() {
@@ -223,9 +231,13 @@ impl Archiver {
         self.group.serves() || self.group.has_led_until_stop()
     }
 
-    /// INVARIANT: the loss window opens before the store is asked, and not anew with each leader: one that was elected or started while
-    /// that is away would report none. Tested by `a_leader_that_never_reached_the_store_reports_its_loss_window`,
-    /// `a_store_that_is_not_trusted_yet_lacks_what_is_written` and `a_new_leader_reports_what_lacked_before_it_led`.
+    /// Updates the loss window before a poll.
+    ///
+    /// INVARIANT: the window opens before any request to the store, and a new leader does not reset it.
+    /// Otherwise a leader that was elected or started during a store outage would report no window. Tested by
+    /// `a_leader_that_never_reached_the_store_reports_its_loss_window`,
+    /// `a_store_that_is_not_trusted_yet_lacks_what_is_written` and
+    /// `a_new_leader_reports_what_lacked_before_it_led`.
     fn keep_window(&mut self, leads: bool) {
         let (known, applied) = (self.group.archived_below(), self.group.applied_index().0);
         self.doubt.note(known, applied);
@@ -237,10 +249,10 @@ impl Archiver {
         }
     }
 
-    /// Runs until `stop`; what was applied by then is archived first, if the store goes along.
+    /// Runs until `stop` is cancelled. Before it returns, it tries to archive everything applied so far.
     ///
-    /// INVARIANT: also by a leader that has handed over in order to stop: its successor may stop too. Tested by
-    /// `a_leader_that_stops_archives_what_it_acknowledged`.
+    /// INVARIANT: a leader that has handed over in order to stop does that too, because its successor may
+    /// also be stopping. Tested by `a_leader_that_stops_archives_what_it_acknowledged`.
     async fn run(mut self, stop: CancellationToken) {
         let mut ticks = tokio::time::interval(self.options.interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -260,21 +272,22 @@ impl Archiver {
                 stop.run_until_cancelled(tokio::time::sleep(RETRY_AFTER)).await;
             }
         }
-        // What it does not get done stays in the loss window, which the node looks at when it has stopped.
+        // Entries that this misses stay in the loss window, which the node checks after it has stopped.
         let _ = tokio::time::timeout(LAST, self.poll_once(self.has_led())).await;
         self.group.fencing.give_below(u64::MAX);
     }
 
-    /// Looks once. False after a failure.
+    /// Polls once. Returns false after a failure.
     pub async fn tick(&mut self) -> bool {
         self.poll_once(self.group.serves()).await
     }
 
-    /// The same as one that `leads`, or does not.
+    /// Polls once, as the leader if `leads` is true and otherwise as a follower. Returns false after a
+    /// failure.
     pub async fn poll_once(&mut self, leads: bool) -> bool {
         self.keep_window(leads);
         if self.group.catalog.has_ended() {
-            // What there is goes.
+            // The group's archive is being deleted.
             return true;
         }
         if !leads {
@@ -293,7 +306,8 @@ impl Archiver {
                 self.group.retire_as_recovered();
                 false
             }
-            // INVARIANT: of two histories only the archive's goes on: both would put their pages into the same bases. Tested by
+            // INVARIANT: after a fork only the archive's history continues, because both histories would
+            // write pages to the same bases. Tested by
             // `of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no_more`.
             Err(error @ Error::Forked { .. }) => {
                 let advice = "a copy of a data directory has run on this object store; keep both, and see \"Two copies\" in docs/recovery.md";
@@ -308,15 +322,18 @@ impl Archiver {
                     tracing::warn!(group = %self.group.name, "the log archive lags, and is tried again: {text}");
                     self.said = Some(what);
                 }
-                // Somebody else may have gone on meanwhile.
+                // Another leader may have extended the chain, so look up its end again.
                 self.lead = None;
                 false
             }
         }
     }
 
-    /// INVARIANT: it ends with what was applied when it began, however fast the log grows: snapshots and the members' word come after
-    /// it. Tested by `a_look_under_load_writes_one_object`.
+    /// Archives the applied entries, requests a snapshot if one is due, and announces the progress.
+    ///
+    /// INVARIANT: the loop stops at the index that was applied when it began, however fast the log grows.
+    /// Otherwise snapshots and progress markers would starve. Tested by
+    /// `a_look_under_load_writes_one_object`.
     async fn step(&mut self) -> Result<(), Error> {
         let mut lead = match self.lead.take() {
             Some(lead) => lead,
@@ -328,8 +345,9 @@ impl Archiver {
             let before = lead.next;
             is_more = self.one(&mut lead).await? && lead.next <= due;
             if lead.next != before && self.group.certain_term() != lead.term {
-                // INVARIANT: an object begins only where one before it ended. Who was away for long may have put one where
-                // others had been merged meanwhile, and must not go on behind it.
+                // INVARIANT: an object begins only where another one ended. A leader that was paused for long
+                // may have put an object into a range that was merged meanwhile. It must not continue after
+                // that object.
                 let Lead { term, next, .. } = self.begin().await?;
                 (lead.term, lead.next) = (term, next);
             }
@@ -340,8 +358,9 @@ impl Archiver {
         Ok(())
     }
 
-    /// A member hears by notes in the log how far the archive is, and behind the last note is the note itself. In a group at rest
-    /// it would keep the log of all groups of this node for ever: so this one looks how far the archive is, once.
+    /// Followers learn of archive progress from markers in the log, and no marker covers the last marker. In
+    /// an idle group, that entry would forever pin the log that all groups of the node share. So an idle
+    /// follower checks the end of the archive itself, once.
     async fn follow(&mut self) {
         let applied = self.group.applied_index().0;
         if self.follows.0 != applied {
@@ -350,7 +369,7 @@ impl Archiver {
         if applied < self.group.archived_below() {
             return;
         }
-        // The leader archives the note after half as long, or at once.
+        // The leader archives the marker after half of this wait, or at once if the marker blocks a purge.
         let waited = self.follows.1.elapsed();
         if waited < 2 * self.options.quiet && !(waited >= self.options.tell && self.blocks_log_purge()) {
             return;
@@ -365,13 +384,13 @@ impl Archiver {
         }
     }
 
-    /// Whether what is not known to be archived keeps much of the log of other groups.
+    /// Whether entries that are not known to be archived pin a large amount of other groups' log.
     fn blocks_log_purge(&self) -> bool {
         self.group
             .keeps_log_of_others(self.group.archived_below().saturating_sub(1))
     }
 
-    /// The index behind the newest object, if there is one.
+    /// Returns the index after the newest object, if one begins at `archived_below` or later.
     async fn end(&self) -> Result<Option<u64>, Error> {
         let Some(newest) = self.chain.parts(self.group.archived_below()).await?.pop() else {
             return Ok(None);
@@ -382,13 +401,13 @@ impl Archiver {
         }
     }
 
-    /// Finds out where to go on.
+    /// Finds the index at which to continue the chain.
     async fn begin(&self) -> Result<Lead, Error> {
         let term = self.group.certain_term();
         let known = self.group.archived_below();
         let next = match self.resumption(known).await {
             Ok(next) => next,
-            // It counts as a gap: a snapshot is put, and all is well from there on.
+            // Treat the damage as a gap: a new snapshot makes the group recoverable again.
             Err(error @ Error::Damaged { .. }) => {
                 tracing::error!(group = %self.group.name, error = error_chain::text(&error), "the newest object of the log archive is damaged");
                 self.snapshotter.make().await?
@@ -407,10 +426,11 @@ impl Archiver {
         })
     }
 
-    /// Behind the newest object, of a member that was told that all before `known` is archived.
+    /// Returns the index after the newest object. The log claims that all entries before `known` are
+    /// archived.
     ///
-    /// INVARIANT: the store has the last word. It may be a copy that was made a moment too early. Tested by
-    /// `what_a_copy_of_the_store_lacks_is_archived_again`.
+    /// INVARIANT: the store overrides that claim, because it may be a copy that lacks the newest objects.
+    /// Tested by `what_a_copy_of_the_store_lacks_is_archived_again`.
     async fn resumption(&self, known: u64) -> Result<u64, Error> {
         if let Some(end) = self.end().await? {
             return Ok(end);
@@ -422,9 +442,9 @@ impl Archiver {
         Ok(reach.min(known))
     }
 
-    /// The index behind an object that is there.
+    /// Compares an existing object with this member's log, and returns the index after the object.
     ///
-    /// INVARIANT: the chain is not continued from a history that is not this member's.
+    /// INVARIANT: a member never continues a chain whose history differs from its own.
     async fn behind(&self, first: u64, object: &Object) -> Result<u64, Error> {
         let Object::Entries(entries) = object else {
             return Err(Error::Sealed);
@@ -434,7 +454,7 @@ impl Archiver {
             path: self.chain.archive_id.object(first),
             index,
         };
-        // A leader that nobody can have replaced has applied whatever anybody may have archived.
+        // A leader that holds the lease has applied every entry that any member can have archived.
         let has_all = self.group.certain_term().is_some();
         let applied = self.group.applied_index().0;
         let own = self.entries(first, last.min(applied)).await?;
@@ -449,7 +469,7 @@ impl Archiver {
         Ok(last + 1)
     }
 
-    /// Archives what fits into one object. True if there may be more.
+    /// Archives as many entries as fit into one object. Returns true if more may be pending.
     async fn one(&mut self, lead: &mut Lead) -> Result<bool, Error> {
         let (now, until_ms) = (Instant::now(), now_ms());
         let applied = self.group.applied_index().0;
@@ -464,8 +484,8 @@ impl Archiver {
             tracing::error!(group = %self.group.name, from = lead.next, "the log archive has a gap: it lagged for longer than the log is kept; it begins anew with a snapshot");
             let end = lead.next;
             lead.next = self.snapshotter.make().await?;
-            // INVARIANT: whoever recovers the group seals the chain's end, and only then looks for a snapshot to seal behind. So it
-            // sees this one, or its first seal is seen here.
+            // INVARIANT: a recovery seals the end of the chain first, and then looks for a snapshot to seal
+            // after. So either it sees this snapshot, or this read sees its first seal.
             if let Some(found) = self.chain.get(end).await? {
                 self.behind(end, &found).await?;
             }
@@ -479,11 +499,12 @@ impl Archiver {
             && lead.told.1.elapsed() < self.options.quiet
             && !self.blocks_log_purge()
         {
-            // Nobody misses these; with them a group would never come to rest.
+            // Losing progress markers is harmless, and archiving each would keep the group from becoming
+            // idle.
             self.complete(lead, now);
             return Ok(false);
         }
-        // Of an object that ends before, nobody knows which moment is whole, nor does a leader that is none any more.
+        // The timestamp is valid only if the object ends at the applied index and the lease is still held.
         let leads = lead.term.is_some() && self.group.certain_term() == lead.term;
         let until_ms = if last == applied && leads { until_ms } else { 0 };
         let is_own = entries.iter().any(|entry| is_unique(entry, lead.term));
@@ -507,7 +528,7 @@ impl Archiver {
         };
         self.group.note_archived(lead.next);
         match are_markers {
-            // Members find it out by themselves: told again, they would have another note.
+            // Followers detect this progress themselves. Announcing it would add yet another marker.
             true => lead.told = (lead.next, Instant::now()),
             false => lead.bytes += bytes,
         }
@@ -533,7 +554,7 @@ impl Archiver {
         Ok(read.await.map_err(|_| Error::Stopped)??)
     }
 
-    /// Orders a snapshot, when it is time.
+    /// Requests a snapshot if one is due.
     async fn keep(&self, lead: &mut Lead) -> Result<(), Error> {
         if lead.bytes == 0 || self.snapshotter.is_ordered() {
             return Ok(());
@@ -542,7 +563,8 @@ impl Archiver {
             Some(at_ms) => at_ms,
             None => {
                 let all = snapshots::list(&self.chain.store, &self.chain.archive_id).await?;
-                // Without any the chain goes back to its beginning. Not this leader's time: leaders may change more often than one is due.
+                // Without a snapshot, count from the creation of the oldest database. Counting from the
+                // election would never yield a snapshot if leaders change more often than snapshots are due.
                 let made = || {
                     self.group
                         .catalog
@@ -566,21 +588,23 @@ impl Archiver {
         Ok(())
     }
 
-    /// Tells the members what they need not keep for the archive: whoever leads next goes on from there.
+    /// Proposes a progress marker. Members may purge their logs up to it, and the next leader continues from
+    /// it.
     fn tell(&self, lead: &mut Lead) {
         let (told, at) = lead.told;
         if !self.group.has_peers() || told >= lead.next || at.elapsed() < self.options.tell {
             return;
         }
         let note = Kind::Archived(Archived { below: lead.next });
-        // It is told again with the next.
+        // If the proposal is lost, the next marker replaces it.
         if self.group.propose(Proposal::new(note), |_| ()).is_ok() {
             lead.told = (lead.next, Instant::now());
         }
     }
 }
 
-/// Positions do not say it: copies of one disk that are both started elect themselves for the same term.
+/// Whether two entries are identical. Equal log ids are not enough: two copies of one disk elect themselves
+/// for the same term.
 fn is_same(one: &Entry, other: &Entry) -> bool {
     let same_payload = match (&one.payload, &other.payload) {
         (EntryPayload::Normal(one), EntryPayload::Normal(other)) => one.command == other.command,
@@ -589,7 +613,7 @@ fn is_same(one: &Entry, other: &Entry) -> bool {
     one.log_id() == other.log_id() && same_payload
 }
 
-/// An entry that no copy of this member has, which leads in `term`.
+/// Whether no copy of this member can have the entry, given that this member is the leader in `term`.
 fn is_unique(entry: &Entry, term: Option<u64>) -> bool {
     let EntryPayload::Normal(proposal) = &entry.payload else {
         return false;
@@ -600,7 +624,7 @@ fn is_unique(entry: &Entry, term: Option<u64>) -> bool {
     ) && Some(entry.log_id().leader_id.term) == term
 }
 
-/// An entry that only says how far the archive is.
+/// Whether an entry is a progress marker of the archive.
 fn is_note(entry: &Entry) -> bool {
     match &entry.payload {
         EntryPayload::Normal(proposal) => matches!(proposal.command.kind, Some(Kind::Archived(_))),

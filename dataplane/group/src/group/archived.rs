@@ -1,4 +1,5 @@
-//! What the log archive asks of its group.
+//! The operations that the log archive needs from its [`Group`]: reading entries and snapshots, tracking what
+//! is archived, and retiring a member.
 
 use super::snapshot_file::Opened;
 use super::{Error, Group};
@@ -9,12 +10,12 @@ use orion_raft::raft::{Entry, SnapshotFile};
 use std::fs::File;
 use std::sync::atomic::Ordering;
 
-/// Bytes of entries that are read at a time: appends wait while they are looked up.
+/// How many bytes of entries are read at a time. Appends wait while the entries are looked up.
 const READ_BYTES: usize = 256 << 10;
 
 impl Group {
-    /// Entries from `first` to `last`, both included, as many as have `bytes_max`, but one at least. They begin later where
-    /// the log does not have them any more. Reads the disk.
+    /// Reads the entries from `first` to `last` inclusive from disk. Returns at most `bytes_max` bytes, but
+    /// at least one entry. The result begins after `first` if the log has been purged.
     pub fn entries(&self, first: u64, last: u64, bytes_max: usize) -> Result<Vec<Entry>, log::Error> {
         let (mut entries, mut bytes, mut next) = (Vec::new(), 0, first);
         while next <= last {
@@ -35,22 +36,23 @@ impl Group {
         Ok(entries)
     }
 
-    /// Entries before this index are in the archive, as far as this member was told.
+    /// Entries before this index are archived, as far as this member knows.
     pub fn archived_below(&self) -> u64 {
         if self.catalog.has_ended() {
-            // Nothing of it is archived any more, and the log of other groups must not wait for that.
+            // An ended group is no longer archived, and must not pin the log that it shares with other
+            // groups.
             return u64::MAX;
         }
         self.catalog.archived_below.load(Ordering::Relaxed)
     }
 
-    /// Entries before `below` are in the archive: the log need not keep them for it.
+    /// Records that the entries before `below` are archived, so the log need not keep them for the archive.
     pub(crate) fn note_archived(&self, below: u64) {
         self.catalog.archived_below.fetch_max(below, Ordering::Relaxed);
     }
 
-    /// The newest local snapshot, opened, and the index up to which it holds everything. A newer one that takes its place
-    /// does not change it.
+    /// Opens the newest local snapshot, and returns it with its last index. The open file is unaffected if a
+    /// newer snapshot replaces it.
     pub(crate) fn snapshot_file(&self) -> Result<(File, u64), Error> {
         let path = self.snapshot_path.clone();
         let Opened { file, meta } = SnapshotFile { path }.open()?;
@@ -62,21 +64,22 @@ impl Group {
         self.peers.is_some()
     }
 
-    /// Serves no more as long as the process lives, and as the leader tells the others. Raft goes on: else another member would be
-    /// elected, and acknowledge writes until it finds out too.
+    /// Stops serving until the process exits. A leader also tells the other members. Raft keeps running:
+    /// otherwise another member would be elected, and would acknowledge writes until it detects the same
+    /// problem.
     pub fn retire(&self, why: String) {
         if self.leadership.retire(why) {
             tracing::error!(group = %self.name, why = self.retired(), "this member serves no more");
         }
     }
 
-    /// The same, because there is a later incarnation.
+    /// [Retires](Group::retire) this member because a later incarnation exists.
     pub fn retire_as_recovered(&self) {
         let why = "the group was recovered: this incarnation of it is over; stop its members, and start them with empty data directories";
         self.retire(why.to_owned());
     }
 
-    /// Why it [serves no more](Group::retire), and what to do.
+    /// Why this member has [retired](Group::retire), and what the operator should do.
     pub fn retired(&self) -> Option<&str> {
         self.leadership.retired()
     }
@@ -84,7 +87,7 @@ impl Group {
 
 #[cfg(any(test, feature = "testing"))]
 impl Group {
-    /// Lets everything go that the newest local snapshot holds.
+    /// Purges the log up to the newest local snapshot.
     pub async fn let_all_go(&self) {
         let newest = self.metrics().snapshot.expect("a snapshot").index;
         self.raft.trigger().purge_log(newest).await.expect("asked");
@@ -95,7 +98,7 @@ impl Group {
         wait.metrics(is_gone, "the log is purged").await.expect("purged");
     }
 
-    /// As a member that was never told.
+    /// Resets the archive progress, as on a member that never learned of it.
     pub fn forget_archived(&self) {
         self.catalog.archived_below.store(0, Ordering::Relaxed);
     }

@@ -1,4 +1,5 @@
-//! What the group's log says of its databases. Only the state machine changes it; everybody reads it.
+//! The [`Catalog`] is the in-memory state that a group's log describes: its databases, manifest objects and
+//! moves. Only the state machine changes that state. Any thread may read it.
 
 use super::database::{Database, State};
 use super::moves::{Destination, Moves};
@@ -19,40 +20,40 @@ use tokio::sync::{Notify, watch};
 pub struct Catalog {
     databases: RwLock<HashMap<DatabaseId, Arc<Database>>>,
     names: RwLock<HashMap<DatabaseName, DatabaseId>>,
-    /// All by their [`place`].
+    /// All databases, sorted by [`place`].
     listed: RwLock<BTreeMap<String, Arc<Database>>>,
-    /// Databases with something that is not in the base.
+    /// Databases with changes that are not in the base.
     dirty: Mutex<HashSet<DatabaseId>>,
     urgent: Mutex<HashSet<DatabaseId>>,
     urgent_changed: Notify,
     /// Bytes of all overlays.
     overlay_bytes: AtomicU64,
-    /// Those of them that databases have beyond their own limit, by a large transaction.
+    /// The overlay bytes by which databases exceed their own limit, after a large transaction.
     excess_bytes: AtomicU64,
-    /// That limit.
+    /// The overlay limit of one database.
     overlay_bytes_max: Option<u64>,
-    /// Those of them that no materialization makes fewer.
+    /// The overlay bytes of corrupt databases, which no materialization can free.
     pub(crate) corrupt_bytes: AtomicU64,
     /// Databases whose last merge by this leader found damage.
     pub unmergeable: Mutex<HashSet<DatabaseId>>,
-    /// The last local snapshot that was tried had no room on the disk.
+    /// Whether the last attempt at a local snapshot failed on a full disk.
     pub snapshot_lacks_space: AtomicBool,
-    /// Notes of pages that are in the base, of all databases.
+    /// The total length of the page version indexes of all databases.
     version_index_len: AtomicU64,
     pub(super) applied_index: AtomicU64,
     pub(super) applied_bytes: AtomicU64,
     pub(super) format_level: AtomicU32,
-    /// The level that this release met and does not read; 0 while there is none.
+    /// A format level that this release has encountered and cannot read, or 0.
     pub(super) unreadable_level: watch::Sender<u32>,
-    /// Nodes that were members and left. INVARIANT: an id that left never comes back.
+    /// Nodes that have left the group. INVARIANT: an id that has left never rejoins.
     pub(super) departed: RwLock<BTreeSet<u64>>,
-    /// Entries before this index are in the archive. A leader knows it earlier than the entry that says so: nothing that
-    /// members must agree on depends on it.
+    /// Entries before this index are archived. The leader learns this before the entry that announces it, so
+    /// replicated decisions must not depend on it.
     pub(super) archived_below: AtomicU64,
-    /// The group is over: it has no databases, and gets none.
+    /// Whether the group has ended. An ended group has no databases and accepts none.
     pub(super) has_ended: AtomicBool,
     secret: Secret,
-    /// What manifests say of the group and of its databases.
+    /// The manifest objects of the group and its databases.
     pub objects: Objects,
     /// The moves into and out of the group.
     pub moves: Moves,
@@ -60,7 +61,8 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// An empty one, whose databases take no writes while their overlay has so many bytes.
+    /// Creates an empty catalog. A database accepts no writes while its overlay has `overlay_bytes_max`
+    /// bytes.
     pub(super) fn new(overlay_bytes_max: Option<u64>) -> Catalog {
         Catalog {
             overlay_bytes_max,
@@ -68,22 +70,22 @@ impl Catalog {
         }
     }
 
-    /// What signs batons and session tokens; pending until the group has one.
+    /// The secret that signs batons and session tokens. It is pending until the group has one.
     pub fn secret(&self) -> &Secret {
         &self.secret
     }
 
-    /// What may be proposed: entries of formats up to this level.
+    /// The highest format level that proposed entries may have.
     pub fn format_level(&self) -> u32 {
         self.format_level.load(Ordering::Relaxed)
     }
 
-    /// Whether the group is over.
+    /// Whether the group has ended.
     pub fn has_ended(&self) -> bool {
         self.has_ended.load(Ordering::Relaxed)
     }
 
-    /// True if the node was a member once, and is none any more.
+    /// Whether the node was a member and has left.
     pub(super) fn has_left(&self, node: u64) -> bool {
         self.departed.read().contains(&node)
     }
@@ -99,12 +101,12 @@ impl Catalog {
         self.get(id)
     }
 
-    /// How many are served.
+    /// The number of served databases.
     pub fn served(&self) -> usize {
         self.names.read().len()
     }
 
-    /// With its tombstones it has so many that going through them takes milliseconds.
+    /// Whether iterating over all databases and tombstones takes milliseconds.
     pub(super) fn is_large(&self) -> bool {
         self.databases.read().len() > 20_000
     }
@@ -114,7 +116,7 @@ impl Catalog {
         self.listed.read().values().cloned().collect()
     }
 
-    /// The first `most` whose [`place`] is after this one, in that order.
+    /// Returns up to `most` databases whose [`place`] sorts after `place`, in that order.
     pub fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<Arc<Database>> {
         let listed = self.listed.read();
         let after = listed.range::<str, _>((Bound::Excluded(place), Bound::Unbounded));
@@ -125,7 +127,7 @@ impl Catalog {
             .collect()
     }
 
-    /// The one that has this name, and those that had it.
+    /// Returns the database that has this name and the tombstones that had it.
     pub fn named(&self, name: &str) -> Vec<Arc<Database>> {
         let listed = self.listed.read();
         let from = listed.range(format!("{name},")..).map(|(_, database)| database);
@@ -145,14 +147,15 @@ impl Catalog {
         self.overlay_bytes.load(Ordering::Relaxed)
     }
 
-    /// Those of them that are to hold up their own database only. The larger of two sums, which may have the same bytes.
+    /// The overlay bytes that should block only their own database. Corrupt and excess bytes may overlap, so
+    /// this is the larger of the two.
     pub(super) fn excused_bytes(&self) -> u64 {
         self.corrupt_bytes
             .load(Ordering::Relaxed)
             .max(self.excess_bytes.load(Ordering::Relaxed))
     }
 
-    /// The sums that a version is a part of, and its parts.
+    /// Returns each catalog-wide counter with the amount that `snapshot` contributes to it.
     fn sums(&self, snapshot: &Snapshot) -> [(&AtomicU64, u64); 3] {
         let excess = self
             .overlay_bytes_max
@@ -170,7 +173,7 @@ impl Catalog {
         }
     }
 
-    /// Makes `next` what everybody reads. Only the state machine calls it, one entry after the other.
+    /// Makes `next` visible to readers. Only the state machine calls this, one entry at a time.
     pub(super) fn publish(&self, database: &Database, next: Snapshot) {
         self.count(&next);
         self.uncount(&database.published.swap(Arc::new(next)));
@@ -182,13 +185,13 @@ impl Catalog {
         }
     }
 
-    /// Notes of pages that are in the base, of all databases.
+    /// The total length of the page version indexes of all databases.
     pub fn version_index_len(&self) -> u64 {
         self.version_index_len.load(Ordering::Relaxed)
     }
 
-    /// Lets go of the notes of the databases that have the most, until at most `most` are left. No member
-    /// can tell from another's answers whether it did.
+    /// Drops the largest page version indexes until at most `most` entries remain. This changes no query
+    /// result, so members need not agree on it.
     pub(super) fn trim_version_index(&self, most: u64) {
         let mut databases = self.all();
         databases.sort_by_cached_key(|database| database.published.load().version_index_len());
@@ -199,20 +202,20 @@ impl Catalog {
         }
     }
 
-    /// Drops the parts of transactions that have no commit yet.
+    /// Drops the chunks of uncommitted transactions.
     pub(super) fn drop_parts(&self) {
         for database in self.databases.read().values() {
             *database.parts.lock() = Parts::default();
         }
     }
 
-    /// Asks the materializer for a database at once, because writes wait for it.
+    /// Asks the materializer to flush a database at once, because its writes are waiting.
     pub fn ask_for_materialization(&self, id: DatabaseId) {
         self.urgent.lock().insert(id);
         self.request_materialization();
     }
 
-    /// Asks it for whichever make the most room.
+    /// Asks the materializer to flush the databases that free the most memory.
     pub fn request_materialization(&self) {
         self.urgent_changed.notify_one();
     }
@@ -222,7 +225,7 @@ impl Catalog {
         std::mem::take(&mut *self.urgent.lock())
     }
 
-    /// Waits until somebody asks for a database, or for room.
+    /// Waits for the next materialization request.
     pub(crate) async fn asked_for_materialization(&self) {
         self.urgent_changed.notified().await;
     }
@@ -238,7 +241,8 @@ impl Catalog {
 
     /// False if the id or the name is taken.
     pub(super) fn insert(&self, database: Arc<Database>) -> bool {
-        // First the one that is read for long: meanwhile requests find their databases. Only the state machine takes several.
+        // Lock `listed` first: its readers can hold it for long, and lookups must keep working during that
+        // wait. Only the state machine takes several of these locks.
         let mut listed = self.listed.write();
         insert(
             &mut self.databases.write(),
@@ -256,7 +260,7 @@ impl Catalog {
         }
     }
 
-    /// Tells of each step of a move and each change of the placement settings from now on.
+    /// Subscribes to the steps of moves and to changes of the placement settings.
     pub fn placement_changes(&self) -> watch::Receiver<()> {
         self.placement_changes.subscribe()
     }
@@ -295,7 +299,7 @@ impl Catalog {
         self.publish(database, kept);
     }
 
-    /// Lets go of those of these databases that are purged.
+    /// Removes the databases in `ids` that are purged.
     pub(super) fn forget(&self, ids: &[DatabaseId]) {
         let (mut listed, mut databases) = (self.listed.write(), self.databases.write());
         for id in ids {
@@ -306,10 +310,10 @@ impl Catalog {
         }
     }
 
-    /// Takes over everything that a snapshot held. A database that is known already stays the same object: whoever has it open
-    /// sees the new state, and transactions under way keep the version that they pinned.
+    /// Replaces the catalog's databases with those of a snapshot. A known database keeps its identity, so
+    /// open connections see the new state and running transactions keep their pinned version.
     pub(super) fn replace(&self, arrived: Vec<Arc<Database>>) {
-        // Whoever looks for a database meanwhile waits: it is there before and after.
+        // Lookups wait on these locks, so they never miss a database that exists before and after.
         let (mut databases, mut names) = (self.databases.write(), self.names.write());
         let mut known = std::mem::take(&mut *databases);
         names.clear();
@@ -341,15 +345,15 @@ impl Catalog {
             }
             insert(&mut databases, &mut names, &mut listed, database);
         }
-        // What the snapshot does not know is gone for good: whoever has it open must see that.
+        // A database that the snapshot lacks is gone permanently, and its open connections must see that.
         for stopped in known.into_values() {
             *stopped.state.write() = State::Dropped { at_ms: 0 };
         }
     }
 }
 
-/// Where a database is in a list. Its name alone does not say: those that were dropped have it too. The comma sorts before all that names
-/// are made of.
+/// The sort key of a database in listings. It includes the id, because tombstones can share a name. The comma
+/// sorts before every character that a name may contain.
 pub fn place(name: &DatabaseName, id: DatabaseId) -> String {
     format!("{name},{id}")
 }

@@ -1,7 +1,9 @@
-//! Changes of the catalog, or of the members, that depend on how these are: one after the other.
+//! Serializes read-modify-write changes of the catalog or the membership. A [`ChangeLock`] admits one
+//! [`Change`] at a time.
 //!
-//! INVARIANT: one lasts until its entry has an outcome, also where its client has left. Else the next would see the state before, find nothing to
-//! do and say so, and be overwritten. Tested by `a_change_that_is_taken_back_waits_for_the_one_whose_client_left`.
+//! INVARIANT: a change holds the lock until its entry has an outcome, even if its client disconnects.
+//! Otherwise the next change could see the old state, report that there is nothing to do, and then be
+//! overwritten. Tested by `a_change_that_is_taken_back_waits_for_the_one_whose_client_left`.
 
 use super::Error;
 use orion_api::DatabaseName;
@@ -9,18 +11,18 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-/// Where the changes of one part of the catalog line up.
+/// The lock for changes to one part of the catalog.
 #[derive(Clone, Debug, Default)]
 pub struct ChangeLock(Arc<Mutex<()>>);
 
-/// The one that is under way, for as long as there is a copy of this.
+/// A guard for the running change. The lock is released when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct Change {
     _guard: Arc<OwnedMutexGuard<()>>,
 }
 
 impl ChangeLock {
-    /// Waits until those before it are over.
+    /// Waits until all earlier changes have finished.
     pub async fn begin(&self) -> Change {
         Change {
             _guard: Arc::new(Arc::clone(&self.0).lock_owned().await),
@@ -28,16 +30,16 @@ impl ChangeLock {
     }
 }
 
-/// Where the creates and drops of each name line up.
+/// One [`ChangeLock`] per database name, for creates and drops.
 #[derive(Debug, Default)]
 pub struct NameLocks(parking_lot::Mutex<HashMap<DatabaseName, ChangeLock>>);
 
 impl NameLocks {
-    /// Waits until those of this name before it are over.
+    /// Waits until all earlier changes of this name have finished.
     pub async fn begin(&self, name: &DatabaseName) -> Change {
         let lock = {
             let mut locks = self.0.lock();
-            // LIMIT: only names that somebody holds or waits for.
+            // LIMIT: the map keeps only locks that are held or awaited.
             locks.retain(|_, lock| Arc::strong_count(&lock.0) > 1);
             locks.entry(name.clone()).or_default().clone()
         };
@@ -45,7 +47,7 @@ impl NameLocks {
     }
 }
 
-/// Whoever waits for `change` may leave; it goes on.
+/// Runs `change` to completion, even if the caller stops waiting.
 pub async fn to_its_end<T: Send + 'static, E: From<Error> + Send + 'static>(
     change: impl Future<Output = Result<T, E>> + Send + 'static,
 ) -> Result<T, E> {

@@ -1,6 +1,7 @@
-//! Who hears whom. Raft's own state does not say it: a leader that is cut off leads on, and its followers keep its name.
+//! Tracks which members are in contact. Raft's own state does not show this: a partitioned leader stays
+//! leader, and its followers keep naming it.
 //!
-//! For probes, status and the choice of a successor; no read or write relies on it.
+//! Probes, status and the choice of a successor use this information. No read or write relies on it.
 
 use super::Group;
 use orion_api::NodeId;
@@ -9,25 +10,25 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A member that answers no heartbeat for this long is taken to be away.
+/// A member that answers no heartbeat for this long counts as unreachable.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
-/// A voter may lack what was committed less long ago, and at times for twice as long.
+/// How far a voter may lag behind the commit index. It is sampled, so the lag can reach twice this.
 const LAG_MAX: Duration = Duration::from_secs(5);
 
-/// The calls of leaders, but for those that said that they have no quorum.
+/// Tracks requests from leaders, except those in which the leader reports that it has no quorum.
 #[derive(Debug, Default)]
 pub(super) struct Calls(Mutex<Option<Call>>);
 
-/// Indexes are of what was committed.
+/// The last request from a leader. The indexes are commit indexes.
 #[derive(Clone, Copy, Debug)]
 struct Call {
     at: Instant,
-    /// At the first one after a start or a silence.
+    /// The index in the first request after a start or a silence.
     missed: Option<u64>,
-    /// At one that was between one and two [`LAG_MAX`] ago.
+    /// The index in a request between one and two [`LAG_MAX`] ago.
     due: Option<u64>,
-    /// The next of those.
+    /// The sample that will replace `due`.
     next: (Instant, Option<u64>),
 }
 
@@ -49,9 +50,10 @@ impl Calls {
         });
     }
 
-    /// The index that a member is to have.
+    /// The index that this member's log must reach to count as caught up.
     ///
-    /// INVARIANT: one that `votes` keeps up: else the next restart of another one stops all writes until it has. Tested by `a_voter_is_to_keep_up`.
+    /// INVARIANT: a voter must also keep up with recent commits. Otherwise restarting another voter would
+    /// stop all writes until this one has caught up. Tested by `a_voter_is_to_keep_up`.
     fn owed(&self, votes: bool) -> Option<u64> {
         let last = (*self.0.lock())?;
         last.missed.max(last.due.filter(|_| votes))
@@ -59,7 +61,8 @@ impl Calls {
 }
 
 impl Group {
-    /// Its log has what was committed while it was away; a voter's also what was committed some seconds ago.
+    /// Whether the log has what was committed while this member was away. A voter must also have what was
+    /// committed a few seconds ago.
     pub fn keeps_up(&self) -> bool {
         self.metrics().last_log_index >= self.calls.owed(self.is_voter(self.node))
     }
@@ -79,7 +82,8 @@ impl Group {
         metrics.membership_config.membership().get_node(&node.0).is_some()
     }
 
-    /// A leader that a quorum answered recently, or a member that was [called](Calls).
+    /// Whether this member is a leader that a quorum answered recently, or a follower that recently [heard
+    /// from a leader](Calls).
     pub fn is_in_touch(&self) -> bool {
         let metrics = self.metrics();
         if !metrics.state.is_leader() {

@@ -1,4 +1,5 @@
-//! One database in the catalog: what the log says of it, and its newest version. Its connections and its commit queue are `orion_engine::database`.
+//! A [`Database`] is one entry of the catalog: its replicated settings and its newest version. Its
+//! connections and its commit queue are in `orion_engine::database`.
 
 use super::moves::Destination;
 use super::parts::Parts;
@@ -44,7 +45,9 @@ pub enum State {
 /// One database of the group.
 #[derive(Debug)]
 pub struct Database {
+    /// The permanent id. A later database of the same name has another.
     pub id: DatabaseId,
+    /// The name that clients use.
     pub name: DatabaseName,
     /// Position in the name chain, needed to release the name.
     pub name_position: u64,
@@ -56,29 +59,35 @@ pub struct Database {
     pub secret: Option<Secret>,
     /// Where it went, once it has [moved](State::Moved).
     pub destination: ArcSwapOption<Destination>,
+    /// The creation time, in Unix milliseconds.
     pub created_at_ms: u64,
+    /// Whether the database is served, moving or dropped.
     pub state: RwLock<State>,
+    /// The limits that are set for the database.
     pub limits: ArcSwap<Limits>,
-    /// None: the group's keys sign its tokens.
+    /// The keys that verify its tokens. `None` means the group's keys.
     pub token_keys: ArcSwapOption<TokenKeys>,
-    /// None: the defaults, as nearly all have them.
+    /// `None` means the default policy, which nearly all databases have.
     pub(super) policy: ArcSwapOption<Policy>,
-    /// The newest applied version. INVARIANT: only applied commits get here, so whoever reads it reads
-    /// nothing that may still vanish.
+    /// The newest applied version. INVARIANT: only applied commits are published, so a reader never sees data
+    /// that may still be lost.
     pub published: ArcSwap<Snapshot>,
-    /// What it has in the object store is damaged or gone: nothing can be added to that. As the leader found it.
+    /// Whether the leader found the base damaged or missing. Nothing can be materialized on top of such a
+    /// base.
     pub is_corrupt: AtomicBool,
-    /// The most that its base had since it last shrank by half.
+    /// The highest page count of the base since it last shrank by half.
     pub(crate) most_pages: AtomicU32,
-    /// The index behind the newest entry that says what the object store has of it; 0 where a snapshot has that entry.
+    /// The index after the newest entry that records a checkpoint of this database. 0 if a snapshot covers
+    /// that entry.
     pub stored_below: AtomicU64,
-    /// Parts of a transaction that has no commit yet.
+    /// The chunks of an uncommitted transaction.
     pub(super) parts: Mutex<Parts>,
-    /// Held by who writes into its base, from before the look whether it is served.
+    /// Held while writing to the base. A writer takes it before it checks that the database is served.
     ///
-    /// INVARIANT: a purge waits for that: nobody would delete what is written after it. Tested by `a_purge_waits_for_a_materialization`.
+    /// INVARIANT: a purge waits for this lock, because objects written after the purge would never be
+    /// deleted. Tested by `a_purge_waits_for_a_materialization`.
     pub writing_base: tokio::sync::Mutex<()>,
-    /// With which versions epochs after the first one here began.
+    /// The start versions of the epochs after the first.
     pub(super) origins: Vec<Origin>,
 }
 
@@ -87,15 +96,15 @@ pub struct Database {
 pub(crate) struct Origin {
     /// The epoch.
     pub(crate) epoch: Epoch,
-    /// Of the versions of epochs before it only those up to this one count.
+    /// Versions of earlier epochs belong to this epoch's history only up to this one.
     pub(crate) start_version: Version,
 }
 
 impl Database {
-    /// What is said of one that [is stuck](Database::is_corrupt).
+    /// The message for a [corrupt](Database::is_corrupt) database.
     pub const CORRUPT: &str = "what the object store has of this database is damaged or gone, so that nothing can be added to it; the node's log says what";
 
-    /// What is said of one that is [unmergeable](super::Catalog::unmergeable).
+    /// The message for an [unmergeable](super::Catalog::unmergeable) database.
     pub const UNMERGEABLE: &str = "this database's tables in the object store cannot be merged: one may be damaged, and then writes will come to be refused; the node's log says more";
 
     pub(super) fn new(create: &entry::Create, id: DatabaseId, name: DatabaseName) -> Database {
@@ -123,7 +132,7 @@ impl Database {
         }
     }
 
-    /// The database of the views: empty, and in no catalog.
+    /// The database that the views are queried through. It is empty and belongs to no catalog.
     pub fn of_views() -> Database {
         let create = entry::Create {
             epoch: 1,
@@ -132,10 +141,10 @@ impl Database {
         Database::new(&create, Database::VIEWS, DatabaseName::of_views())
     }
 
-    /// Its id.
+    /// The id of [that database](Database::of_views).
     pub const VIEWS: DatabaseId = DatabaseId::from_bytes([0; 16]);
 
-    /// The end of its chain of owners, which a group in this incarnation adds.
+    /// The final entry of the owner chain, which `group` writes when it drops the database.
     pub fn tombstone(&self, group: &GroupName, incarnation: Incarnation, operation: Uuid) -> Owner {
         let snapshot = self.published.load();
         Owner {
@@ -151,10 +160,10 @@ impl Database {
         }
     }
 
-    /// Becomes what the same database is in a snapshot.
+    /// Adopts the state that the same database has in a snapshot.
     ///
-    /// INVARIANT: one that has not changed keeps its version, by whose notes its cached pages are found. Tested by
-    /// `a_database_that_a_snapshot_does_not_change_keeps_its_cached_pages`.
+    /// INVARIANT: an unchanged database keeps its published version, whose page version index locates its
+    /// cached pages. Tested by `a_database_that_a_snapshot_does_not_change_keeps_its_cached_pages`.
     pub(super) fn take_over(&self, other: &Database) {
         self.destination.store(other.destination.load_full());
         *self.state.write() = *other.state.read();
@@ -169,7 +178,8 @@ impl Database {
         *self.parts.lock() = std::mem::take(&mut *other.parts.lock());
     }
 
-    /// False if a version of an earlier epoch is not a part of this one's history: it was lost with that epoch's end.
+    /// Whether a version of an earlier epoch is part of this database's history. It is not if it was lost
+    /// when that epoch ended.
     pub fn has(&self, epoch: Epoch, version: Version) -> bool {
         let mut later = self.origins.iter().filter(|origin| origin.epoch > epoch);
         later.all(|origin| version <= origin.start_version)
@@ -186,11 +196,11 @@ impl Database {
             .sum()
     }
 
-    /// Others sign its tokens from now on.
+    /// Replaces the keys for the database's tokens.
     pub(super) fn set_token_keys(&self, keys: Option<TokenKeys>) {
         let mut keys = keys.filter(|keys| !keys.own.is_empty());
         for key in keys.iter_mut().flat_map(|keys| &mut keys.own) {
-            // So that it does not hold the whole snapshot that it came in.
+            // Copy the key, so that it does not keep the buffer of a whole snapshot alive.
             *key = bytes::Bytes::copy_from_slice(key);
         }
         self.token_keys.store(keys.map(Arc::new));
@@ -201,7 +211,7 @@ impl Database {
         self.policy.load().as_deref().copied().unwrap_or_default()
     }
 
-    /// Other policies hold from now on.
+    /// Replaces the database's policy.
     pub(super) fn set_policy(&self, policy: Option<Policy>) {
         let policy = policy.filter(|policy| *policy != Policy::default());
         self.policy.store(policy.map(Arc::new));
@@ -212,10 +222,11 @@ impl Database {
         Some(self.published.load_full()).filter(|snapshot| self.has_been(snapshot))
     }
 
-    /// False of the empty snapshot that a drop publishes.
+    /// Returns false for the empty snapshot that a drop publishes.
     ///
-    /// INVARIANT: nobody is answered from that one: it would say that the database had no tables. The state changes before it is
-    /// published. Tested by `what_a_drop_overtakes_does_not_see_an_empty_database`.
+    /// INVARIANT: no request is served from that snapshot, because it would report a database without tables.
+    /// The state changes before the snapshot is published. Tested by
+    /// `what_a_drop_overtakes_does_not_see_an_empty_database`.
     pub fn has_been(&self, snapshot: &Snapshot) -> bool {
         snapshot.version > Version(0) || !self.is_dropped()
     }
@@ -263,7 +274,7 @@ impl Database {
         matches!(self.state(), State::Dropped { .. } | State::Purged { .. })
     }
 
-    /// When its objects went, if they have.
+    /// When the database's objects were deleted, if they have been.
     pub fn purged_at_ms(&self) -> Option<u64> {
         match *self.state.read() {
             State::Purged { at_ms, .. } => Some(at_ms),

@@ -1,17 +1,17 @@
-//! Proposals that Raft does not take for the moment.
+//! Retries proposals that Raft rejects temporarily.
 //!
-//! A leader that has heard from no quorum for the time of a lease takes nothing (openraft's `ForwardReason::LeaseExpired`). Mostly
-//! it leads on, and hears again a moment later: a disk was slow, or a lot was on its way. Were it left to those who
-//! propose, all would begin anew, and a transaction of 256 MiB might never get through. So what was not taken waits here until
-//! a quorum answers.
+//! A leader that has not heard from a quorum for one lease rejects all proposals (openraft's
+//! `ForwardReason::LeaseExpired`). Usually the cause is a slow disk or a busy network, and the quorum answers
+//! a moment later. If callers had to retry, every transaction would start over, and one of 256 MiB might
+//! never commit. So [`Deferred`] queues rejected proposals until a quorum answers.
 //!
-//! What was proposed after it may have been taken all the same. If it builds on what is missing, the state machine refuses it: then
-//! it waits here too.
+//! Raft may still have accepted a later proposal. If that one depends on a rejected one, the state machine
+//! refuses it, and it is queued too.
 //!
-//! INVARIANT: only what certainly had no effect is proposed again: what Raft did not take, and what the state machine refused. Tested
-//! by `what_raft_does_not_take_for_a_moment_is_applied_once_and_in_order`.
-//! INVARIANT: whoever waits here goes on in the order in which it was proposed, and what is proposed meanwhile goes behind it.
-//! LIMIT: the time that anything waits, and how much joins those who wait.
+//! INVARIANT: a proposal is retried only if it certainly had no effect: Raft rejected it, or the state
+//! machine refused it. Tested by `what_raft_does_not_take_for_a_moment_is_applied_once_and_in_order`.
+//! INVARIANT: queued proposals are retried in their original order, and new proposals queue behind them.
+//! LIMIT: both the waiting time and the length of the queue are bounded.
 
 use super::{Group, NotProposed, Outcome};
 use openraft::errors::{ClientWriteError, ForwardReason};
@@ -26,22 +26,23 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// So long may a quorum be silent before what waits is given up: whoever can reach another leader finds it.
+/// Queued proposals fail after the quorum has been silent this long, so that clients can find another leader.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// So often may one be refused because of others. Two that are refused for good could else wait for each other in turn.
+/// How often the state machine may refuse a proposal before it fails. Without a limit, two invalid proposals
+/// could keep requeuing each other.
 const REFUSALS_MAX: u8 = 8;
 
-/// With so many waiting nothing more is taken.
+/// The queue length at which new proposals are rejected.
 const WAITING_MAX: usize = 10_000;
 
-/// See the head.
+/// The queue of proposals that wait for a quorum.
 #[derive(Default)]
 pub(super) struct Deferred {
     state: Mutex<State>,
-    /// Something waits. Changed under the lock.
+    /// Whether any proposal is queued. Changed under the lock.
     is_waiting: AtomicBool,
-    /// How often something came back. Changed under the lock, after `is_waiting`.
+    /// How often a proposal was requeued. Changed under the lock, after `is_waiting`.
     returns: AtomicU64,
     places: AtomicU64,
     came: Notify,
@@ -49,25 +50,25 @@ pub(super) struct Deferred {
 
 #[derive(Default)]
 struct State {
-    /// By place.
+    /// The queued proposals, in their original order.
     waiting: BTreeMap<u64, Attempt>,
-    /// Nobody proposes any more what waits.
+    /// Whether the retry task has ended.
     is_over: bool,
 }
 
-/// A proposal, and who waits for its outcome.
+/// A proposal and the callback for its outcome.
 struct Attempt {
     place: u64,
     proposal: Proposal,
     /// When it first had to wait.
     since: Option<Instant>,
-    /// By the state machine.
+    /// How often the state machine has refused it.
     refusals: u8,
     on_outcome: Box<dyn FnOnce(Outcome) + Send>,
 }
 
 impl Deferred {
-    /// Gives a proposal to `send`, or lets it wait behind others.
+    /// Passes a proposal to `send`, or queues it if others are waiting.
     pub(super) fn propose<S>(
         self: &Arc<Deferred>,
         proposal: Proposal,
@@ -77,7 +78,7 @@ impl Deferred {
     where
         S: FnOnce(Proposal, Box<dyn FnOnce(Option<WriteResult>) + Send>) -> Result<(), NotProposed>,
     {
-        // Before the look at who waits: of what comes back after that look `landed` knows by this.
+        // Read this before checking the queue, so that `completed` detects anything requeued after the check.
         let returns = self.returns.load(SeqCst);
         let attempt = Attempt {
             place: self.places.fetch_add(1, SeqCst),
@@ -103,11 +104,11 @@ impl Deferred {
         )
     }
 
-    /// `returns` is how often something had come back when this was proposed.
+    /// Handles Raft's result. `returns` is the requeue count at the time of the proposal.
     fn completed(&self, mut attempt: Attempt, returns: u64, result: Option<WriteResult>) {
         let comes_back = match &result {
             Some(Err(ClientWriteError::ForwardToLeader(to))) => to.reason == ForwardReason::LeaseExpired,
-            // Perhaps because of what came back since: see the head.
+            // The refusal may be due to an earlier proposal that was requeued. See the module comment.
             Some(Ok(response)) if matches!(response.data, Applied::Refused(_)) => {
                 attempt.refusals += 1;
                 attempt.refusals <= REFUSALS_MAX && self.returns.load(SeqCst) != returns
@@ -127,13 +128,13 @@ impl Deferred {
         (attempt.on_outcome)(outcome(result));
     }
 
-    /// Gives all that waits to `send`; where no quorum answers, its outcome is that it was not applied.
+    /// Passes all queued proposals to `send`. If no quorum has answered, fails them as not applied.
     fn hand_on<S>(self: &Arc<Deferred>, is_heard: bool, send: S)
     where
         S: Fn(Proposal, Box<dyn FnOnce(Option<WriteResult>) + Send>) -> Result<(), NotProposed>,
     {
         let before = self.returns.load(SeqCst);
-        // Nothing more, if Raft is silent again.
+        // Stop as soon as Raft rejects one again.
         while self.returns.load(SeqCst) == before {
             let waiting = {
                 let state = &mut *self.state.lock();
@@ -151,9 +152,9 @@ impl Deferred {
                 }
                 let deferred = Arc::clone(self);
                 let proposal = attempt.proposal.clone();
-                // Dropped where Raft's queue is full.
+                // This callback is dropped if Raft's queue is full.
                 let completed = Callback::new(move |result| match result {
-                    // Also what came back from this very pass may be missing.
+                    // Use `before`, because a proposal requeued during this same pass may be the missing one.
                     Some(result) => deferred.completed(attempt, before, result),
                     None => (attempt.on_outcome)(Outcome::NotLeader),
                 });
@@ -162,7 +163,7 @@ impl Deferred {
         }
     }
 
-    /// How often something was not taken, or was refused behind that.
+    /// How often a proposal was requeued.
     pub(super) fn returns(&self) -> u64 {
         self.returns.load(SeqCst)
     }
@@ -187,7 +188,7 @@ impl State {
 }
 
 impl Group {
-    /// Proposes what waits as soon as a quorum answers, until the group stops.
+    /// Retries queued proposals as soon as a quorum answers, until the group stops.
     pub(super) fn retry_deferred(self: &Arc<Group>, deferred: Arc<Deferred>) {
         let (group, leadership) = (Arc::downgrade(self), Arc::clone(&self.leadership));
         tokio::spawn(async move {
@@ -214,7 +215,7 @@ impl Group {
     }
 }
 
-/// What Raft's answer means to whoever proposed.
+/// Converts Raft's result to the outcome for the proposer.
 pub(super) fn outcome(result: Option<WriteResult>) -> Outcome {
     match result {
         Some(Ok(response)) => Outcome::Applied(response.data),
@@ -320,7 +321,7 @@ mod tests {
             let outcomes = Arc::new(Mutex::new(Vec::new()));
             let mut proposed = 0;
             let hand_on = || {
-                // Raft may know later than this node that somebody was heard, and be silent still.
+                // Raft may learn of the quorum's answer later than this node, and still reject proposals.
                 let waits = deferred.is_waiting.load(SeqCst);
                 deferred.hand_on(true, send);
                 waits

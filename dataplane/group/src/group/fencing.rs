@@ -1,22 +1,25 @@
-//! The archiver's assent to a materialization.
+//! The [`FencingCheck`] keeps a forked copy of a group from writing to its bases.
 //!
-//! Two copies of a data directory each have a quorum, and the same bases; only the archive tells whose history counts. The other's pages
-//! in a base would become part of the next checkpoint. To archive every version before it is materialized would cost an object for each
-//! materialization; so one that has just put an object of its own is believed for a moment.
+//! Two copies of a data directory each have a quorum and share the same bases. Only the archive decides whose
+//! history counts. Pages that the losing copy writes to a base would become part of the next checkpoint, so a
+//! materialization first waits for the archiver. Archiving every version first would cost one object per
+//! materialization. Instead, a member that has just archived an object of its own is trusted for a short
+//! time.
 //!
-//! LIMIT: where the archive fails, or takes longer than [`WAIT`], materializations go on without it.
+//! LIMIT: if archiving fails or takes longer than [`WAIT`], materializations proceed without the check.
 
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// How long an object says that the archive's history is this member's: two intervals, so that a busy group never waits.
+/// How long an archived object vouches for this member's history. Two intervals, so that a busy group never
+/// waits.
 const MOMENT: Duration = Duration::from_secs(2);
 
 /// How long a materialization waits for the archiver.
 const WAIT: Duration = Duration::from_secs(5);
 
-/// Given to all, until an archiver withdraws it.
+/// Permits materializations. All are permitted until an archiver starts.
 #[derive(Debug)]
 pub struct FencingCheck {
     given: watch::Sender<Given>,
@@ -25,9 +28,9 @@ pub struct FencingCheck {
 
 #[derive(Debug)]
 struct Given {
-    /// To what entries before this index have made.
+    /// Changes from entries before this index may be materialized.
     below: u64,
-    /// To everything, until then.
+    /// Until this time, all changes may be materialized.
     until: Instant,
 }
 
@@ -40,7 +43,8 @@ impl FencingCheck {
         }
     }
 
-    /// Waits until the archiver has looked at the log up to `index`, if that is needed. By then it has retired a group that has forked.
+    /// Waits, if necessary, until the archiver has checked the log up to `index`. By then the archiver has
+    /// retired a member that has forked.
     pub async fn wait(&self, index: u64) {
         let is_given = |given: &Given| index < given.below || Instant::now() < given.until;
         if !is_given(&self.given.borrow()) {
@@ -50,22 +54,22 @@ impl FencingCheck {
         }
     }
 
-    /// Makes the archiver look at the log now instead of at its next interval.
+    /// Makes the archiver poll the log now instead of at its next interval.
     pub fn wake_archiver(&self) {
         self.wanted.notify_one();
     }
 
-    /// Ends when somebody waits.
+    /// Completes when the archiver is asked to poll.
     pub async fn wanted(&self) {
         self.wanted.notified().await;
     }
 
-    /// From now on it is given to what the entries before this index have made.
+    /// Permits materializing the changes from entries before `below`.
     pub(crate) fn give_below(&self, below: u64) {
         self.given.send_modify(|given| given.below = below);
     }
 
-    /// And to everything, for a moment.
+    /// Permits all materializations for one [`MOMENT`].
     pub(crate) fn give_for_a_moment(&self) {
         self.given
             .send_modify(|given| given.until = Instant::now() + MOMENT);

@@ -1,11 +1,14 @@
-//! Up to which level entries may be proposed: raised by the group when all of its members can read what comes then.
+//! The group's *format level* limits which entries may be proposed, so that members of different releases can
+//! read each other's entries.
 //!
-//! Each release reads levels N and N − 1, and each member says in the membership which is its newest. The leader raises the
-//! group's level by an entry; until then a release can be taken back, afterwards the older one says what it lacks and
-//! does not start.
+//! Each release reads levels N and N − 1, and each member records its highest level in the membership. The
+//! leader raises the group's level with an entry once all members can read the new level. Until then a
+//! release can be rolled back. Afterwards the older release refuses to start, and names the level that it
+//! lacks.
 //!
-//! INVARIANT: an entry of a level is proposed only after every member has said that it reads it, and nobody becomes a
-//! member afterwards who does not. Tests: `the_level_is_raised_when_all_members_read_it`, `a_release_that_is_too_old_is_refused`,
+//! INVARIANT: an entry of a level is proposed only after every member has declared that it reads that level.
+//! A node that cannot read it is not admitted afterwards. Tested by
+//! `the_level_is_raised_when_all_members_read_it`, `a_release_that_is_too_old_is_refused`,
 //! `nobody_too_old_joins_while_the_level_is_raised_for_a_client_that_left`.
 
 use super::{Error, Group};
@@ -20,7 +23,7 @@ impl Group {
         members.map(|(_, place)| place.format_level).min().unwrap_or(0)
     }
 
-    /// As the leader: this node's own place in the membership says what it reads.
+    /// On the leader: records this node's highest format level in the membership.
     pub async fn note_own_format(&self) -> Result<(), Error> {
         let _one = self.changing_members.begin().await;
         let metrics = self.metrics();
@@ -39,7 +42,7 @@ impl Group {
     /// Waits until the group writes what this release cannot read.
     pub(super) async fn outgrown(&self) -> Error {
         let mut unreadable = self.catalog.unreadable_level.subscribe();
-        // The catalog lives as long as the group, so that somebody may still say it.
+        // The catalog lives as long as the group, so the sender is never dropped during this wait.
         let level = unreadable
             .wait_for(|level| *level > 0)
             .await
@@ -50,10 +53,11 @@ impl Group {
         }
     }
 
-    /// As the leader: the level is this from now on. Never lower than it was; that it is so already is as good.
+    /// On the leader: raises the format level to `level`. Succeeds without a change if it is already that
+    /// high.
     pub async fn raise_format(&self, level: u32) -> Result<(), Error> {
         self.check_leads()?;
-        // Nobody joins meanwhile.
+        // No node may join during the change.
         let one = self.changing_members.begin().await;
         if level <= self.catalog.format_level() {
             return Ok(());

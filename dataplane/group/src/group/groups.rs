@@ -1,7 +1,8 @@
-//! The groups that this node is a member of. The first is its home: the one that its configuration names `group`.
+//! [`Groups`] holds the groups that this node is a member of. The first is the *home group*, which the
+//! configuration key `group` names.
 //!
-//! INVARIANT: a name means one database. Names are given out by the object store, for all groups that share it
-//! ([`orion_storage::owner`]), so at most one group has a database of a name that is served.
+//! INVARIANT: a name identifies one database. The object store assigns names for all groups that share it
+//! ([`orion_storage::owner`]), so at most one group serves a database of a given name.
 
 use super::moves::Destination;
 use super::{Database, Group};
@@ -12,7 +13,7 @@ use orion_api::{DatabaseId, GroupName};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// All of them. They come while the node starts and when somebody makes one, and stay until it stops.
+/// The node's groups. They are added at startup or when a group is created, and stay until the node stops.
 #[derive(Debug, Default)]
 pub struct Groups {
     all: ArcSwap<Vec<Arc<Group>>>,
@@ -20,7 +21,7 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// One more.
+    /// Adds a group.
     pub fn add(&self, group: Arc<Group>) {
         let _one = self.adding.lock();
         let mut all = self.all().to_vec();
@@ -28,7 +29,7 @@ impl Groups {
         self.all.store(Arc::new(all));
     }
 
-    /// The home first.
+    /// Returns all groups, with the home group first.
     pub fn all(&self) -> Arc<Vec<Arc<Group>>> {
         self.all.load_full()
     }
@@ -125,17 +126,20 @@ impl Groups {
         all.iter().map(|group| group.catalog.overlay_bytes()).sum()
     }
 
-    /// Of those that this node leads: only their overlays it can make smaller. Those of the others are bounded where they are led.
+    /// The overlay bytes of the groups that this node leads. Only the leader can shrink an overlay, so the
+    /// other groups are bounded by their own leaders.
     pub(crate) fn led_overlay_bytes(&self, counts: impl Fn(&Group) -> bool) -> u64 {
         let all = self.all.load();
         let led = all.iter().filter(|group| group.serves() && counts(group));
         led.map(|group| group.catalog.overlay_bytes()).sum()
     }
 
-    /// The same, without those of databases that cannot be materialized, and what one has beyond its own limit: others must not wait for them. Tested by
-    /// `a_large_transaction_leaves_room_to_other_databases`.
+    /// The overlay bytes of the led groups that count against the node's limit `most`. Excludes corrupt
+    /// databases and the excess of a database over its own limit, so that those do not block other databases.
+    /// Tested by `a_large_transaction_leaves_room_to_other_databases`.
     ///
-    /// LIMIT: at most half of `most` is left out, so that memory has a limit where a whole bucket is gone.
+    /// LIMIT: at most half of `most` is excluded, so that memory stays bounded even if a whole bucket is
+    /// lost.
     pub fn overlay_bytes_before(&self, most: u64) -> u64 {
         let all = self.all.load();
         let led = all.iter().filter(|group| group.serves());
@@ -144,7 +148,8 @@ impl Groups {
             .saturating_sub(excused.min(most / 2))
     }
 
-    /// Waits until `condition` holds; looks when any of the groups applied something, [as for a client](Group::wait_applied_for_client).
+    /// Waits until `condition` holds. Checks it when any group applies an entry, [with the same backoff as
+    /// for a client](Group::wait_applied_for_client).
     pub async fn wait_applied(&self, condition: impl Fn() -> bool) {
         let all = self.all();
         let waits = all

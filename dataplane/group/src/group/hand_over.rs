@@ -1,6 +1,8 @@
-//! A leader lets another voter lead (Ongaro, "Consensus: bridging theory and practice", 3.10).
+//! Leadership transfer: the leader picks the fittest voter and hands over to it (Ongaro, "Consensus: bridging
+//! theory and practice", 3.10).
 //!
-//! LIMIT: where the successor takes longer than an election time-out to write its vote, the others take it for dead, and any voter may win.
+//! LIMIT: if the successor needs longer than an election timeout to persist its vote, the other voters assume
+//! that it has failed, and any voter may win.
 
 use super::Group;
 use super::leadership::ANSWER;
@@ -13,33 +15,34 @@ use std::time::Duration;
 /// How long a successor has to take over.
 const HAND_OVER: Duration = Duration::from_secs(2);
 
-/// How long a change of members has to end. A newcomer's waits for overlays to be materialized.
+/// How long to wait for a running membership change. Adding a member includes a flush of the overlays.
 const CHANGE: Duration = Duration::from_secs(5);
 
-/// How long what was proposed has to be applied.
+/// How long to wait for in-flight proposals to be applied.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// For leading next, what counts most first.
+/// How suitable a voter is as the next leader. The fields are in order of importance.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Fitness {
     has_disk_space: bool,
-    /// It has what was applied when the hand-over was asked for. One that lags might not take over in time.
+    /// Whether the voter has what was applied when the hand-over began. A lagging voter might time out.
     keeps_up: bool,
-    /// None without the object store. A member that has just started has nothing cached.
+    /// `None` if the voter cannot reach the object store. A member that has just started has an empty cache.
     cached_bytes: Option<u64>,
     matched: u64,
 }
 
 impl Group {
-    /// Lets the reachable voter lead that has the most [`Fitness`]; answers whether it does.
+    /// Hands leadership to the reachable voter with the highest [`Fitness`]. Returns whether it took over.
     pub async fn hand_over(self: &Arc<Group>) -> bool {
         self.hand_over_to(|_| true).await
     }
 
-    /// The same, to one that `may`.
+    /// Like [`Group::hand_over`], but considers only voters for which `may` returns true.
     ///
-    /// INVARIANT: it goes to its end, also where whoever asked for it has left: half-way this node still leads and serves no
-    /// more, and nobody would ever be elected in its place. Tested by `a_hand_over_that_nobody_waits_for_goes_to_its_end`.
+    /// INVARIANT: the hand-over runs to completion even if the caller stops waiting. If it stopped halfway,
+    /// this node would stay leader without serving, and no other would be elected. Tested by
+    /// `a_hand_over_that_nobody_waits_for_goes_to_its_end`.
     pub async fn hand_over_to(
         self: &Arc<Group>,
         may: impl Fn(NodeId) -> bool + Send + Sync + 'static,
@@ -49,7 +52,7 @@ impl Group {
         handing_over.await.unwrap_or(false)
     }
 
-    /// Whether a write is to be refused because the disk is full; if so, [`Group::wait_for_refusal`] ends.
+    /// Whether a write must be refused because the disk is full. If so, wakes [`Group::wait_for_refusal`].
     pub fn refuses_for_full_disk(&self) -> bool {
         let is_full = !self.has_disk_space();
         if is_full {
@@ -58,16 +61,17 @@ impl Group {
         is_full
     }
 
-    /// Until a write is refused because the disk is full, or was since the last call.
+    /// Waits until a write is refused for a full disk. Returns at once if one was since the last call.
     pub async fn wait_for_refusal(&self) {
         self.refused_for_full_disk.notified().await;
     }
 
-    /// A full disk stops no heartbeat, so nobody would replace this leader, which refuses all writes. Tested by
+    /// Hands over leadership if the disk is full. Such a leader refuses all writes but still sends
+    /// heartbeats, so no election would replace it. Tested by
     /// `a_leader_with_a_full_disk_makes_way_for_a_majority_with_room`.
     ///
-    /// Only where a majority has room: an election needs votes on disks, and among full ones it could cost the leader that
-    /// still answers strong reads.
+    /// A majority must have free space, because votes are written to disk. A failed election could leave the
+    /// group without the leader that still serves strong reads.
     pub async fn hand_over_if_disk_full(self: &Arc<Group>) {
         if !self.serves() || self.has_disk_space() {
             return;
@@ -81,7 +85,8 @@ impl Group {
         self.peers.as_ref().is_some_and(|peers| peers.links.is_full(node))
     }
 
-    /// INVARIANT: voters do not change meanwhile. Handed to one that has lost its vote, with no other left, nobody would ever write again. Tested by
+    /// INVARIANT: the voters do not change during a hand-over. If the successor lost its vote and no other
+    /// voter were left, the group could never write again. Tested by
     /// `a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes`.
     async fn hand_over_to_one(&self, may: impl Fn(NodeId) -> bool + Sync) -> bool {
         let applied = self.applied_index();
@@ -109,7 +114,7 @@ impl Group {
         let Some((successor, Some(_))) = fittest else {
             return false;
         };
-        // Nothing new is proposed; what was proposed gets its outcome here, so that nobody hears of an unknown one.
+        // Stop accepting proposals and drain those in flight, so that no client gets an unknown outcome.
         self.leadership.give_away();
         self.wait_until_applied().await;
         if let Err(error) = self.raft.trigger().transfer_leader(successor).await {
@@ -117,7 +122,7 @@ impl Group {
             self.take_back().await;
             return false;
         }
-        // Not by `leader`, which is a moment ahead of the metrics that the caller may show.
+        // Do not use `leader`: it changes slightly before the metrics that the caller may report.
         let is_other = |leader| leader != self.node.0;
         let is_taken = self.leadership.until(|now| now.leader.is_some_and(is_other));
         let taken =
@@ -129,8 +134,8 @@ impl Group {
         taken
     }
 
-    /// A new leader knows nothing yet of the voters outside its first majority. Tested by
-    /// `a_new_leader_hands_over_to_who_has_not_answered_it_yet`.
+    /// Waits for a candidate's first response. A new leader knows nothing about the voters outside the
+    /// majority that elected it. Tested by `a_new_leader_hands_over_to_who_has_not_answered_it_yet`.
     async fn wait_for_a_first_answer(&self, may: &(impl Fn(NodeId) -> bool + Sync)) {
         let is_known = |metrics: &Metrics| {
             let (Some(answers), Some(progress)) = (&metrics.heartbeat, &metrics.replication) else {
@@ -143,7 +148,7 @@ impl Group {
             wanted.retain(|id| *id != self.node.0 && may(NodeId(*id)));
             wanted.is_empty() || wanted.iter().any(has_answered)
         };
-        // Who has not answered by then is no successor.
+        // A voter that has not responded by then is not a candidate.
         let _ = self
             .raft
             .wait(Some(ANSWER))
@@ -151,11 +156,14 @@ impl Group {
             .await;
     }
 
-    /// A leader that openraft has told to hand over takes nothing more in its term, whether anybody took over or not, and ignores the
-    /// call for an election. It sends no heartbeats either, and campaigns when the time for it is over, if no other voter was
-    /// elected. This is for one that has lost its term meanwhile.
+    /// Recovers from a failed hand-over by calling an election.
     ///
-    /// INVARIANT: by a pre-vote: the successor may only be slow. Tested by `a_hand_over_on_slow_disks_takes_one_term`.
+    /// After a transfer request, an openraft leader accepts no proposals for the rest of its term and ignores
+    /// this call. It also stops its heartbeats, and campaigns after the election timeout if no other voter
+    /// has won. So the call matters only for a node that has lost its term in the meantime.
+    ///
+    /// INVARIANT: the election uses a pre-vote, because the successor may only be slow. Tested by
+    /// `a_hand_over_on_slow_disks_takes_one_term`.
     async fn take_back(&self) {
         self.leadership.take_back();
         if let Err(error) = self.raft.trigger().elect(true).await {

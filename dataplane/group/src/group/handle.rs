@@ -1,4 +1,5 @@
-//! The handle to a group: start, propose, lead, snapshot, stop.
+//! [`Group`] is the handle to a running group. It starts and stops Raft, proposes entries, and reports who
+//! the leader is.
 
 use super::deferred::{Deferred, outcome};
 use super::fencing::FencingCheck;
@@ -28,33 +29,34 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::Instant;
 
-/// A wait for a client is woken so often by what is applied. Then it looks by the clock: after an eighth of the time that it has waited.
+/// A client's wait is woken by this many applied entries. After that it polls, at intervals of an eighth of
+/// the time that it has waited.
 const QUICK_CHECKS: u32 = 16;
 
-/// And that is this at most.
+/// The upper limit of that polling interval.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(100);
 
-/// What became of a proposal.
+/// The outcome of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Applied, and what the state machine said.
+    /// The entry was applied, with this result from the state machine.
     Applied(Applied),
-    /// Certainly not applied: this node did not lead when it was proposed, or no quorum answered it.
+    /// Certainly not applied: this node was not the leader, or no quorum responded.
     NotLeader,
-    /// Nobody knows whether it was or will be applied.
+    /// The entry may or may not have been applied, and may still be.
     Unknown,
 }
 
-/// Why something was not even proposed: certainly not applied.
+/// Why a proposal was not passed to Raft. It was certainly not applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotProposed {
     /// This node does not lead the group, or does not yet serve its term.
     #[error("this node does not lead the group")]
     NotLeader,
-    /// The log's disk has no room.
+    /// The log's disk is full.
     #[error("the log's disk is full")]
     DiskFull,
-    /// Raft has more to do than it can queue.
+    /// Raft's queue is full.
     #[error("the group has more to do than it can queue")]
     Overloaded,
 }
@@ -63,7 +65,7 @@ pub enum NotProposed {
 pub struct Start<L = GroupLog> {
     /// Its name.
     pub name: GroupName,
-    /// Which life of its log.
+    /// The incarnation of its log.
     pub incarnation: Incarnation,
     /// This node.
     pub node: NodeId,
@@ -73,62 +75,67 @@ pub struct Start<L = GroupLog> {
     pub log: L,
     /// Entries before this index are known from elsewhere to be committed.
     pub committed_below: u64,
-    /// What it counts promises to the other members by.
+    /// The clock that measures leases.
     pub clock: Clock,
-    /// Where its local snapshot lies.
+    /// The directory of its local snapshot.
     pub dir: PathBuf,
     /// Pages of its databases.
     pub pages: Arc<Pages>,
     /// The other nodes, if there can be any.
     pub peers: Option<Arc<Peers>>,
-    /// How its log is kept short.
+    /// When it takes snapshots and purges its log.
     pub options: Options,
 }
 
 /// A running group.
 pub struct Group {
+    /// The name of the group.
     pub name: GroupName,
-    /// Which life of its log.
+    /// The incarnation of its log.
     pub incarnation: Incarnation,
+    /// The id of this node.
     pub node: NodeId,
     /// The newest format level that this node reads.
     pub reads_format: u32,
-    /// Of the archiver, to materializations.
+    /// Lets the archiver hold back materializations.
     pub fencing: FencingCheck,
-    /// Databases whose bases this node may have written to after their purge, and until when (`materialize/orphans.rs`).
+    /// Databases whose bases this node may have written to after their purge, with the time of the last such
+    /// write (`materialize/orphans.rs`).
     pub(crate) written_late: parking_lot::Mutex<HashMap<DatabaseId, Instant>>,
-    /// Where its local snapshot lies.
+    /// The path of the local snapshot.
     pub(super) snapshot_path: PathBuf,
+    /// The applied state of the group.
     pub catalog: Arc<Catalog>,
+    /// Access to the pages of its databases.
     pub pages: Arc<Pages>,
     pub(super) raft: Raft<Types, Machine>,
     tasks: Tasks,
     pub(super) log: Arc<dyn LocalLog>,
-    /// Up to where the log must go, whoever lacks it.
+    /// The index up to which the log must be purged, even if a member still needs it.
     pub(super) log_goes: watch::Sender<u64>,
     pub(super) clock: Clock,
     pub(super) leadership: Arc<Leadership>,
-    /// None where the group has one member for ever.
+    /// `None` if the group can never have another member.
     pub(super) peers: Option<Arc<Peers>>,
-    /// None without peers: such a group hears from a quorum always.
+    /// `None` without peers, because a single member always has a quorum.
     deferred: Option<Arc<Deferred>>,
     pub(super) options: Options,
     pub(super) read_indexes: ReadIndexes,
-    /// When somebody last had to wait for an entry to be applied.
+    /// When a read last had to wait for an entry to be applied.
     pub(super) awaited: parking_lot::Mutex<Option<Instant>>,
     pub(super) calls: Arc<super::contact::Calls>,
-    /// Told of each write that is refused because the disk is full.
+    /// Notified of each write that is refused because the disk is full.
     pub(super) refused_for_full_disk: Notify,
     has_led_until_stop: AtomicBool,
     /// Held while the membership is changed, or leadership handed over.
     pub(super) changing_members: ChangeLock,
-    /// Until then no vote is given, because one that was given before a restart is forgotten.
+    /// No vote is granted before this time, because a vote from before the restart may have been forgotten.
     pub(super) votes_from: Instant,
     /// See [`Start::committed_below`].
     pub(super) committed_below: u64,
     /// Bytes applied when the newest local snapshot was taken.
     pub(super) snapshot_bytes: AtomicU64,
-    /// When one was last made small for another member (`catch_up.rs`).
+    /// When a small snapshot was last written for another member (`catch_up.rs`).
     pub(super) made_small: parking_lot::Mutex<Option<Instant>>,
 }
 
@@ -141,8 +148,8 @@ impl std::fmt::Debug for Group {
 }
 
 impl Group {
-    /// Starts the group on this node. Without peers a group that the log knows nothing of is made, with this node as its only
-    /// voter; with peers it is joined, or made by whoever [`Group::initialize`]s it.
+    /// Starts the group on this node. Without peers, an empty log creates the group with this node as its
+    /// only voter. With peers, the node must join the group or create it with [`Group::initialize`].
     pub async fn start<L>(start: Start<L>) -> Result<Arc<Group>, Error>
     where
         L: RaftLogStorage<Types> + LocalLog + Clone,
@@ -167,7 +174,8 @@ impl Group {
         })?;
         let catalog = Arc::new(Catalog::new(options.overlay_bytes_max));
         let snapshot_path = dir.join(snapshot_file::NAME);
-        // CRASH: the last life may have ended before the name of its snapshot was durable, and this one purges the log up to it.
+        // CRASH: the previous process may have died before the snapshot's name was durable, and this one
+        // purges the log up to that snapshot.
         if snapshot_path.exists() {
             orion_core::durable::sync_name(&snapshot_path).map_err(|source| Error::Io {
                 what: "sync",
@@ -217,7 +225,8 @@ impl Group {
         let watch = async { Leadership::watch(&raft, lease, retired, peers.clone()) };
         let leadership = tasks.scope(watch).await;
         let is_known = raft.is_initialized().await.map_err(|error| stopped(&error))?;
-        // INVARIANT: who joins and has a vote but no membership yet is not the only voter. Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
+        // INVARIANT: a joining node that has a vote but no membership yet does not count as the only voter.
+        // Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
         let others = !raft.voter_ids().eq([node.0]);
         let is_behind = lags_behind(state.last_log_id.map(|id| id.index), committed_below);
         let votes_from = Instant::now()
@@ -274,7 +283,7 @@ impl Group {
             (false, _) if group.peers.is_none() => group.initialize(String::new()).await?,
             (false, _) => group.raft.runtime_config().elect(true),
             (true, true) => group.campaign_later(),
-            // The only voter need not wait for a leader that cannot be.
+            // The only voter need not wait for an election timeout, because no other leader can exist.
             (true, false) => {
                 group.raft.runtime_config().elect(true);
                 let elected = group.raft.trigger().elect(false).await;
@@ -284,8 +293,8 @@ impl Group {
         Ok(group)
     }
 
-    /// Makes the group, with this node as its only voter. Once in the life of a group: whoever calls it must know that nobody
-    /// else did.
+    /// Creates the group with this node as its only voter. This may happen only once per group, so the caller
+    /// must ensure that no other node has done it.
     pub async fn initialize(&self, address: String) -> Result<(), Error> {
         self.raft.runtime_config().elect(true);
         let place = Place {
@@ -305,10 +314,11 @@ impl Group {
         known.map_err(|error| Error::Stopped(error.to_string()))
     }
 
-    /// Lets this node campaign once no vote that it may have given before its restart counts any more.
+    /// Enables elections on this node once any vote from before its restart has expired.
     ///
-    /// INVARIANT: nobody leads whose log lacks what is known to be committed. Raft sees to that unless a majority of disks was restored from
-    /// a backup; then the log would fork. Tested by `a_data_directory_from_a_backup_does_not_start` and
+    /// INVARIANT: a node whose log lacks entries that are known to be committed never becomes leader. Raft
+    /// ensures that unless a majority of disks was restored from a backup, which would fork the log. Tested
+    /// by `a_data_directory_from_a_backup_does_not_start` and
     /// `members_that_were_restored_from_a_backup_elect_nobody`.
     fn campaign_later(self: &Arc<Group>) {
         let group = Arc::downgrade(self);
@@ -329,24 +339,24 @@ impl Group {
         });
     }
 
-    /// The log still lacks what the archive had at the start.
+    /// Whether the log still lacks entries that the archive had when the group started.
     pub fn is_behind(&self) -> bool {
         lags_behind(self.metrics().last_log_index, self.committed_below)
     }
 
-    /// Never asks to lead from now on: it is about to end. It still votes.
+    /// Stops this node from campaigning, because it is shutting down. It still votes.
     pub fn stop_campaigning(&self) {
         self.raft.runtime_config().elect(false);
         self.has_led_until_stop.fetch_or(self.serves(), Ordering::Relaxed);
     }
 
-    /// It led when it was about to end.
+    /// Whether this node was the leader when its shutdown began.
     pub(crate) fn has_led_until_stop(&self) -> bool {
         self.has_led_until_stop.load(Ordering::Relaxed)
     }
 
-    /// True while this node leads and has applied the first entry of its own term: it may begin writers, and answer strong
-    /// reads as far as [`Group::catch_up`] says.
+    /// Whether this node is the leader and has applied the first entry of its term. It may then start write
+    /// transactions, and serve strong reads after [`Group::catch_up`].
     pub fn serves(&self) -> bool {
         self.leadership.serves()
     }
@@ -366,8 +376,8 @@ impl Group {
         self.leadership.wait_until_serving().await.map_err(Error::Stopped)
     }
 
-    /// Waits until the group cannot go on in this process, and says why: it writes what this release cannot read, or Raft ended by
-    /// itself, after which it neither leads nor follows.
+    /// Waits until the group fails permanently in this process, and returns the cause. Either the group uses
+    /// a format that this release cannot read, or Raft has stopped unexpectedly.
     pub async fn failed(&self) -> Error {
         tokio::select! {
             error = self.outgrown() => error,
@@ -375,17 +385,17 @@ impl Group {
         }
     }
 
-    /// Serves no more, and lets [`Group::failed`] say this.
+    /// Stops serving, and makes [`Group::failed`] return `why`.
     pub fn fail(&self, why: &str) {
         self.leadership.end(why);
     }
 
-    /// Tells when [`Group::serves`] changes.
+    /// Subscribes to changes of [`Group::serves`].
     pub fn leadership_changes(&self) -> Changes {
         self.leadership.changes()
     }
 
-    /// Who leads the group, as far as this member knows.
+    /// The leader of the group, as far as this member knows.
     pub fn leader(&self) -> Option<NodeId> {
         use openraft::async_runtime::watch::WatchReceiver;
         let of_raft = || {
@@ -398,7 +408,7 @@ impl Group {
         self.leadership.successor().or_else(of_raft)
     }
 
-    /// Waits until somebody else leads the group, or nobody does.
+    /// Waits until the group has another leader, or none.
     pub fn leader_changed(&self) -> impl Future<Output = ()> + use<> {
         let before = self.leadership.roster().leader;
         self.leadership.until(move |now| now.leader != before)
@@ -409,8 +419,9 @@ impl Group {
         self.log.is_writable()
     }
 
-    /// Proposes; `on_outcome` is called once if this answers `Ok`: by whoever applies, perhaps this very thread before this
-    /// returns. Hold no lock that it takes.
+    /// Proposes an entry. If this returns `Ok`, `on_outcome` is called exactly once, by the thread that
+    /// applies the entry. That may be the calling thread, before this returns, so do not hold a lock that
+    /// `on_outcome` takes.
     pub fn propose(
         &self,
         proposal: Proposal,
@@ -436,11 +447,13 @@ impl Group {
         self.log.proposals().load(Ordering::Relaxed)
     }
 
-    /// Hands a proposal to Raft; `on_result` is called once if this answers `Ok`, with none if Raft stopped.
+    /// Passes a proposal to Raft. If this returns `Ok`, `on_result` is called exactly once, with `None` if
+    /// Raft stopped.
     ///
-    /// INVARIANT: what Raft did not take is refused, and for the right reason: a client that hears of overload comes back to this
-    /// node. Tested by `what_is_sent_to_a_raft_that_ends_is_refused_as_by_no_leader`.
-    /// LIMIT: a task that ends by a panic does not [say so](Group::raft_has_ended).
+    /// INVARIANT: a proposal that Raft did not accept is refused with the correct reason, because a client
+    /// that sees overload retries on this node. Tested by
+    /// `what_is_sent_to_a_raft_that_ends_is_refused_as_by_no_leader`.
+    /// LIMIT: [`Group::raft_has_ended`] does not detect a Raft task that panicked.
     pub(super) fn send(
         &self,
         proposal: Proposal,
@@ -449,7 +462,8 @@ impl Group {
         if self.raft_has_ended() {
             return Err(NotProposed::NotLeader);
         }
-        // Raft drops the callback of what it never took, as of what it lost. So who waits hears "none" only when this has let go of it too.
+        // Raft drops the callback both for a proposal that it never accepted and for one that it lost. So the
+        // caller gets `None` only after this function has dropped its reference too.
         let waiting = Arc::new(parking_lot::Mutex::new(Some(Callback::new(on_result))));
         let (of_raft, proposals) = (Arc::clone(&waiting), Arc::clone(self.log.proposals()));
         proposals.fetch_add(1, Ordering::Relaxed);
@@ -461,19 +475,20 @@ impl Group {
             }
         });
         fail::fail_point!("group::propose");
-        // Out of tokio's budget for one turn of a task: else a queue with room would seem full to whoever did much without
-        // ever waiting. Tested by `a_task_that_never_waits_is_not_refused`.
+        // Bypass tokio's cooperative budget. Otherwise a task that has used up its budget would see the queue
+        // as full. Tested by `a_task_that_never_waits_is_not_refused`.
         let sending = self.raft.client_write_ff(proposal, Some(callback));
         let why = match Box::pin(tokio::task::unconstrained(sending)).now_or_never() {
             Some(Ok(())) => {
-                // tokio keeps what it is handed while the queue closes, and its callback with it: the database's next writes would wait for ever.
+                // tokio keeps a message that is sent while the queue closes. Its callback would never run,
+                // and the database's next writes would wait forever.
                 if self.raft_has_ended() {
                     let unanswered = waiting.lock().take();
                     drop(unanswered);
                 }
                 return Ok(());
             }
-            // It waits for room in Raft's queue; or, where that is closed, for the end of Raft's task.
+            // The send is waiting for capacity in Raft's queue or, if that is closed, for Raft's task to end.
             None if !self.raft_has_ended() => NotProposed::Overloaded,
             None | Some(Err(_)) => NotProposed::NotLeader,
         };
@@ -483,9 +498,10 @@ impl Group {
         Err(why)
     }
 
-    /// The same, for a request that waits for the outcome: where nobody else asks anything, its thread runs Raft's tasks, and the
-    /// group's only voter has the outcome when this returns. Others would wait for the disk with it, and Raft takes several proposals
-    /// at once where it is let.
+    /// Like [`Group::propose`], for a request that waits for the outcome. If the node is uncontended, the
+    /// calling thread runs Raft's tasks inline, and a sole voter has the outcome when this returns. Under
+    /// contention that would make other requests wait for the disk, and would keep Raft from batching
+    /// proposals.
     pub fn propose_inline(
         &self,
         proposal: Proposal,
@@ -508,7 +524,8 @@ impl Group {
         self.write_within(None, kind).await
     }
 
-    /// The same as a part of `change`, which lasts until the outcome, whether the caller waits for it or not.
+    /// Like [`Group::write`], but holds `change` until the outcome is known, even if the caller stops
+    /// waiting.
     pub async fn write_within(&self, change: Option<Change>, kind: Kind) -> Result<Option<Version>, Error> {
         let (sender, receiver) = oneshot::channel();
         let on_outcome = move |outcome| {
@@ -534,7 +551,7 @@ impl Group {
         LogIndex(self.catalog.applied_index.load(Ordering::Acquire))
     }
 
-    /// Waits until `condition` holds; looks whenever something was applied.
+    /// Waits until `condition` holds. Checks it whenever an entry is applied.
     pub async fn wait_applied(&self, condition: impl Fn() -> bool) {
         use openraft::async_runtime::watch::WatchReceiver;
         let mut metrics = self.raft.data_metrics();
@@ -547,9 +564,10 @@ impl Group {
         }
     }
 
-    /// The same for what a client can make long, thousands of times at once.
+    /// Like [`Group::wait_applied`], for long waits that clients can start by the thousand.
     ///
-    /// INVARIANT: then it looks less often, or each commit of others would wake them all. Tested by `who_waits_for_long_is_not_woken_by_each_commit`.
+    /// INVARIANT: a long wait falls back to polling, so that each commit does not wake all waiters. Tested by
+    /// `who_waits_for_long_is_not_woken_by_each_commit`.
     pub async fn wait_applied_for_client(&self, condition: impl Fn() -> bool) {
         let (began, checks) = (Instant::now(), AtomicU32::new(0));
         let is_over = || condition() || checks.fetch_add(1, Ordering::Relaxed) >= QUICK_CHECKS;
@@ -559,19 +577,19 @@ impl Group {
         }
     }
 
-    /// What Raft says of itself.
+    /// Returns Raft's current metrics.
     pub fn metrics(&self) -> openraft::RaftMetrics<Types> {
         use openraft::async_runtime::watch::WatchReceiver;
         self.raft.metrics().borrow_watched().clone()
     }
 
-    /// Raft's task says so before it closes its queue.
+    /// Whether Raft's task has ended. The task reports that before it closes its queue.
     fn raft_has_ended(&self) -> bool {
         use openraft::async_runtime::watch::WatchReceiver;
         self.raft.metrics().borrow_watched().running_state.is_err()
     }
 
-    /// Ends the group; what was proposed and has no answer gets "unknown".
+    /// Stops the group. In-flight proposals end with an unknown outcome.
     pub async fn stop(&self) {
         self.leadership.end("the node stops");
         if let Err(error) = self.raft.shutdown().await {
@@ -585,8 +603,8 @@ pub(super) fn lags_behind(newest: Option<u64>, below: u64) -> bool {
     newest.map_or(0, |index| index + 1) < below
 }
 
-/// What lets overlay, local snapshots, log and object store become smaller, in a few bytes: on a full disk it goes into
-/// the log's reserve. Refused, it would be missing for ever, and no room would ever come.
+/// Whether a small proposal helps to shrink an overlay, a local snapshot, the log or the object store. On a
+/// full disk such a proposal may use the log's reserve. Otherwise no space could ever be freed.
 fn frees_space(proposal: &Proposal) -> bool {
     match &proposal.command.kind {
         Some(
@@ -594,7 +612,7 @@ fn frees_space(proposal: &Proposal) -> bool {
         ) => true,
         // A move that has begun must be able to end, or its database would stay fenced.
         Some(Kind::Move(step)) => !matches!(step.step, Some(MoveStep::Expect(_) | MoveStep::Retry(_))),
-        // Drops the parts of a transaction that failed.
+        // Drops the chunks of a failed transaction.
         Some(Kind::Pages(part)) => part.pages.is_empty(),
         _ => false,
     }
@@ -608,15 +626,15 @@ fn raft_config(name: &GroupName) -> openraft::Config {
         // openraft's followers keep their vote for as long.
         election_timeout_max: LEASE.as_millis() as u64,
         enable_pre_vote: Some(true),
-        // Until the votes of an earlier life are forgotten: see `campaign_later`.
+        // Off until votes from before the restart have expired: see `campaign_later`.
         enable_elect: false,
         snapshot_policy: SnapshotPolicy::Never,
         // `Group::purge` decides.
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A leader that is started again would campaign at once, without a pre-vote and before `campaign_later` lets it.
+        // A restarted leader would campaign at once, without a pre-vote and before `campaign_later` allows it.
         enable_leader_restore: Some(false),
-        // A member that was restored from a backup has lost entries that it acknowledged. The next leader would send them; this one would
-        // count them as there, and send nothing. Tested by `a_member_that_was_restored_from_a_backup_catches_up`.
+        // A member that was restored from a backup has lost entries that it acknowledged. Without this, only
+        // the next leader would resend them. Tested by `a_member_that_was_restored_from_a_backup_catches_up`.
         allow_log_reversion: Some(true),
         ..openraft::Config::default()
     }

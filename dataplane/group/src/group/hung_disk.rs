@@ -1,11 +1,15 @@
-//! A leader whose disk hangs makes way for a majority whose disks work.
+//! A leader whose disk hangs hands over leadership, if the disks of a majority still work.
 //!
-//! It still sends heartbeats, so nobody would replace it. But commits need all other disks, and a member that lags is sent nothing.
+//! Such a leader still sends heartbeats, so no election would replace it. But each commit then needs all
+//! other disks, and the leader cannot send entries to a lagging member.
 //!
-//! INVARIANT: where disks hang together the leader stays: nobody could write down a vote, and it still answers strong reads. So the others
-//! are given something to write first. Tested by `a_leader_whose_disk_hangs_makes_way` and `where_all_disks_hang_the_leader_stays`.
-//! LIMIT: where a second disk begins to hang during the hand-over itself, nobody leads until one of them answers.
-//! LIMIT: until its disk answers, it passes requests on to its successor, also if that one leads no more.
+//! INVARIANT: if all disks hang, the leader stays. No voter could persist a vote, and the leader still serves
+//! strong reads. So it first tests the other disks with a probe entry. Tested by
+//! `a_leader_whose_disk_hangs_makes_way` and `where_all_disks_hang_the_leader_stays`.
+//! LIMIT: if a second disk starts to hang during the hand-over, the group has no leader until one of the two
+//! responds.
+//! LIMIT: until its disk responds, the old leader forwards requests to its successor, even if that node is no
+//! longer the leader.
 
 use super::Group;
 use super::membership::is_majority;
@@ -18,7 +22,7 @@ use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// So long after they were sent an entry, members whose disks hang have said so.
+/// Within this time after a probe entry, a member whose disk hangs has reported it.
 const TRIAL: Duration = HANG.saturating_add(Duration::from_secs(2));
 
 impl Group {
@@ -26,7 +30,7 @@ impl Group {
         self.log.hangs_for() >= HANG
     }
 
-    /// Runs for ever.
+    /// Watches the disk and hands over leadership when necessary. Never returns.
     pub async fn hand_over_if_disk_hangs(self: Arc<Group>) {
         loop {
             sleep(POLL_INTERVAL).await;
@@ -37,23 +41,24 @@ impl Group {
         }
     }
 
-    /// Whether, after a [`TRIAL`], this disk hangs and those of a majority do not. One has shown it; one that lags cannot.
+    /// Whether, after a [`TRIAL`], this disk hangs while those of a majority do not. At least one member must
+    /// have written the probe. A lagging member cannot.
     pub async fn only_this_disk_hangs(&self) -> bool {
         let wrote = self.those_that_write(TRIAL).await;
         if !self.disk_hangs() {
             return false;
         }
-        // One that has begun to hang since has not said so yet.
+        // A disk that began to hang during the trial has not been reported yet, so probe again.
         let write = self.those_that_write(POLL_INTERVAL).await;
         let mut able = self.reachable_with_space();
         able.retain(|node| write.contains(node) || !wrote.contains(node));
         able.iter().any(|node| write.contains(node)) && is_majority(&self.metrics(), able.len())
     }
 
-    /// The members that have a new entry after so long.
+    /// Proposes a probe entry, and returns the members that have a new entry after `time`.
     async fn those_that_write(&self, time: Duration) -> Vec<NodeId> {
         let before = self.metrics().last_log_index;
-        // It says nothing. If it is refused, nobody has more than before.
+        // The entry has no effect. If it is refused, no member's log grows.
         let _ = self.propose(Proposal::new(Kind::Archived(Archived { below: 0 })), |_| ());
         sleep(time).await;
         let members = self.metrics().replication.into_iter().flatten();
@@ -61,7 +66,8 @@ impl Group {
         written.map(|(node, _)| NodeId(node)).collect()
     }
 
-    /// Whether this node was replaced by `successor`, of which Raft hears nothing before the vote is on this disk. It is the leader from now on.
+    /// Checks whether `successor` has replaced this node, and if so records it as the leader. Raft learns of
+    /// that only after the vote is on this disk.
     pub(super) async fn learn_of(&self, successor: NodeId) -> bool {
         let Some(peers) = self.peers.as_ref().filter(|_| !self.log.hangs_for().is_zero()) else {
             return false;

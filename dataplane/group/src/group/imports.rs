@@ -5,7 +5,8 @@
 //!
 //! INVARIANT: no database is created on a base that is being deleted, and no empty one on a base that has
 //! pages. A leader rewrites the marker before it deletes the base, which makes the entry `Import` fail, and a
-//! plain `Create` is refused for an id that has a marker. Tested by `an_abandoned_import_creates_no_database`.
+//! plain `Create` is refused for an id that has a marker. Tested by
+//! `an_abandoned_import_creates_no_database`.
 
 use super::{Catalog, Database, ObjectKey};
 use bytes::Bytes;
@@ -24,11 +25,13 @@ const KIND: &str = "_imports";
 /// The record of an import whose base may have objects.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ImportMarker {
+    /// The id of the database that is being imported.
     pub database: DatabaseId,
+    /// The name that the database will have.
     pub name: DatabaseName,
     /// The base is to be deleted.
     pub is_abandoned: bool,
-    /// The version of the marker in the catalog; 0 for one that is not there yet.
+    /// The version of the marker in the catalog, or 0 if it is not stored yet.
     #[serde(skip)]
     pub version: u64,
 }

@@ -1,4 +1,5 @@
-//! Whether this node leads its group, and until when that is certain.
+//! [`Leadership`] derives from Raft's state whether this node may serve as the leader, and whether its lease
+//! rules out another leader.
 
 use super::Machine;
 use openraft::async_runtime::WatchSender;
@@ -16,17 +17,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// So long may members take to answer before they are taken to be away: many heartbeats.
+/// A member that has not responded within this time counts as unreachable. It spans many heartbeats.
 pub(super) const ANSWER: Duration = Duration::from_secs(1);
 
-/// Who leads and who belongs to the group.
+/// The leader and the membership of the group.
 ///
-/// INVARIANT: it changes seldom. Each of openraft's own channels changes with every append at a follower, and would wake another thread for it.
-/// Tested by `entries_wake_nobody_who_waits_for_other_members`.
+/// INVARIANT: the roster changes rarely. Each of openraft's own channels changes with every append on a
+/// follower, and would wake another thread each time. Tested by
+/// `entries_wake_nobody_who_waits_for_other_members`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Roster {
     pub(super) leader: Option<u64>,
-    /// The entry that says who the members are.
+    /// The log id of the current membership entry.
     pub(super) members: Option<LogId>,
 }
 
@@ -39,19 +41,19 @@ impl Roster {
     }
 }
 
-/// What follows from Raft's state for whoever serves.
+/// The leadership state that request handling needs, derived from Raft's metrics.
 pub(super) struct Leadership {
     /// The term in which it leads and serves; 0 for none.
     serving: AtomicU64,
     term: AtomicU64,
-    /// The term in which this node stopped leading of its own will; 0 for none.
+    /// The term in which this node gave up leadership voluntarily, or 0.
     given_away: AtomicU64,
-    /// Who took over then, where Raft cannot say it; 0 for nobody.
+    /// The node that took over then, if Raft does not know it yet. Otherwise 0.
     successor: AtomicU64,
     retired: Retired,
-    /// Held from a look at these, and at `stopped`, until it is said what follows.
+    /// Held from reading the fields above and `stopped` until the resulting state is published.
     saying: Mutex<()>,
-    /// Whether it serves. openraft's kind of channel, as for what Raft says of itself.
+    /// Whether this node serves. Uses openraft's channel type, like Raft's metrics.
     changed: WatchSenderOf<Types, bool>,
     /// Never newer than all of Raft's metrics.
     roster: WatchSenderOf<Types, Roster>,
@@ -61,7 +63,7 @@ pub(super) struct Leadership {
 }
 
 impl Leadership {
-    /// Follows Raft until it stops. Where members are is told to `peers`.
+    /// Watches Raft's metrics until it stops, and passes the members' addresses to `peers`.
     pub(super) fn watch(
         raft: &Raft<Types, Machine>,
         lease: Arc<Lease>,
@@ -80,10 +82,10 @@ impl Leadership {
             stopped: OnceLock::new(),
             lease,
         });
-        // All metrics change with every entry, those of the server at a leader seldom.
+        // The full metrics change with every entry. On a leader, the server metrics change rarely.
         let (mut metrics, mut server) = (raft.metrics(), raft.server_metrics());
         let watched = Arc::clone(&leadership);
-        // Beside Raft's own: it is woken by entries.
+        // Spawn next to Raft's own tasks, because entries wake this one.
         Types::spawn(async move {
             let (mut known, mut is_over, mut is_told) = (None, false, false);
             loop {
@@ -112,7 +114,8 @@ impl Leadership {
                 if is_over {
                     return watched.end("it was dropped");
                 }
-                // openraft tells the server's first, and then, whatever changed, all: one more look, or a change is missed.
+                // openraft publishes the server metrics before the full metrics. Check once more after each
+                // change, or the change could be missed.
                 is_told = !waits_for_entry && !is_told;
                 is_over = match is_told {
                     true => server.changed().await.is_err(),
@@ -123,10 +126,11 @@ impl Leadership {
         leadership
     }
 
-    /// INVARIANT: true only for a leader that has applied an entry of its own term: with it everything that was acknowledged
-    /// in earlier terms is applied.
+    /// Updates the state from Raft's metrics. Returns true if this node is the leader but has not yet applied
+    /// an entry of its term.
     ///
-    /// Answers whether it leads and has not.
+    /// INVARIANT: a leader serves only after it has applied an entry of its own term. Everything acknowledged
+    /// in earlier terms is applied by then.
     fn note(&self, metrics: &openraft::RaftMetrics<Types>) -> bool {
         let term = metrics.current_term;
         let leads = metrics.state == ServerState::Leader;
@@ -154,10 +158,10 @@ impl Leadership {
             .send_if_modified(|before| std::mem::replace(before, serves) != serves);
     }
 
-    /// The group stops. Whoever waits is told.
+    /// Marks the group as stopped and wakes all waiters.
     pub(super) fn end(&self, why: &str) {
         let _said = self.saying.lock();
-        // The first reason is the one.
+        // The first reason wins.
         let _ = self.stopped.set(why.to_owned());
         self.serving.store(0, Ordering::Release);
         self.changed.send_if_modified(|serves| {
@@ -176,20 +180,23 @@ impl Leadership {
         (term != 0).then_some(term)
     }
 
-    /// True if this node leads, and nobody else can have been elected yet.
+    /// Whether this node is the leader and its lease rules out that another has been elected.
     ///
-    /// INVARIANT: it serves the very term that the lease is of. What Raft says of itself arrives here a moment later: in
-    /// between, a node may have been replaced and have won a new term, in which it has applied nothing yet.
+    /// INVARIANT: the lease must belong to the term that the node serves. Raft's metrics arrive here with a
+    /// delay, during which the node may have been deposed and have won a new term in which it has applied
+    /// nothing.
     pub(super) fn is_certain(&self) -> bool {
         self.serving().is_some_and(|term| self.lease.holds(term))
     }
 
-    /// The newest index that anybody else may have applied, where this node [is certain](Leadership::is_certain).
+    /// The highest index that another member may have applied. Valid while this node [holds the
+    /// lease](Leadership::is_certain).
     pub(super) fn told(&self) -> LogIndex {
         LogIndex(self.lease.told())
     }
 
-    /// Waits until a quorum confirms, in `term`, that nobody else led at `asked`; false if it will not.
+    /// Waits until a quorum confirms, in `term`, that no other leader existed at `asked`. Returns false if it
+    /// never will.
     pub(super) async fn confirmed(&self, term: u64, asked: Boottime) -> bool {
         let mut changed = self.changes();
         tokio::select! {
@@ -199,14 +206,15 @@ impl Leadership {
         }
     }
 
-    /// Waits for a moment until a majority of `voters`, who may only begin to vote, answers; false if it does not.
+    /// Waits briefly for responses from a majority of `voters`, who need not be voters yet. Returns false on
+    /// a timeout.
     pub(super) async fn is_followed_by(&self, voters: BTreeSet<u64>) -> bool {
         let term = self.term.load(Ordering::Acquire);
         let followed = self.lease.followed_by(term, voters);
         tokio::time::timeout(ANSWER, followed).await.unwrap_or(false)
     }
 
-    /// Another node may be elected at once: this one serves no more in this term, and what was certain is so no more.
+    /// Stops serving in this term and gives up the lease, because another node may be elected at once.
     pub(super) fn give_away(&self) {
         let _said = self.saying.lock();
         let term = self.term.load(Ordering::Acquire);
@@ -220,22 +228,23 @@ impl Leadership {
         self.successor.store(node.0, Ordering::Release);
     }
 
-    /// That one, as long as Raft is in the term that was given away.
+    /// The node that took over, as long as Raft is still in the term that was given away.
     pub(super) fn successor(&self) -> Option<NodeId> {
         let is_given_away = self.given_away.load(Ordering::Acquire) == self.term.load(Ordering::Acquire);
         let node = self.successor.load(Ordering::Acquire);
         (is_given_away && node != 0).then_some(NodeId(node))
     }
 
-    /// Asks a quorum for each strong read from now on, as long as this term lasts.
+    /// Gives up the lease for the rest of this term, so that each strong read asks a quorum.
     ///
-    /// INVARIANT: a leader that is to vote no more trusts no lease: where one voter stays, openraft may elect it without
-    /// waiting. Tested by `a_leader_that_stops_voting_trusts_no_lease`.
+    /// INVARIANT: a leader that is about to lose its vote does not trust its lease. If only one voter
+    /// remains, openraft may elect it without waiting. Tested by
+    /// `a_leader_that_stops_voting_trusts_no_lease`.
     pub(super) fn stop_trusting(&self) {
         self.lease.give_away(self.term.load(Ordering::Acquire));
     }
 
-    /// Serves no more, whatever Raft says. False if it was told so before.
+    /// Stops serving regardless of Raft's state. Returns false if the member had already retired.
     pub(super) fn retire(&self, why: String) -> bool {
         let _said = self.saying.lock();
         let is_new = self.retired.set(why).is_ok();
@@ -248,12 +257,12 @@ impl Leadership {
         self.retired.get().map(String::as_str)
     }
 
-    /// Nobody took it: this node goes on, and asks a quorum for each strong read.
+    /// Resumes after a failed hand-over. Each strong read still asks a quorum.
     pub(super) fn take_back(&self) {
         self.given_away.store(0, Ordering::Release);
     }
 
-    /// Waits until this node serves; else why the group stopped.
+    /// Waits until this node serves. Returns the reason if the group stops first.
     pub(super) async fn wait_until_serving(&self) -> Result<(), String> {
         self.changes()
             .until(|serves| serves || self.stopped.get().is_some())
@@ -275,16 +284,16 @@ impl Leadership {
         self.stopped.get().cloned().unwrap_or_default()
     }
 
-    /// Who leads and who belongs.
+    /// Returns the current leader and membership.
     pub(super) fn roster(&self) -> Roster {
         *self.roster.borrow_watched()
     }
 
-    /// Waits until `wished` holds of that; for ever, when the group has stopped.
-    pub(super) fn until<W: Fn(&Roster) -> bool>(&self, wished: W) -> impl Future<Output = ()> + use<W> {
+    /// Waits until `condition` holds for the roster. Never completes after the group has stopped.
+    pub(super) fn until<W: Fn(&Roster) -> bool>(&self, condition: W) -> impl Future<Output = ()> + use<W> {
         let mut roster = self.roster.subscribe();
         async move {
-            while !wished(&roster.borrow_watched()) {
+            while !condition(&roster.borrow_watched()) {
                 if roster.changed().await.is_err() {
                     return std::future::pending().await;
                 }
@@ -292,13 +301,13 @@ impl Leadership {
         }
     }
 
-    /// Tells of each change.
+    /// Subscribes to changes of whether this node serves.
     pub(super) fn changes(&self) -> Changes {
         Changes(self.changed.subscribe())
     }
 }
 
-/// Tells when a group begins and when it ceases to serve.
+/// Signals when this node starts or stops serving a group.
 pub struct Changes(WatchReceiverOf<Types, bool>);
 
 /// The group is gone.
@@ -306,14 +315,14 @@ pub struct Changes(WatchReceiverOf<Types, bool>);
 pub struct Over;
 
 impl Changes {
-    /// Waits for a change since the last look.
+    /// Waits for a change since the last call.
     pub async fn changed(&mut self) -> Result<(), Over> {
         self.0.changed().await.map_err(|_| Over)
     }
 
-    /// Waits until `wished` holds of whether the group serves, or the group is gone.
-    async fn until(&mut self, wished: impl Fn(bool) -> bool) {
-        while !wished(*self.0.borrow_watched()) {
+    /// Waits until `condition` holds for whether the group serves, or until the group is gone.
+    async fn until(&mut self, condition: impl Fn(bool) -> bool) {
+        while !condition(*self.0.borrow_watched()) {
             if self.0.changed().await.is_err() {
                 return;
             }

@@ -1,6 +1,6 @@
-//! The state machine: what each committed entry does to the catalog and to the databases.
+//! The Raft state machine. [`Machine`] applies each committed entry to the catalog and its databases.
 //!
-//! Every rule here is a function of the entry and of the state, so that all members decide the same.
+//! Every rule is a function of the entry and the state alone, so that all members reach the same result.
 
 use super::catalog::Catalog;
 use super::database::{Database, State};
@@ -31,11 +31,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::task::JoinHandle;
 
-/// LIMIT: notes of a group's materialized pages, of about 30 bytes each. Else every page that was ever written
-/// would cost memory. Tested by `notes_of_materialized_pages_are_bounded_over_all_databases`, for which they are few.
+/// LIMIT: the entries in a group's page version indexes, about 30 bytes each. Without a limit, every page
+/// ever written would cost memory. Tests use a small value. Tested by
+/// `notes_of_materialized_pages_are_bounded_over_all_databases`.
 const GROUP_VERSION_INDEX_MAX: u64 = if cfg!(test) { 200 } else { 500_000 };
 
-/// Bytes of pages that take a millisecond or two to copy and sum.
+/// Copying and checksumming this many bytes of pages takes a millisecond or two.
 const LARGE_BYTES: u64 = 4 << 20;
 
 /// openraft's side of the catalog.
@@ -44,7 +45,7 @@ pub(crate) struct Machine {
     pages: Arc<Pages>,
     last: Option<LogId>,
     membership: StoredMembership,
-    /// Where local snapshots of this group lie.
+    /// The path of the group's local snapshot.
     path: PathBuf,
     /// The newest format level that this release reads.
     reads_format: u32,
@@ -71,10 +72,11 @@ impl Machine {
         }
     }
 
-    /// An error if the file is known to be damaged.
+    /// Returns the metadata of the snapshot to send, or an error if the file is known to be damaged.
     ///
-    /// INVARIANT: it is checked while it is sent: nothing is applied during this call, and 500 MB took three seconds. Its receiver refuses a damaged
-    /// one, so only one that is asked for again is checked, and a later attempt hears of it here. Tested by
+    /// INVARIANT: the file is verified in the background. Verifying a large one takes seconds, and no entry
+    /// is applied during this call. The receiver rejects a damaged snapshot, so only one that is requested
+    /// again is verified. A later call returns the result. Tested by
     /// `a_damaged_local_snapshot_is_written_anew_after_it_was_sent`.
     fn meta_to_send(&mut self, file: &SnapshotFile) -> Result<SnapshotMetaOf<Types>, Error> {
         let (meta, file) = (file.meta()?, file.clone());
@@ -92,7 +94,7 @@ impl Machine {
         Ok(meta)
     }
 
-    /// Becomes what a snapshot held.
+    /// Replaces the state with the content of a snapshot.
     pub(super) fn take_over(&mut self, meta: &SnapshotMetaOf<Types>, loaded: Loaded) {
         *self.catalog.departed.write() = loaded.departed;
         self.catalog.replace(loaded.databases);
@@ -118,7 +120,7 @@ impl Machine {
         self.catalog.note_placement_change();
     }
 
-    /// The members, by the newest entry that says so.
+    /// The newest applied membership.
     pub(super) fn membership(&self) -> &StoredMembership {
         &self.membership
     }
@@ -128,7 +130,8 @@ impl Machine {
         self.last = Some(id);
         let applied = match &entry.payload {
             EntryPayload::Blank => {
-                // A new term: what a writer of an earlier one left of a transaction will never be committed.
+                // A new term has begun, so the chunks of transactions from earlier terms will never be
+                // committed.
                 block_in_place_if(self.catalog.is_large(), || self.catalog.drop_parts());
                 Applied::Nothing
             }
@@ -150,7 +153,7 @@ impl Machine {
                 Err(refused) => Applied::Refused(refused),
             },
         };
-        // The first entry of a term has no bytes and keeps its segment of the log all the same, until a snapshot has it.
+        // Count at least one byte: an empty entry also pins its log segment until a snapshot covers it.
         let bytes = match &entry.payload {
             EntryPayload::Normal(proposal) => proposal.len() as u64,
             EntryPayload::Blank | EntryPayload::Membership(_) => 1,
@@ -160,7 +163,8 @@ impl Machine {
         applied
     }
 
-    /// INVARIANT: entries of a format that this release may not know are not applied: it would refuse what the others do.
+    /// INVARIANT: this release applies no entry of a format level that it cannot read. It would refuse
+    /// entries that other members apply.
     pub(super) fn check_readable(&self, entry: &Entry) -> Result<(), Error> {
         match &entry.payload {
             EntryPayload::Normal(proposal) => match &proposal.command.kind {
@@ -171,7 +175,7 @@ impl Machine {
         }
     }
 
-    /// The same of a whole snapshot.
+    /// Fails if this release cannot read `level`, which may be that of a whole snapshot.
     pub(super) fn check_level(&self, level: u32) -> Result<(), Error> {
         if level <= self.reads_format {
             return Ok(());
@@ -262,7 +266,7 @@ impl Machine {
         self.last.map_or(0, |id| id.index)
     }
 
-    /// By the `rules`, and as the next link of its database's chain.
+    /// Applies a commit if it satisfies the `rules` and continues its database's hash chain.
     fn commit(&self, commit: &Commit, proposal: &Proposal) -> Result<Version, Refused> {
         fail::fail_point!("machine::commit");
         let body = commit.body().map_err(|_| Refused::Malformed)?;
@@ -279,7 +283,7 @@ impl Machine {
             .take(body.transaction, body.parts, &body.parts_hash);
         let parts = parts.ok_or(Refused::Malformed)?;
         let is_cut = body.page_count < before.extent.page_count;
-        // However short the differences are: each may have to be made an image of.
+        // Count whole pages, because even a short delta may have to be expanded to an image.
         let page_bytes = body.pages.len() as u64 * u64::from(body.page_size);
         let is_large = !parts.is_empty() || page_bytes >= LARGE_BYTES || (is_cut && before.is_large());
         let publish = move || {
@@ -295,7 +299,7 @@ impl Machine {
             self.catalog.publish(&database, next);
             let after = database.published.load();
             let has_image = |no| after.slot(no).is_some_and(|slot| slot.prior().is_none());
-            // Where the new ones are not at hand, they are made from these.
+            // Keep the old images if the new ones are not available, because those are then built from them.
             for change in parts.iter().chain(&body.pages) {
                 if let Some(no) = change.number().filter(|no| !images.is_empty() || has_image(*no)) {
                     self.pages.forget(&before, no);
@@ -344,10 +348,10 @@ impl Machine {
         self.catalog
             .fail_departure(database.id, "the database was dropped", drop.dropped_at_ms);
         self.catalog.mark(database.id, false);
-        // Nothing of it is applied any more that would take them.
+        // No later entry of this database would consume the chunks.
         *database.parts.lock() = Parts::default();
         let is_large = database.published.load().is_large();
-        // Nothing reads it any more but transactions that pinned a version already.
+        // Only transactions that have already pinned a version still read the database.
         let publish = || {
             let empty = Snapshot::empty(database.id, database.epoch);
             self.catalog.publish(&database, empty);
@@ -445,10 +449,12 @@ impl Machine {
     }
 }
 
-/// Runs what takes long, where it does, while Raft's other tasks go on elsewhere, and connections where a request's thread helps.
+/// Runs `work`. If it is large, first moves Raft's other tasks to another thread. During inline execution,
+/// the thread's connections move too.
 ///
-/// INVARIANT: nothing holds up heartbeats for a good part of the lease: 65,000 pages of one transaction would, and cost the
-/// group its leader. Tested by `the_largest_transaction_costs_no_leader_and_stops_no_other_database`.
+/// INVARIANT: no entry delays heartbeats for a large part of the lease. A transaction of 65,000 pages would,
+/// and the group would lose its leader. Tested by
+/// `the_largest_transaction_costs_no_leader_and_stops_no_other_database`.
 fn block_in_place_if<T>(is_large: bool, work: impl FnOnce() -> T) -> T {
     if is_large {
         end_inline_run();
@@ -526,7 +532,8 @@ impl RaftStateMachine<Types> for Machine {
             return Ok(None);
         }
         let meta = match self.last {
-            // At the start: there is nothing here yet that could take the place of a damaged one, and it is loaded next.
+            // At startup there is no state that could replace a damaged snapshot, and loading verifies it
+            // next.
             None => file.meta().map_err(io::Error::other)?,
             Some(_) => match self.meta_to_send(&file) {
                 Ok(meta) => meta,
@@ -567,9 +574,9 @@ impl RaftSnapshotBuilder<Types> for Builder {
                 },
                 snapshot,
             }),
-            // To Raft a snapshot that failed is the end of the group. One that holds nothing is older than any and
-            // changes nothing; the next that is asked for may be smaller, because what was materialized meanwhile
-            // is not in it.
+            // Raft treats a failed snapshot as fatal. An empty snapshot is older than any other, so it
+            // changes nothing. The next attempt may be smaller, because it omits what was materialized in the
+            // meantime.
             Err(error) if lacks_space => {
                 tracing::warn!(%error, "no room for a local snapshot; it will be tried again");
                 Ok(SnapshotOf::<Types, SnapshotFile> {

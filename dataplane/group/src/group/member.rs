@@ -1,4 +1,4 @@
-//! What this member answers the others.
+//! Handles the requests that other members send to this one: appends, heartbeats, votes and snapshots.
 
 use super::handle::lags_behind;
 use super::{Error, Group};
@@ -22,7 +22,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// So long after a read had to wait for an entry, this member is told of each commit at once.
+/// For this long after a read had to wait for an entry, the leader announces each commit to this member at
+/// once.
 const EAGER: Duration = Duration::from_secs(1);
 
 fn stopped(error: &(dyn StdError + 'static)) -> MemberStopped {
@@ -83,11 +84,13 @@ impl Member for Group {
         self.awaited.lock().is_none_or(|at| at.elapsed() > EAGER)
     }
 
-    /// INVARIANT: answered without waiting for the entries that came before it: a leader whose followers' disks stall for longer than its
-    /// lease would take no more writes. (Raft's thread does wait for a disk that was quick until then, once: `log/flusher.rs`.) Tested by
+    /// INVARIANT: a heartbeat does not wait for earlier entries to reach the disk. Otherwise the leader would
+    /// stop accepting writes whenever its followers' disks stall for longer than the lease. (Raft's thread
+    /// does wait once for a disk that was fast until then: see `log/flusher.rs` in `orion_raft`.) Tested by
     /// `a_disk_that_stalls_costs_no_lease`.
     ///
-    /// LIMIT: it waits for a snapshot that is being installed. No write could count on this member meanwhile either.
+    /// LIMIT: a heartbeat waits while a snapshot is installed. This member could not acknowledge writes then
+    /// either.
     async fn heartbeat(
         &self,
         request: AppendEntriesRequest<Types>,
@@ -100,9 +103,9 @@ impl Member for Group {
         answer.map_err(|error| stopped(&error))
     }
 
-    /// INVARIANT: a voter that was started again votes for nobody as long as a leader may count on a vote that it gave
-    /// before. openraft sees to that where it finds the vote, which a disk from a backup lacks. A leader that asks for its own
-    /// replacement counts on nothing. Tested by `a_voter_that_was_started_again_waits`.
+    /// INVARIANT: a restarted voter grants no vote while a leader may still rely on its earlier vote.
+    /// openraft ensures that if it finds the vote on disk, but a disk from a backup lacks it. A leader that
+    /// hands over no longer relies on any vote. Tested by `a_voter_that_was_started_again_waits`.
     async fn vote(
         &self,
         request: VoteRequest<Types>,
@@ -113,8 +116,9 @@ impl Member for Group {
                 "this voter was started again and does not vote yet".into(),
             ));
         }
-        // INVARIANT: nobody is voted for who lacks what the archive has. A disk from a backup has forgotten what it acknowledged, and would
-        // make a majority with a member that never had it. Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
+        // INVARIANT: no vote goes to a candidate that lacks archived entries. A disk from a backup has lost
+        // entries that it acknowledged, and could form a majority with a member that never had them. Tested
+        // by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
         if lags_behind(request.last_log_id.map(|id| id.index), self.committed_below) {
             return Err(MemberStopped(
                 "the candidate lacks entries that the archive has".into(),
@@ -124,7 +128,7 @@ impl Member for Group {
             true => self.raft.pre_vote(request).await,
             false => self.raft.vote(request).await,
         };
-        // Only now: a pre-vote may have waited behind the write of a vote.
+        // Check this last, because a pre-vote may have queued behind the write of a vote.
         if pre && self.log.election().is_in_progress() {
             return Err(MemberStopped("an election is under way".into()));
         }
@@ -143,8 +147,8 @@ impl Member for Group {
         self.prepare_catch_up_again().await
     }
 
-    /// INVARIANT: Raft gets no damaged one: it would take it for a disk that fails, and end. Tested by
-    /// `a_flipped_bit_in_a_local_snapshot_is_corruption_and_never_another_state`.
+    /// INVARIANT: a damaged snapshot never reaches Raft, which would treat it as a disk failure and stop.
+    /// Tested by `a_flipped_bit_in_a_local_snapshot_is_corruption_and_never_another_state`.
     async fn install(
         &self,
         vote: Vote,

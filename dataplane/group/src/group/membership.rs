@@ -1,14 +1,15 @@
-//! Who is in the group. Each change is one change of Raft's joint consensus, made by the leader.
+//! Membership changes. The leader makes each one through Raft's joint consensus.
 //!
-//! A node that wants in asks until it is what it wants to be: first it learns, and votes when it has caught up. Whoever comes
-//! with the address of a member but another id took that member's place: its disk is gone, and with it the votes that it
-//! gave, so the old id leaves as the new one begins to vote. Later an operator says what a member is.
+//! A joining node repeats its request until it has the role that it asked for. It starts as a learner, and
+//! becomes a voter once it has caught up. A node with a member's address but a new id replaces that member,
+//! whose disk and votes are lost. The old id leaves when the new one starts to vote. After the join, an
+//! operator sets the roles.
 //!
-//! INVARIANT: nobody begins or stops to vote unless a majority of those who vote then answers and writes: the change itself
-//! could not be committed, and with it nothing else ever again. Tested by `a_change_that_would_leave_no_quorum_is_refused` and
-//! `no_group_is_left_to_a_disk_that_takes_nothing`.
+//! INVARIANT: the voters change only if a majority of the new voters responds and can write. Otherwise the
+//! change could not commit, and neither could any later entry. Tested by
+//! `a_change_that_would_leave_no_quorum_is_refused` and `no_group_is_left_to_a_disk_that_takes_nothing`.
 //!
-//! INVARIANT: a node id that left never comes back: its votes of then and of now would be two. Tested by
+//! INVARIANT: a node id that has left never rejoins, because it could then vote twice in one term. Tested by
 //! `a_member_that_was_removed_stays_out`.
 
 use super::{Error, Group, to_its_end};
@@ -26,20 +27,20 @@ use std::time::Duration;
 /// A learner that lacks no more entries than this may vote.
 const CAUGHT_UP: u64 = 1000;
 
-/// How long those who are to vote have to write what is in the log by then.
+/// How long the future voters have to persist the current log.
 const WRITE: Duration = Duration::from_secs(2);
 
-/// How long Raft has to show a change that it has answered.
+/// How long Raft's metrics may take to show a change that Raft has acknowledged.
 const SHOWN: Duration = Duration::from_secs(2);
 
 type Change = ChangeMembers<u64, Place>;
 pub(super) type Metrics = RaftMetrics<Types>;
 
-/// What a wish for roles comes to.
+/// The membership that results from a request to change roles.
 struct TargetMembership {
-    /// Of those whose role changes.
+    /// The new places of the members whose role changes.
     places: BTreeMap<u64, Place>,
-    /// Who votes then, if those are others than now.
+    /// The new voters, if they differ from the current ones.
     voters: Option<BTreeSet<u64>>,
 }
 
@@ -47,17 +48,17 @@ pub(super) fn voters(metrics: &Metrics) -> BTreeSet<u64> {
     metrics.membership_config.membership().voter_ids().collect()
 }
 
-/// Whether so many are more than half of them.
+/// Whether `many` is more than half of the voters.
 pub(super) fn is_majority(metrics: &Metrics, many: usize) -> bool {
     2 * many > voters(metrics).len()
 }
 
-/// Old voters and new ones must agree.
+/// Whether the group is in joint consensus, where both the old and the new voters must agree.
 fn is_joint(metrics: &Metrics) -> bool {
     metrics.membership_config.membership().get_joint_config().len() > 1
 }
 
-/// Whether a change of voters that was left half-way was to remove somebody. Who is only to stop voting has another role since before it.
+/// Whether an interrupted change of voters was a removal. In a demotion, the member already has its new role.
 fn removes(metrics: &Metrics) -> bool {
     let membership = metrics.membership_config.membership();
     let sets = membership.get_joint_config();
@@ -85,8 +86,8 @@ fn cannot_vote(metrics: &Metrics, member: u64) -> Option<String> {
     (lacks > CAUGHT_UP).then(|| format!("lacks {lacks} entries"))
 }
 
-/// INVARIANT: nobody begins to vote beside a voter of its address: of the two only one can answer, and the quorum would count
-/// both. Tested by `who_has_the_address_of_a_voter_votes_only_in_its_place`.
+/// INVARIANT: no node becomes a voter while another voter has its address. Only one of the two could respond,
+/// but the quorum would count both. Tested by `who_has_the_address_of_a_voter_votes_only_in_its_place`.
 fn check_addresses(metrics: &Metrics, now: &BTreeSet<u64>, wanted: &BTreeSet<u64>) -> Result<(), Error> {
     let membership = metrics.membership_config.membership();
     let address = |id: &u64| membership.get_node(id).map(|place| &place.address);
@@ -102,12 +103,13 @@ fn check_addresses(metrics: &Metrics, now: &BTreeSet<u64>, wanted: &BTreeSet<u64
 }
 
 impl Group {
-    /// As the leader: one step towards what a node wants to be.
+    /// On the leader: advances a join request by one step.
     pub async fn take_in(&self, join: Join) -> Result<Joined, Error> {
         if !self.serves() {
             return Ok(not_yet("this node does not lead the group"));
         }
-        // INVARIANT: not with the turn to change members, which a hand-over needs: on a full disk this takes all of its time. Tested by
+        // INVARIANT: this preparation does not hold the membership lock, which a hand-over needs. On a full
+        // disk it runs until its timeout. Tested by
         // `a_newcomer_that_waits_for_a_snapshot_holds_up_no_hand_over`.
         let before = self.metrics();
         let had = self.admit(&join, &before)?;
@@ -139,8 +141,9 @@ impl Group {
         if begins_to_vote && let Some(why) = cannot_vote(&metrics, join.node) {
             return Ok(not_yet(&format!("it {why}")));
         }
-        // Who was at its address before had the disk that it is to replace. One that votes already has only moved there, and a voter who
-        // was there comes back elsewhere with its disk.
+        // The node replaces the members that had its address, because their disk is gone. The exception is a
+        // node that already votes. It has only moved, and a voter that had the address will return elsewhere
+        // with its disk.
         let is_replaced = |id: &u64| begins_to_vote || (known.role != Role::Voter && !voters.contains(id));
         let replaced: BTreeSet<u64> = membership
             .nodes()
@@ -157,7 +160,7 @@ impl Group {
         })
     }
 
-    /// The place that a node has, none if it is new; an error if it may have none.
+    /// Returns the node's place in the membership, or `None` if it is new. Fails if the node may not join.
     fn admit<'m>(&self, join: &Join, metrics: &'m Metrics) -> Result<Option<&'m Place>, Error> {
         let (level, reads) = (self.catalog.format_level(), join.format_level);
         if reads < level {
@@ -173,7 +176,8 @@ impl Group {
                 NodeId(join.node)
             )));
         }
-        // INVARIANT: all members have one object store. Tested by `a_node_with_another_groups_store_is_not_taken_in`.
+        // INVARIANT: all members have one object store. Tested by
+        // `a_node_with_another_groups_store_is_not_taken_in`.
         if let Some(founder) = join
             .founder
             .map(NodeId)
@@ -186,8 +190,9 @@ impl Group {
         Ok(None)
     }
 
-    /// INVARIANT: a newcomer, or another member, takes a member's address only if it is the one who answers there: its configuration may be
-    /// a copy. Tested by `a_newcomer_with_the_address_of_a_member_is_not_taken_in_unless_it_answers_there`.
+    /// INVARIANT: a node takes over a member's address only if it is the one that responds there, because its
+    /// configuration may be a copy. Tested by
+    /// `a_newcomer_with_the_address_of_a_member_is_not_taken_in_unless_it_answers_there`.
     async fn check_address(&self, join: &Join, metrics: &Metrics) -> Result<(), Error> {
         let mut members = metrics.membership_config.membership().nodes();
         let had = members.find(|(_, place)| place.address == join.address);
@@ -211,7 +216,7 @@ impl Group {
     }
 
     async fn add_learner(&self, join: Join, metrics: &Metrics) -> Result<(), Error> {
-        // One that is not to vote asks no second time: a replica whose disk it replaces leaves now.
+        // A node that will not vote sends no second request, so the replica that it replaces is removed now.
         let voters = voters(metrics);
         let members = metrics.membership_config.membership().nodes();
         let replaced =
@@ -228,19 +233,20 @@ impl Group {
             .await
     }
 
-    /// With the turn to change members: who they are.
+    /// Completes any interrupted change and returns the metrics. The caller holds the membership lock.
     ///
-    /// INVARIANT: a change is judged by one set of voters. Half-way through an earlier one those who are about to go would count too. Tested
-    /// by `a_voter_that_is_half_way_out_counts_for_no_later_quorum`.
+    /// INVARIANT: a change is validated against a single set of voters. In joint consensus, the outgoing
+    /// voters would count too. Tested by `a_voter_that_is_half_way_out_counts_for_no_later_quorum`.
     async fn whole_members(&self) -> Result<Metrics, Error> {
         self.end_half().await?;
         Ok(self.metrics())
     }
 
-    /// As the leader: waits for the turn, and then does `change` to its end.
+    /// On the leader: waits for the membership lock, and then runs `change` to completion.
     ///
-    /// INVARIANT: not for who has left before its turn. Without a quorum his attempts would pile up, and all be made when it is back, however
-    /// old. Tested by `a_change_of_members_whose_client_left_before_its_turn_is_not_made`.
+    /// INVARIANT: a change is abandoned if its client leaves before it gets the lock. Otherwise attempts
+    /// would pile up without a quorum, and all would run when the quorum returns, however old they are.
+    /// Tested by `a_change_of_members_whose_client_left_before_its_turn_is_not_made`.
     async fn with_change_lock<F: Future<Output = Result<(), Error>> + Send>(
         self: &Arc<Group>,
         change: impl FnOnce(Arc<Group>, Metrics) -> F + Send + 'static,
@@ -266,7 +272,7 @@ impl Group {
         }
     }
 
-    /// Gives a voter another role and leaves it its vote, as a leader does that is lost in between.
+    /// Changes a voter's role but leaves its vote, as if the leader failed between the two steps.
     #[cfg(any(test, feature = "testing"))]
     pub async fn demote_half_way(&self, member: NodeId) {
         let metrics = self.metrics();
@@ -279,7 +285,7 @@ impl Group {
         self.set_place(member, place).await.expect("changed");
     }
 
-    /// Some begin to vote, others leave, at once.
+    /// Adds voters and removes members in one change.
     async fn exchange(
         &self,
         added: BTreeSet<u64>,
@@ -303,11 +309,12 @@ impl Group {
         self.change(ChangeMembers::Batch(changes), false).await
     }
 
-    /// As the leader: members are to be this from now on. Those that are to vote must have caught up.
-    /// A leader that stops voting by it hands over a moment later ([`Group::end_change`]).
+    /// On the leader: sets the roles of members. New voters must have caught up. A leader that loses its vote
+    /// hands over shortly afterwards ([`Group::end_change`]).
     ///
-    /// INVARIANT: it goes to its end, also where whoever asked for it has left: half-way both the old and the new voters must
-    /// agree to everything. Tested by `a_change_of_members_that_nobody_waits_for_goes_to_its_end`.
+    /// INVARIANT: the change runs to completion even if the caller stops waiting. If it stopped halfway,
+    /// every commit would need both the old and the new voters. Tested by
+    /// `a_change_of_members_that_nobody_waits_for_goes_to_its_end`.
     pub async fn set_roles(self: &Arc<Group>, roles: &BTreeMap<NodeId, Role>) -> Result<(), Error> {
         let roles = roles.clone();
         self.with_change_lock(async move |group, metrics| group.set_all_roles(&roles, &metrics).await)
@@ -321,7 +328,7 @@ impl Group {
     ) -> Result<(), Error> {
         let TargetMembership { places, voters } = self.judge(roles, metrics).await?;
         match places.is_empty() {
-            // It may be so only for a leader that was replaced.
+            // Nothing seems to change, but a deposed leader's view may be stale.
             true => self.barrier().await?,
             false => self.change(ChangeMembers::SetNodes(places), true).await?,
         }
@@ -331,7 +338,8 @@ impl Group {
         }
     }
 
-    /// As the leader: refuses what [`Group::set_roles`] would refuse now. Goes to its end, because it ends a change that was left half-way.
+    /// On the leader: fails if [`Group::set_roles`] would refuse `roles` now. Runs to completion, because it
+    /// first finishes any interrupted change.
     pub async fn check_roles(self: &Arc<Group>, roles: &BTreeMap<NodeId, Role>) -> Result<(), Error> {
         let roles = roles.clone();
         self.with_change_lock(async move |group, metrics| group.judge(&roles, &metrics).await.map(drop))
@@ -376,7 +384,7 @@ impl Group {
         })
     }
 
-    /// One that died a moment ago lacks few entries, so it is asked too.
+    /// Checks that a member has caught up and responds. One that has just died still seems caught up.
     async fn check_can_vote(&self, member: u64, metrics: &Metrics) -> Result<(), Error> {
         let why = match cannot_vote(metrics, member) {
             Some(why) => why,
@@ -388,7 +396,7 @@ impl Group {
         Err(Error::Membership(message))
     }
 
-    /// Who stops voting goes on learning.
+    /// Sets the voters. Members that lose their vote become learners.
     async fn replace_voters(&self, voters: BTreeSet<u64>) -> Result<(), Error> {
         if !voters.contains(&self.node.0) {
             self.leadership.stop_trusting();
@@ -396,10 +404,12 @@ impl Group {
         self.change(ChangeMembers::ReplaceAllVoters(voters), true).await
     }
 
-    /// Takes the vote from those who have another role: that is an entry of its own, after which a leader may be lost.
+    /// Removes the vote from members whose role is no longer voter. The role change is a separate entry, and
+    /// the leader may have failed after it.
     ///
-    /// INVARIANT: not before all vote who are to, which they ask for themselves: an exchange would leave fewer voters than anybody
-    /// wished. Tested by `a_voter_that_was_given_another_role_loses_its_vote_when_all_others_have_theirs`.
+    /// INVARIANT: this waits until all intended voters have their vote, which they request themselves.
+    /// Otherwise an exchange would leave fewer voters than requested. Tested by
+    /// `a_voter_that_was_given_another_role_loses_its_vote_when_all_others_have_theirs`.
     async fn end_demotions(&self) -> Result<(), Error> {
         let metrics = self.metrics();
         let members = metrics.membership_config.membership().nodes();
@@ -412,14 +422,14 @@ impl Group {
         self.replace_voters(wanted).await
     }
 
-    /// Waits until the members or their places are others than now.
+    /// Waits until the membership changes.
     pub fn members_changed(&self) -> impl Future<Output = ()> + use<> {
         let before = self.leadership.roster().members;
         self.leadership.until(move |now| now.members != before)
     }
 
-    /// Whether `voters`, once they are those who vote, can commit anything: a majority answers, and has on its disks what is in
-    /// the log by now. A heartbeat alone is answered also where a disk takes nothing.
+    /// Checks that `voters` could commit entries: a majority of them responds and has persisted the current
+    /// log. A heartbeat is not enough, because a member whose disk accepts no writes still answers it.
     async fn check_can_decide(&self, voters: BTreeSet<u64>) -> Result<(), Error> {
         let many = voters.len();
         if many == 0 {
@@ -443,16 +453,17 @@ impl Group {
         if answers && write.await.is_ok() {
             return Ok(());
         }
-        // Nobody answers one that was replaced meanwhile.
+        // A deposed leader gets no responses either, so rule that out first.
         self.check_leads()?;
         Err(Error::Membership(format!(
             "{many} would vote then, and no majority of them answers and writes: the group could not write any more; bring those back that are away, or remove them first"
         )))
     }
 
-    /// As the leader: ends a change of members that was left half-way, until when a majority of the old voters and one of the
-    /// new must agree to everything. A leader without a vote hands over: openraft would let one that became a
-    /// learner, or was elected before it knew that it may not be, lead on for ever, without a lease.
+    /// On the leader: completes an interrupted membership change, during which every commit needs a majority
+    /// of both the old and the new voters. A leader without a vote then hands over. openraft would let it
+    /// lead forever without a lease, whether it became a learner or was elected before it learned of its
+    /// demotion.
     pub async fn end_change(self: &Arc<Group>) -> Result<(), Error> {
         let one = self.changing_members.begin().await;
         if !self.serves() || injected_bug::is_active(InjectedBug::ChangeIsLeftHalfWay) {
@@ -473,8 +484,8 @@ impl Group {
         ))
     }
 
-    /// As the leader: a member leaves for good. That it is not there is as good. Goes to its end, as
-    /// [`Group::set_roles`] does.
+    /// On the leader: removes a member permanently. Succeeds if the node is not a member. Runs to completion,
+    /// like [`Group::set_roles`].
     pub async fn remove_member(self: &Arc<Group>, node: NodeId) -> Result<(), Error> {
         self.with_change_lock(async move |group, metrics| group.remove(node, &metrics).await)
             .await
@@ -482,14 +493,14 @@ impl Group {
 
     async fn remove(&self, node: NodeId, metrics: &Metrics) -> Result<(), Error> {
         if metrics.membership_config.membership().get_node(&node.0).is_none() {
-            // Another leader may have taken it in.
+            // A newer leader may have admitted the node.
             return self.barrier().await;
         }
         self.exchange(BTreeSet::new(), &BTreeSet::from([node.0]), &voters(metrics))
             .await
     }
 
-    /// Whether the node is a member, or was. Of one that is on its way out nobody knows until that is applied.
+    /// Whether the node is or was a member. Returns `None` while its removal is not yet applied.
     pub fn ever_had(&self, node: NodeId) -> Option<bool> {
         let metrics = self.metrics();
         let members = &metrics.membership_config;
@@ -505,7 +516,8 @@ impl Group {
         voters(&self.metrics()).contains(&node.0)
     }
 
-    /// This node is a member, and votes if it is to: not only among those who are to come.
+    /// Whether this node is a member and, if its role is voter, already votes. Being only in the incoming set
+    /// of a joint configuration does not count.
     pub fn has_its_role(&self) -> bool {
         let metrics = self.metrics();
         let (membership, own) = (metrics.membership_config.membership(), self.node.0);
@@ -518,7 +530,7 @@ impl Group {
             .is_some_and(|place| votes || place.role != Role::Voter)
     }
 
-    /// Only the leader may go on.
+    /// Fails unless this node serves as the leader.
     pub fn check_leads(&self) -> Result<(), Error> {
         match self.serves() {
             true => Ok(()),
@@ -526,14 +538,14 @@ impl Group {
         }
     }
 
-    /// A member is there from now on, and is this.
+    /// Updates the address, role and other attributes of a member.
     pub(super) async fn set_place(&self, member: NodeId, place: Place) -> Result<(), Error> {
         let places = BTreeMap::from([(member.0, place)]);
         self.change(ChangeMembers::SetNodes(places), true).await
     }
 
-    /// Ends a change of voters that was left half-way as what it was: who was to go goes, in the same entry, because after it nobody
-    /// would know that.
+    /// Completes an interrupted change of voters as it was intended. A removal happens in the same entry,
+    /// because afterwards no record of the intent remains.
     async fn end_half(&self) -> Result<(), Error> {
         let metrics = self.metrics();
         match is_joint(&metrics) {
@@ -545,7 +557,7 @@ impl Group {
         }
     }
 
-    /// With `retain` voters that stop voting go on learning.
+    /// Changes the membership. With `retain`, voters that lose their vote become learners.
     pub(super) async fn change(&self, change: Change, retain: bool) -> Result<(), Error> {
         self.end_half().await?;
         self.change_now(change, retain).await
@@ -553,20 +565,20 @@ impl Group {
 
     async fn change_now(&self, change: Change, retain: bool) -> Result<(), Error> {
         let metrics = self.metrics();
-        // Who left leads on for a moment. INVARIANT: it changes no members; openraft counts on that. Tested by
-        // `a_leader_that_left_changes_no_members`.
+        // A removed leader keeps leading for a moment. INVARIANT: it changes no members, and openraft relies
+        // on that. Tested by `a_leader_that_left_changes_no_members`.
         let membership = metrics.membership_config.membership();
         if membership.get_node(&self.node.0).is_none() {
             return Err(Error::NotLeader);
         }
-        // As the membership is, or will be when its change has ended.
+        // Check the final configuration, in case a change is in progress.
         let votes_then = |voters: &BTreeSet<u64>| voters.contains(&self.node.0);
         if !membership.get_joint_config().last().is_some_and(votes_then) {
             self.leadership.stop_trusting();
         }
         let changed = self.raft.change_membership(change, retain).await;
         let at = changed.map_err(not_changed)?.log_id;
-        // Whoever asks next is to see it: Raft tells of it a moment after it answers.
+        // The next request must see the change, and Raft's metrics trail its response.
         let wait = self.raft.wait(Some(SHOWN));
         let told = wait.metrics(
             |metrics| {
@@ -583,8 +595,9 @@ impl Group {
     }
 }
 
-/// INVARIANT: only what has left no entry is called a conflict. A change is up to three entries, and a leader that is lost may have
-/// made some. Tested by `a_change_of_members_whose_leader_is_lost_has_an_unknown_outcome`.
+/// INVARIANT: only a change that wrote no entry is reported as a conflict. A change takes up to three
+/// entries, and a deposed leader may have written some of them. Tested by
+/// `a_change_of_members_whose_leader_is_lost_has_an_unknown_outcome`.
 fn not_changed(error: RaftError<Types, ClientWriteError<Types>>) -> Error {
     match error {
         RaftError::APIError(ClientWriteError::ChangeMembershipError(why)) => {

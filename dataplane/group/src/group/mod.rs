@@ -1,9 +1,10 @@
-//! A replication group on this node: its Raft, its catalog and state machine, its local snapshots.
+//! A replication group on this node: its Raft instance, catalog, state machine and local snapshots.
 //!
-//! The state machine is openraft's transient form: it lives in memory, and after a restart openraft installs
-//! the last local snapshot and replays the log from there. So applying never waits for a disk.
+//! The state machine is transient in openraft's sense. It lives in memory, and after a restart openraft
+//! installs the last local snapshot and replays the log from there. So applying an entry never waits for a
+//! disk.
 //!
-//! INVARIANT: what a node applies was committed; what it answers was applied.
+//! INVARIANT: a node applies only committed entries, and responds only from applied state.
 
 mod archived;
 mod catalog;
@@ -60,15 +61,15 @@ pub enum Error {
     /// A local snapshot could not be written or read.
     #[error("{what} {path}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// On which file.
+        /// The affected file.
         path: std::path::PathBuf,
-        /// What the system said.
+        /// The error from the operating system.
         #[source]
         source: std::io::Error,
     },
-    /// A local snapshot is not what was written.
+    /// A local snapshot is corrupt or missing.
     #[error(
         "the local snapshot {path} is corrupt: {detail}; restore this member from another one or from object storage"
     )]
@@ -83,7 +84,7 @@ pub enum Error {
         "the group is at format level {level}, and this release reads up to {reads}: start a newer release"
     )]
     FormatLevel {
-        /// What it is at.
+        /// The group's format level.
         level: u32,
         /// What this release reads.
         reads: u32,
@@ -93,7 +94,7 @@ pub enum Error {
         "the log archive in the object store is newer than this data directory; a leader sends the rest, but if all members were restored from a backup, run `orion recover` and start with empty directories, in which `objects` stays if that is the object store; if object_store.url was changed, change it back"
     )]
     Behind,
-    /// It has no way to the others.
+    /// The group has other voters, but this node has no cluster configuration.
     #[error(
         "this data directory is of a group with other voters: configure `cluster`; if they are lost for good, see `orion recover`"
     )]
@@ -107,7 +108,7 @@ pub enum Error {
     /// The members could not be changed now.
     #[error("the group's members were not changed: {0}")]
     Membership(String),
-    /// Nobody knows whether it was or will be applied.
+    /// The entry may or may not have been applied, and may still be.
     #[error("the outcome is not known")]
     Unknown,
     /// The state machine refused it: certainly without effect.

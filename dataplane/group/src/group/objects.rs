@@ -1,5 +1,5 @@
-//! Objects of the kinds that manifests have, as the group keeps them. What they mean is for whoever carries them out
-//! (`server/manifests`); here they are text with a name and a version.
+//! Stores the manifest objects of a group. [`Objects`] treats each as opaque JSON with a name and a version.
+//! The server interprets them (`server/manifests`).
 
 use bytes::Bytes;
 use orion_core::entry::SetObject;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::Notify;
 
-/// Which object.
+/// Identifies an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectKey {
     /// Its kind, in the plural.
@@ -21,10 +21,11 @@ pub struct ObjectKey {
 /// An object as it was written last.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Object {
+    /// The kind and name of the object.
     pub key: ObjectKey,
     /// Index of the entry that wrote it.
     pub version: u64,
-    /// The whole of it.
+    /// The object's content.
     pub json: Bytes,
 }
 
@@ -33,7 +34,7 @@ pub struct Object {
 pub struct Objects {
     all: RwLock<BTreeMap<ObjectKey, Arc<Object>>>,
     bytes: AtomicU64,
-    /// Those that were written since somebody asked.
+    /// The keys written since the last `take_written`.
     written: Mutex<BTreeSet<ObjectKey>>,
     has_written: Notify,
 }
@@ -65,20 +66,20 @@ impl Objects {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Those that were written, or went, since the last call.
+    /// Returns the keys that were written or deleted since the last call.
     pub fn take_written(&self) -> BTreeSet<ObjectKey> {
         std::mem::take(&mut *self.written.lock())
     }
 
-    /// Waits until one is written, or goes.
+    /// Waits until an object is written or deleted.
     pub async fn changed(&self) {
         self.has_written.notified().await;
     }
 
-    /// False if somebody else wrote it since.
+    /// Writes or deletes an object. Returns false if it has changed since the version in `set`.
     ///
-    /// INVARIANT: a change takes the place of the very version that it was made from, so that of two that began at once one
-    /// is lost for neither. Tested by `a_change_takes_the_place_of_what_it_was_made_from`.
+    /// INVARIANT: a change replaces only the version that it was based on, so that concurrent changes cannot
+    /// silently overwrite each other. Tested by `a_change_takes_the_place_of_what_it_was_made_from`.
     pub(super) fn set(&self, set: &SetObject, index: u64) -> bool {
         let key = ObjectKey {
             kind: set.kind.clone(),
@@ -94,7 +95,7 @@ impl Objects {
                 let object = Object {
                     key: key.clone(),
                     version: index,
-                    // Copied, so that it does not hold all that came with its entry.
+                    // Copy the bytes, so that they do not keep the entry's whole buffer alive.
                     json: Bytes::copy_from_slice(&set.object),
                 };
                 all.insert(key.clone(), Arc::new(object))
@@ -109,7 +110,7 @@ impl Objects {
         true
     }
 
-    /// Becomes what a snapshot held.
+    /// Replaces all objects with those of a snapshot.
     pub(super) fn replace(&self, arrived: Vec<Arc<Object>>) {
         let bytes = arrived.iter().map(|object| object.json.len() as u64).sum();
         self.bytes.store(bytes, Ordering::Relaxed);

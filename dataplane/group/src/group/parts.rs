@@ -1,21 +1,24 @@
-//! The parts of a large transaction, which the state machine keeps until its commit. `database/chunked_commit.rs` sends them.
+//! A large transaction arrives in chunks, which the state machine keeps in [`Parts`] until the commit.
+//! `database/chunked_commit.rs` in `orion_engine` sends them.
 
 use orion_core::entry::{self, PageChange};
 
-/// Parts of the transaction that is on its way: of one writer's term there is at most one.
+/// The chunks of a database's uncommitted transaction. There is at most one such transaction at a time.
 #[derive(Debug, Default)]
 pub(super) struct Parts {
     transaction: u64,
     arrived: Vec<entry::Pages>,
-    /// Over the parts so far: as each comes, because all of them at the commit would hold up the group's other entries.
+    /// Updated with each chunk, because hashing all chunks at the commit would delay the group's other
+    /// entries.
     hash: PartsHash,
 }
 
 impl Parts {
-    /// Takes the part if it is the next one of its transaction. A first one without pages says that the transaction failed.
+    /// Accepts a chunk if it is the next one of its transaction. An empty first chunk aborts the transaction.
     ///
-    /// INVARIANT: that drops the parts of no other transaction: it may arrive late (`deferred.rs`), when the next one is on its
-    /// way. Tested by `an_end_that_arrives_late_costs_the_next_transaction_no_parts`.
+    /// INVARIANT: an abort never drops the chunks of another transaction. It may arrive late (`deferred.rs`),
+    /// after the next transaction has begun. Tested by
+    /// `an_end_that_arrives_late_costs_the_next_transaction_no_parts`.
     pub(super) fn add(&mut self, part: entry::Pages) -> bool {
         if part.part == 0 && part.pages.is_empty() {
             if part.transaction == self.transaction {
@@ -23,7 +26,7 @@ impl Parts {
             }
             return true;
         }
-        // A first part says that the writer began anew: what an earlier one left will never be committed.
+        // A first chunk starts a new transaction, so earlier chunks will never be committed.
         if part.part == 0 {
             *self = Parts {
                 transaction: part.transaction,
@@ -38,12 +41,13 @@ impl Parts {
         is_next
     }
 
-    /// Those that are here, to be kept.
+    /// The chunks received so far, for a snapshot.
     pub(super) fn arrived(&self) -> &[entry::Pages] {
         &self.arrived
     }
 
-    /// All parts of a transaction, if there are `count` and they hash to `hash`; none are left.
+    /// Removes all chunks. Returns their pages if there are `count` chunks of `transaction` that match
+    /// `hash`.
     pub(super) fn take(&mut self, transaction: u64, count: u32, hash: &[u8]) -> Option<Vec<PageChange>> {
         let parts = std::mem::take(self);
         if count == 0 {
@@ -56,13 +60,14 @@ impl Parts {
     }
 }
 
-/// First 16 bytes of BLAKE3 over the encoded parts, in order.
+/// The first 16 bytes of BLAKE3 over the encoded chunks, in order.
 ///
-/// The state is 1.9 KiB, and hardly any database has parts: made with the first.
+/// The hasher takes 1.9 KiB and few databases have chunks, so it is allocated with the first chunk.
 #[derive(Clone, Debug, Default)]
 pub struct PartsHash(Option<Box<blake3::Hasher>>);
 
 impl PartsHash {
+    /// Hashes all of `parts`, in order.
     pub fn of(parts: &[entry::Pages]) -> PartsHash {
         let mut hash = PartsHash::default();
         parts.iter().for_each(|part| hash.add(part));
@@ -75,6 +80,7 @@ impl PartsHash {
             .update(&prost::Message::encode_to_vec(part));
     }
 
+    /// Returns the hash of the chunks so far.
     pub fn finish(&self) -> [u8; 16] {
         let mut hash = [0; 16];
         let whole = self

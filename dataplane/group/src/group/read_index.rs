@@ -1,11 +1,12 @@
-//! Strong reads: up to where must be applied here before one may be answered.
+//! The read index: how far this member must have applied the log before it may serve a strong read.
 //!
-//! The leader knows by its lease, or asks a quorum. A follower asks the leader; all that wait at a time share one
-//! question. Source: Ongaro, "Consensus: bridging theory and practice", 6.4.
+//! The leader gets the index from its lease, or by asking a quorum. A follower asks the leader, and
+//! concurrent reads share one request. See Ongaro, "Consensus: bridging theory and practice", 6.4.
 //!
-//! INVARIANT: the index is taken after the read was asked for, and holds everything that was acknowledged or shown to anybody
-//! before. Writes are acknowledged when the leader has applied them. But a follower may have applied more than the leader,
-//! as soon as it was told that it is committed, and have shown it: so on a certain leader what was told counts too. Tested by
+//! INVARIANT: the index is taken after the read arrives, and covers everything that was acknowledged or
+//! returned to any client before. A write is acknowledged when the leader has applied it. But a follower may
+//! apply a committed entry before the leader does, and return it to a client. So a leader with a lease also
+//! counts the commit index that it has sent to followers. Tested by
 //! `what_a_follower_showed_the_leader_shows_too`.
 
 use super::{Error, Group};
@@ -20,10 +21,10 @@ use tokio::sync::oneshot;
 /// How long the leader has to answer.
 const ANSWER: Duration = Duration::from_secs(1);
 
-/// A copy that is read within a bound is confirmed anew at this age, or at half of the bound.
+/// A replica with bounded-staleness reads is reconfirmed at this age, or at half of the bound.
 const RENEW: Duration = Duration::from_secs(1);
 
-/// The questions of a follower.
+/// A follower's read-index requests to the leader.
 #[derive(Debug, Default)]
 pub(super) struct ReadIndexes {
     state: Mutex<State>,
@@ -32,19 +33,20 @@ pub(super) struct ReadIndexes {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Somebody asks now; whoever came later waits for the next question.
+    /// Whether a request is in flight. Reads that arrive later wait for the next request.
     asking: bool,
     waiting: Vec<oneshot::Sender<Option<Confirmed>>>,
 }
 
-/// What the leader's answers say of this copy. Under load the newest one is hardly ever applied, so it replaces no other.
+/// How fresh this replica is, according to the leader's responses. Under load the newest response is rarely
+/// applied yet, so it does not replace an older pending one.
 #[derive(Debug, Default)]
 struct Freshness {
-    /// When the newest question was asked whose answer is applied.
+    /// The send time of the newest request whose index is applied.
     at: Option<Boottime>,
-    /// The oldest answer that is not.
+    /// The oldest response whose index is not applied yet.
     pending: Option<Confirmed>,
-    /// When a question was last asked that nobody waited for.
+    /// When the last background request was sent.
     renewed: Option<Boottime>,
 }
 
@@ -67,14 +69,15 @@ impl Freshness {
 /// The leader's answer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Confirmed {
-    /// When it was asked, by this node's clock.
+    /// When the request was sent, by this node's clock.
     ///
-    /// INVARIANT: a copy gets older while the machine sleeps. Tested by `a_copy_gets_older_while_its_machine_sleeps`.
+    /// INVARIANT: a replica ages while the machine is suspended. Tested by
+    /// `a_copy_gets_older_while_its_machine_sleeps`.
     asked: Boottime,
     index: LogIndex,
 }
 
-/// The newest entry that anybody may have shown or acknowledged, where this node leads for certain.
+/// The highest index that any member may have returned or acknowledged, given that this node holds the lease.
 pub(super) fn newest(applied: LogIndex, told: LogIndex) -> LogIndex {
     applied.max(told)
 }
@@ -85,14 +88,14 @@ impl Group {
         self.leadership.is_certain() && self.applied_index() >= self.leadership.told()
     }
 
-    /// The term in which this node leads, if nobody else can have been elected yet.
+    /// The term in which this node leads, if its lease rules out another leader.
     pub(crate) fn certain_term(&self) -> Option<u64> {
         let term = self.leadership.serving()?;
         self.leadership.is_certain().then_some(term)
     }
 
-    /// Only a leader may go on that has its lease, or that a quorum confirms now. One that is cut off [serves](Group::serves) until it
-    /// hears of its successor.
+    /// Fails unless this node holds the leader lease or a quorum confirms it now. A partitioned leader still
+    /// [serves](Group::serves) until it learns of its successor.
     pub(crate) async fn check_is_confirmed(&self) -> Result<(), Error> {
         match self.leadership.is_certain() {
             true => Ok(()),
@@ -100,13 +103,13 @@ impl Group {
         }
     }
 
-    /// True if nobody else can have been elected yet.
+    /// Whether this node is the leader and its lease rules out another.
     pub fn is_certain(&self) -> bool {
         self.leadership.is_certain()
     }
 
-    /// Waits until everything is applied here that was acknowledged before the call. With `by_quorum` a quorum is asked,
-    /// also where a lease would do.
+    /// Waits until this member has applied every write that was acknowledged before the call. With
+    /// `by_quorum`, asks a quorum even if the lease would suffice.
     pub async fn catch_up(self: &Arc<Group>, by_quorum: bool) -> Result<(), Error> {
         if !by_quorum && self.leadership.is_certain() {
             let told = self.leadership.told();
@@ -121,7 +124,7 @@ impl Group {
             false => self.shared_question().await,
         };
         let confirmed = confirmed.ok_or(Error::NotLeader)?;
-        // Before the wait too: whoever asked may give up.
+        // Record this before the wait too, because the caller may give up.
         self.note_confirmed(confirmed);
         self.wait_applied(|| self.applied_index() >= confirmed.index)
             .await;
@@ -136,7 +139,8 @@ impl Group {
 
     /// Whether the [staleness](Group::staleness) is at most `bound`.
     ///
-    /// INVARIANT: the leader is asked again long before it is not: who allows a minute wants to read for a minute when nobody leads. Tested by
+    /// INVARIANT: the replica is reconfirmed long before it reaches the bound. A client that allows a minute
+    /// expects reads to work for a minute without a leader. Tested by
     /// `a_copy_that_is_read_within_a_bound_stays_young`.
     pub fn is_within(self: &Arc<Group>, bound: Duration) -> bool {
         let Some(age) = self.staleness().filter(|age| *age <= bound) else {
@@ -159,13 +163,13 @@ impl Group {
         }
     }
 
-    /// How long ago this copy was certainly the newest: the leader was asked then, and what it answered is applied. Zero on a
-    /// certain leader.
+    /// How long ago this replica was last known to be current: the age of the newest read-index request whose
+    /// index is applied. Zero on a leader that holds the lease.
     pub fn staleness(&self) -> Option<Duration> {
         let (now, is_current) = (self.clock.now(), self.is_current());
         let mut freshness = self.read_indexes.freshness.lock();
         if is_current {
-            // For when it is cut off.
+            // Remember the time, in case this leader is partitioned later.
             freshness.at = freshness.at.max(Some(now));
             return Some(Duration::ZERO);
         }
@@ -173,10 +177,11 @@ impl Group {
         Some(self.clock.since(fresh_at))
     }
 
-    /// A quorum confirmed, after this was called, that this node leads; everything that was shown or acknowledged before is
-    /// applied here.
+    /// Waits until a quorum confirms, after this call began, that this node is the leader. Everything that
+    /// was returned or acknowledged before is then applied here.
     pub async fn barrier(&self) -> Result<(), Error> {
-        // In this order: what was shown until now this leader or an earlier one told, if nobody else led when it was asked.
+        // The order matters. If no other leader existed at `asked`, this leader or an earlier one has
+        // announced everything that any member returned until then.
         let asked = self.clock.now();
         let term = self.leadership.serving().ok_or(Error::NotLeader)?;
         let index = newest(self.applied_index(), self.leadership.told());
@@ -196,10 +201,11 @@ impl Group {
         }
     }
 
-    /// As the leader, for a follower.
+    /// On the leader: answers a follower's read-index request.
     pub(super) async fn read_at(&self, question: ReadIndex) -> Result<ReadAt, Error> {
         if !question.by_quorum && self.leadership.is_certain() {
-            // Only now: a moment earlier it may have been a new leader that has not applied what was acknowledged.
+            // Read the index after the lease check. Just before it, this node may have been a new leader that
+            // had not applied all acknowledged writes.
             let index = newest(self.applied_index(), self.leadership.told());
             return Ok(ReadAt { index: index.0 });
         }
@@ -226,7 +232,7 @@ impl Group {
         receiver.await.ok().flatten()
     }
 
-    /// Asks as long as somebody waits.
+    /// Sends requests to the leader as long as reads are waiting.
     async fn answer_waiting(&self) {
         loop {
             let waiting = {
@@ -239,7 +245,7 @@ impl Group {
             };
             let confirmed = self.ask_leader(ReadIndex { by_quorum: false }).await;
             for sender in waiting {
-                // Whoever left does not want to know.
+                // The receiver may have given up.
                 let _ = sender.send(confirmed);
             }
         }

@@ -1,7 +1,8 @@
-//! Strong reads of a leader and a follower in every order with commits and their application. Steps the function that
-//! says up to where a read must wait.
+//! A model of strong reads on a leader and its followers, in every interleaving with commits and their
+//! application. It calls the production function that computes the read index.
 //!
-//! The law: a read that is asked for after another one was answered, or after a write was acknowledged, shows no less.
+//! The property: a read that starts after another read returned, or after a write was acknowledged, never
+//! sees older data.
 
 use super::read_index::newest;
 use orion_api::LogIndex;
@@ -13,7 +14,7 @@ const LEADER: usize = 0;
 
 #[derive(Clone, Copy, Debug)]
 struct Rules {
-    /// What was told counts, and not only what is applied.
+    /// Whether the read index includes the commit index sent to followers, and not only the applied index.
     counts_what_was_told: bool,
 }
 

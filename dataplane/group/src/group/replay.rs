@@ -1,7 +1,7 @@
-//! A state machine that runs outside of Raft: what a recovery replays the archive through.
+//! [`Replay`] runs the group's state machine outside of Raft, so that a recovery can replay the archive.
 //!
-//! INVARIANT: it is the members' own machine, entry by entry: epoch, base version, chain and parts are checked as when they
-//! were applied first. Tested by `a_replay_is_the_state_machine`.
+//! INVARIANT: it uses the same `Machine` as the members. Epoch, base version, hash chain and chunks of each
+//! entry are checked exactly as when the entry was first applied. Tested by `a_replay_is_the_state_machine`.
 
 use super::catalog::Catalog;
 use super::database::{Database, Origin, State};
@@ -24,14 +24,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-/// The state of a group while its log is replayed.
+/// The state of a group while its archived log is replayed.
 pub struct Replay {
     machine: Machine,
     catalog: Arc<Catalog>,
 }
 
 impl Replay {
-    /// Nothing yet.
+    /// Creates an empty state.
     pub fn new(pages: Arc<Pages>) -> Replay {
         let catalog = Arc::new(Catalog::default());
         let nowhere = Path::new("").to_owned();
@@ -39,7 +39,7 @@ impl Replay {
         Replay { machine, catalog }
     }
 
-    /// Begins with what the local snapshot in `file` holds.
+    /// Replaces the state with the local snapshot in `file`.
     pub fn load(&mut self, file: &Path) -> Result<(), Error> {
         let file = SnapshotFile {
             path: file.to_owned(),
@@ -51,30 +51,30 @@ impl Replay {
         Ok(())
     }
 
-    /// Applies the next entry, unless a later release wrote it in a format that this one does not read.
+    /// Applies the next entry. Fails if the entry needs a format level that this release cannot read.
     pub fn apply(&mut self, entry: &Entry) -> Result<Applied, Error> {
         self.machine.check_readable(entry)?;
         Ok(self.machine.apply_entry(entry))
     }
 
-    /// All databases and tombstones, by id.
+    /// Returns all databases and tombstones, sorted by id.
     pub fn databases(&self) -> Vec<Arc<Database>> {
         let mut all = self.catalog.all();
         all.sort_by_key(|database| database.id);
         all
     }
 
-    /// The moves that were running at the end of the archive.
+    /// Returns the moves that were running at the end of the archive.
     pub(crate) fn running_moves(&self) -> Vec<Arc<MoveRecord>> {
         self.catalog.moves.running()
     }
 
-    /// Attaches a database that the owner chain gives to this group, as the lost entry `index` did.
+    /// Attaches a database that the owner chain gives to this group, in place of the lost entry at `index`.
     pub(crate) fn attach(&self, record: &MoveRecord, offer: &Offer, index: u64) -> Result<(), Error> {
         Ok(self.catalog.recover_attach(record, offer, (index, now_ms()))?)
     }
 
-    /// Notes that another group owns a database now. Its running move, if it has one, has completed.
+    /// Records that another group now owns `database`, and completes its running move if it has one.
     pub(crate) fn note_moved(&self, database: &Database, owner: &GroupName) -> Result<(), Error> {
         match self.catalog.moves.departure_of(database.id) {
             Some(record) => self.catalog.recover_complete(&record, now_ms())?,
@@ -93,22 +93,22 @@ impl Replay {
         self.catalog.fail_departure(database, reason, now_ms());
     }
 
-    /// Where the members were, where they said so.
+    /// Returns the addresses of the old members, omitting members that advertised none.
     pub fn addresses(&self) -> Vec<String> {
         let nodes = self.machine.membership().membership().nodes();
         let addresses = nodes.map(|(_, node)| node.address.clone());
         addresses.filter(|address| !address.is_empty()).collect()
     }
 
-    /// Writes a local snapshot of another incarnation, with these databases, to `file`; it holds everything up to `index`.
-    /// Its members are nobody yet: see [`found`].
+    /// Writes the seed of a new incarnation to `file`: a local snapshot at `index` that contains `databases`.
+    /// The seed has no members. [`found`] adds the first.
     pub(crate) fn write_seed(
         &self,
         index: u64,
         databases: &[Arc<Database>],
         file: &Path,
     ) -> Result<(), Error> {
-        // Who was a member of the old incarnation is none of the new one.
+        // A member of the old incarnation must not join the new one under the same id.
         let mut departed = self.catalog.departed.read().clone();
         departed.extend(self.machine.membership().membership().nodes().map(|(id, _)| *id));
         let seed = Captured {
@@ -129,7 +129,7 @@ impl Replay {
 }
 
 impl Database {
-    /// The same database in its next epoch, which begins with `snapshot`.
+    /// Returns a copy of this database in `epoch`, starting at `snapshot`.
     pub(crate) fn in_epoch(&self, epoch: Epoch, snapshot: Snapshot) -> Arc<Database> {
         let mut origins = self.origins.clone();
         origins.push(Origin {
@@ -160,7 +160,7 @@ impl Database {
         Arc::new(database)
     }
 
-    /// The tombstone of the same database: it was dropped, and the log's end with that entry is lost.
+    /// Returns a tombstone for this database. A recovery uses it when the archive has no entry for the drop.
     pub(crate) fn as_dropped(&self, at_ms: u64) -> Arc<Database> {
         let dropped = self.in_epoch(self.epoch, Snapshot::empty(self.id, self.epoch));
         *dropped.state.write() = State::Dropped { at_ms };
@@ -168,14 +168,16 @@ impl Database {
     }
 }
 
-/// An entry before the first term: a new log begins behind it.
+/// The log id of a seed. Its term is 0, so every entry of the new log sorts after it.
 fn first_of_incarnation(index: u64) -> LogId {
     log_id(0, 0, index)
 }
 
-/// Makes the seed in `from` the local snapshot of a group's first member in a new incarnation, in `dir`.
+/// Installs the seed in `from` as the local snapshot in `dir`, with `node` as the only member of the new
+/// incarnation.
 ///
-/// CRASH: durable under its name, or not there; it may be made again until the log begins.
+/// CRASH: the snapshot is either durable under its final name or absent. The call may be repeated until the
+/// log has begun.
 pub fn found(from: &Path, dir: &Path, node: NodeId, place: Place) -> Result<(), Error> {
     let seed = SnapshotFile {
         path: from.to_owned(),
@@ -199,7 +201,8 @@ pub fn found(from: &Path, dir: &Path, node: NodeId, place: Place) -> Result<(), 
     let voters = BTreeSet::from([node.0]);
     let members = Membership::new(vec![voters], BTreeMap::from([(node.0, place)]));
     let members = members.map_err(|error| Error::Membership(error.to_string()))?;
-    // Of an earlier incarnation, whose log is gone: it may have a higher index, and would be kept as the newer one.
+    // Remove any snapshot of an earlier incarnation, whose log is gone. It may have a higher index, and would
+    // then be kept as the newer one.
     let path = dir.join(snapshot_file::NAME);
     match std::fs::remove_file(&path) {
         Err(source) if source.kind() != ErrorKind::NotFound => {

@@ -1,15 +1,15 @@
-//! What a committed entry may do to a database: functions of both and of nothing else, so that every member decides the
-//! same. The state machine steps them, and so does the model of two nodes that both think they lead
-//! (`model/`).
+//! The rules for what a committed entry may do to a database. They are pure functions of the entry and the
+//! database's [`Position`], so that all members reach the same result. Both the state machine and the model
+//! of two competing leaders (`model/`) call them.
 
 use orion_api::{Epoch, Version};
 use orion_raft::raft::Refused;
 use orion_storage::overlay::Snapshot;
 
-/// Where a database stands.
+/// The epoch and versions of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Position {
-    /// Who writes it.
+    /// The epoch of its current owner.
     pub(crate) epoch: Epoch,
     /// The newest version.
     pub(crate) version: Version,
@@ -18,7 +18,7 @@ pub(crate) struct Position {
 }
 
 impl Position {
-    /// That of an applied version.
+    /// The position of an applied version.
     pub(super) fn of(snapshot: &Snapshot) -> Position {
         let checkpoint = snapshot.checkpoint.as_ref();
         Position {
@@ -29,9 +29,9 @@ impl Position {
     }
 }
 
-/// INVARIANT: a commit is applied only in the database's epoch and on top of the version that it was made on: what a writer
-/// made that did not know of a later version is lost as a whole, never mixed in. Tested by `a_commit_on_another_version_is_refused` and
-/// `a_commit_of_another_epoch_is_refused`.
+/// INVARIANT: a commit is applied only in the database's epoch, and only on the version that it was based on.
+/// A commit from a writer that missed a later version is refused entirely, never merged. Tested by
+/// `a_commit_on_another_version_is_refused` and `a_commit_of_another_epoch_is_refused`.
 pub(crate) fn commit(at: &Position, epoch: Epoch, base: Version) -> Result<(), Refused> {
     if epoch != at.epoch {
         return Err(Refused::Epoch);
@@ -42,8 +42,8 @@ pub(crate) fn commit(at: &Position, epoch: Epoch, base: Version) -> Result<(), R
     Ok(())
 }
 
-/// INVARIANT: a checkpoint is named only in the database's epoch, and only if it is newer than the one before: what was
-/// let go of because a newer one had it is nowhere else. Tested by
+/// INVARIANT: a checkpoint is accepted only in the database's epoch, and only if it is newer than the
+/// previous one. Changes that were dropped from the overlay exist only in the newer checkpoint. Tested by
 /// `a_materialization_of_another_epoch_or_not_newer_or_of_the_future_is_refused`.
 pub(crate) fn materialized(at: &Position, epoch: Epoch, version: Version) -> Result<(), Refused> {
     if epoch != at.epoch {

@@ -1,4 +1,5 @@
-//! Local snapshots, and the log that they make superfluous.
+//! Keeps the Raft log short. Decides when to take a local snapshot, and how far to purge the log without
+//! stranding a lagging member or the archive.
 
 use super::{Error, Group};
 use orion_api::NodeId;
@@ -13,13 +14,13 @@ use tokio_util::sync::CancellationToken;
 /// See [`Options::snapshot_log_bytes`]; bounds what is replayed at a start.
 const LARGE_OVERLAYS: u64 = 4;
 
-/// How long a snapshot that somebody waits for may take.
+/// The timeout of an explicitly requested snapshot.
 const SNAPSHOT_TIME: Duration = Duration::from_secs(60);
 
-/// How often it is asked for.
+/// How often that request is repeated.
 const SNAPSHOT_AGAIN: Duration = Duration::from_secs(1);
 
-/// How a group is kept.
+/// When a group takes snapshots and purges its log.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Bytes applied since the last local snapshot after which there is a new one; up to
@@ -52,7 +53,8 @@ impl Default for Options {
 /// The most ticks that pass without an attempt.
 const ATTEMPTS_APART_MAX: u32 = 32;
 
-/// Of one local snapshot. One that has no room is written until the disk is full, and deleted: each second that was 77 MB/s.
+/// Backoff for one local snapshot. On a nearly full disk, each attempt fills the disk and is then deleted, so
+/// retrying every second would waste much disk bandwidth.
 #[derive(Default)]
 struct Attempts {
     backoff: Backoff<2, ATTEMPTS_APART_MAX>,
@@ -60,11 +62,11 @@ struct Attempts {
 }
 
 impl Attempts {
-    /// Asked at each tick. They are further and further apart, unless the snapshot would be smaller by now.
+    /// Whether to try at this tick. Attempts back off, unless the snapshot would now be smaller.
     fn is_time(&mut self, overlay_bytes: u64) -> bool {
         let is_time = self.backoff.allows() || overlay_bytes < self.overlay_bytes / 4 * 3;
         if is_time {
-            // One that succeeds is the last of these.
+            // Assume failure. A success ends the attempts anyway.
             self.backoff.tried(true);
             self.overlay_bytes = overlay_bytes;
         }
@@ -72,18 +74,21 @@ impl Attempts {
     }
 }
 
-/// Up to where Raft was told that the log may go. It purges all of that or nothing, and nothing while a connected member lacks some.
+/// The index up to which Raft was asked to purge. Raft purges all of that or nothing, and nothing while a
+/// connected member still needs some of it.
 #[derive(Default)]
 struct Purges {
     told: u64,
 }
 
 impl Purges {
-    /// What it is told now, where the member that lacks most of those that can catch up has the log up to `slowest`.
+    /// Returns the next purge index. `slowest` is the matched index of the slowest member that can catch up.
     ///
-    /// INVARIANT: no more until that is done, but for what `must_go` whoever lacks it. A member that keeps pace a few snapshots behind would
-    /// never get there, and the log grow for ever. Tested by `a_member_that_keeps_its_distance_does_not_stop_purges`.
-    /// INVARIANT: nor while a member is sent a snapshot: it would need the next one as soon as it has that, and so on for ever. Tested by
+    /// INVARIANT: the index does not advance until the previous purge is done, except for what `must_go`
+    /// regardless of lagging members. Otherwise a member that stays a few snapshots behind would never reach
+    /// it, and the log would grow forever. Tested by `a_member_that_keeps_its_distance_does_not_stop_purges`.
+    /// INVARIANT: it also does not advance while a member receives a snapshot. Otherwise that member would
+    /// need the next snapshot at once, and so on forever. Tested by
     /// `the_log_behind_a_snapshot_stays_while_that_is_sent`.
     fn next(&mut self, wanted: u64, purged: u64, slowest: u64, must_go: impl FnOnce() -> u64) -> u64 {
         self.told = match self.told > purged || slowest < purged {
@@ -95,15 +100,16 @@ impl Purges {
 }
 
 impl Group {
-    /// Writes a local snapshot and lets the log up to it go, whenever there is enough of it.
+    /// Writes a local snapshot and purges the log whenever enough log has accumulated.
     pub async fn keep_log_short(self: Arc<Group>, stop: CancellationToken) {
         let options = &self.options;
         let mut last = Instant::now();
-        // What a snapshot that was asked for will hold: bytes applied, and the index that says that it is there.
+        // For a requested snapshot: the applied bytes that it will cover, and the index that marks it as
+        // done.
         let mut asked: Option<(u64, u64)> = None;
-        // The newest snapshot, and up to where the log may go: the snapshot before it, because the log since then is kept for
-        // members that lag, or the newest itself where nothing has happened for long. The files of the log are all groups'
-        // together, and an idle one must not keep those of a busy one.
+        // The newest snapshot, and the index up to which the log may be purged. That is the previous
+        // snapshot, so that lagging members can catch up. In an idle group it is the newest snapshot, because
+        // all groups share the log files and an idle group must not pin those of a busy one.
         let (mut newest, mut before) = (0, 0);
         let (mut attempts, mut purges) = (Attempts::default(), Purges::default());
         let mut ticks = tokio::time::interval(Duration::from_secs(1));
@@ -122,11 +128,11 @@ impl Group {
             if (is_old && since == 0) || self.keeps_log_of_others(before) {
                 before = newest;
             }
-            // Each time: what a member lacked, or the archive, it may have by now.
+            // Retry on every tick, because a lagging member or the archive may have caught up.
             self.let_log_go(before, newest, &mut purges).await;
-            // On a full disk the log's oldest segments may be all the room that there is.
+            // On a full disk, the oldest log segments may be the only space that can be freed.
             let lacks_space = !self.log.is_writable();
-            // One that is larger than the log that it makes superfluous would write more than it saves.
+            // A snapshot that is larger than the log that it replaces would write more than it saves.
             let least = options.snapshot_log_bytes;
             let enough =
                 (2 * self.catalog.overlay_bytes()).clamp(least, least.saturating_mul(LARGE_OVERLAYS));
@@ -136,7 +142,7 @@ impl Group {
             if !lacks_space && !attempts.is_time(self.catalog.overlay_bytes()) {
                 continue;
             }
-            // While Raft writes one, it takes no notice: that one may have begun before, so it is asked again.
+            // Raft ignores the request while it writes a snapshot. That one may be too old, so ask again.
             asked.get_or_insert((applied, self.applied_index().0));
             if let Err(error) = self.raft.trigger().snapshot().await {
                 tracing::error!(group = %self.name, %error, "no local snapshot");
@@ -144,22 +150,22 @@ impl Group {
         }
     }
 
-    /// Whether its entries behind `index` keep much of the log of other groups on the disk.
+    /// Whether this group's entries after `index` pin a large amount of other groups' log on disk.
     ///
-    /// INVARIANT: such a group does not wait for its own bytes or time: beside 23 MB/s those ten minutes were 14 GB. Tested by
-    /// `a_quiet_group_keeps_little_log_of_a_busy_one`.
+    /// INVARIANT: such a group does not wait for its own size or age threshold. A busy neighbour can write
+    /// many gigabytes in that time. Tested by `a_quiet_group_keeps_little_log_of_a_busy_one`.
     pub(crate) fn keeps_log_of_others(&self, index: u64) -> bool {
         let much = self.options.snapshot_log_bytes.saturating_mul(LARGE_OVERLAYS);
-        // Well before the archive's limit would let them go unarchived.
+        // Act well before the archive's limit would purge the entries unarchived.
         let of_archive = self.options.archive_log_bytes_max.map_or(much, |bytes| bytes / 4);
         self.log.bytes_of_others(index) > much.min(of_archive)
     }
 
-    /// With other members the log is kept for one more snapshot than this one needs itself, unless all have it or the disk is
-    /// full: who lags further than that gets a snapshot.
+    /// Purges the log. With other members, the log since the previous snapshot is kept, unless all members
+    /// have it or the disk is full. A member that lags further gets a snapshot.
     ///
-    /// LIMIT: the log since the last local snapshot but one, or twice `member_lag_bytes_max` for a member that is connected. Tested by
-    /// `a_member_whose_disk_stalls_does_not_keep_the_leaders_log`.
+    /// LIMIT: the log since the second newest local snapshot, or twice `member_lag_bytes_max` for a connected
+    /// member. Tested by `a_member_whose_disk_stalls_does_not_keep_the_leaders_log`.
     async fn let_log_go(&self, before: u64, newest: u64, purges: &mut Purges) {
         let metrics = self.metrics();
         let members = metrics.replication.iter().flatten();
@@ -179,12 +185,13 @@ impl Group {
         self.purge(before.max(all_have).min(newest), pace).await;
     }
 
-    /// Lets the log up to an index go, or as much of that as `pace` says: not what the archive lacks; on a full disk that too.
+    /// Purges the log up to `upto`, or as far as `pace` allows. Keeps unarchived entries unless the disk is
+    /// full.
     ///
-    /// INVARIANT: a leader's log is shortened by this only, so that nobody makes a gap in the archive. Tested by
-    /// `a_newcomer_makes_no_gap_in_the_archive`.
+    /// INVARIANT: only this function purges a leader's log, so that no other code can cause a gap in the
+    /// archive. Tested by `a_newcomer_makes_no_gap_in_the_archive`.
     ///
-    /// LIMIT: `archive_log_bytes_max` of log, whatever becomes of the archive.
+    /// LIMIT: at most `archive_log_bytes_max` of log is kept for the archive.
     pub(super) async fn purge(&self, upto: u64, pace: impl FnOnce(u64) -> u64) {
         let upto = pace(match self.options.archive_log_bytes_max {
             Some(bytes) if self.log.is_writable() => {
@@ -200,8 +207,9 @@ impl Group {
         if let Err(error) = self.raft.trigger().purge_log(upto).await {
             tracing::error!(group = %self.name, %error, "the log does not get shorter");
         }
-        // Raft keeps what a connected member lacks, until that one's stream is cut. Not for a little lag: members that are behind a large
-        // transaction would all get a snapshot in place of its parts, and no quorum would have those.
+        // Raft keeps the entries that a connected member needs until its stream is cut. Do not cut for a
+        // small lag: all members behind a large transaction would get a snapshot instead of its chunks, and
+        // no quorum would have those chunks.
         self.log_goes.send_replace(match self.log.is_writable() {
             true => upto.min(self.log.index_before(self.options.member_lag_bytes_max)),
             false => upto,
@@ -214,7 +222,7 @@ impl Group {
         let stopped = |error: &dyn std::fmt::Display| Error::Stopped(error.to_string());
         let deadline = Instant::now() + SNAPSHOT_TIME;
         loop {
-            // Nobody hears it who writes one already, which may be older.
+            // Raft ignores the request while it writes a snapshot, which may be too old.
             let asked = self.raft.trigger().snapshot().await;
             asked.map_err(|error| stopped(&error))?;
             let wait = self.raft.wait(Some(SNAPSHOT_AGAIN));

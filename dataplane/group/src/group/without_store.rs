@@ -1,9 +1,11 @@
-//! A leader that cannot write to the object store makes way for a voter that can.
+//! A leader that cannot write to the object store hands over leadership to a voter that can.
 //!
-//! It still commits, so nobody would replace it, until its overlays are full and it refuses all writes: for one node's route or credentials.
+//! Such a leader still commits, so no election would replace it. Its overlays would fill up and it would
+//! refuse all writes, only because of one node's network route or credentials.
 //!
-//! INVARIANT: where the store is away for all, the leader stays: it has the pages in its cache. So the successor must have written while
-//! the leader could not, several times in a row. Tested by `nobody_is_better_off_where_the_store_is_the_same_for_all` and
+//! INVARIANT: if the store is down for all members, the leader stays, because it has the pages in its cache.
+//! So the successor must succeed where the leader fails, in several consecutive checks. Tested by
+//! `nobody_is_better_off_where_the_store_is_the_same_for_all` and
 //! `a_leader_that_alone_has_no_store_makes_way`.
 
 use super::Group;
@@ -20,20 +22,21 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Looks in a row that must find somebody better off: a store that fails now and then costs no leader.
+/// How many consecutive checks must find a better voter, so that sporadic failures cause no hand-over.
 const CHECKS: u32 = 3;
 
-/// How long a write may take that is to show that the store works.
+/// The timeout of a probe write to the store.
 const WRITE: Duration = Duration::from_secs(2);
 
-/// The same before a hand-over, while the leader serves on.
+/// The timeout of a probe write before a hand-over, during which the leader keeps serving.
 const WRITE_BEFORE_HAND_OVER: Duration = Duration::from_millis(500);
 
-/// Nodes that have the store, with what they have in their page caches.
+/// The nodes that can reach the store, with the bytes in their page caches.
 type CachedBytes = BTreeMap<NodeId, u64>;
 
 impl Group {
-    /// Runs for ever. It makes no request while the store answers.
+    /// Watches the store and hands over when necessary. Sends no request while the store works. Never
+    /// returns.
     pub async fn hand_over_if_store_unreachable(self: Arc<Group>) {
         let mut checks = interval(POLL_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -69,8 +72,9 @@ impl Group {
             .collect()
     }
 
-    /// Of those that `may` lead next, where there is a choice. One without the store could serve no cold database, until it made way itself.
-    /// Tested by `a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store`.
+    /// Returns the candidates allowed by `may` that can reach the store, if there is a choice. A successor
+    /// without the store could serve no cold database until it handed over in turn. Tested by
+    /// `a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store`.
     pub(super) async fn successors_with_store(&self, may: impl Fn(NodeId) -> bool) -> CachedBytes {
         let mut others = self.reachable_with_space();
         others.retain(|node| may(*node));
@@ -80,14 +84,14 @@ impl Group {
         }
     }
 
-    /// Of the other voters.
+    /// The other voters that are reachable and have free disk space.
     pub(super) fn reachable_with_space(&self) -> Vec<NodeId> {
         let (mut others, reachable) = (self.others_with_space(), self.reachable());
         others.retain(|node| reachable.contains(node));
         others
     }
 
-    /// Of the voters.
+    /// The other voters that have free disk space.
     fn others_with_space(&self) -> Vec<NodeId> {
         let voters = voters(&self.metrics()).into_iter().map(NodeId);
         voters
@@ -108,14 +112,14 @@ impl Group {
         answer.works.then_some((node, answer.cached_bytes))
     }
 
-    /// Whether a write and a read work, and soon.
+    /// Whether a probe write and read succeed within the timeout.
     pub(super) async fn can_store(&self) -> bool {
         let objects = self.pages.bases.store().objects();
         let both = async { self.write_probe().await && objects.get(&self.probe()).await.is_ok() };
         timeout(WRITE, both).await.unwrap_or(false)
     }
 
-    /// Writes an empty object, unless the group has ended: nobody would delete it.
+    /// Writes an empty probe object. An ended group writes none, because it would never be deleted.
     pub async fn write_probe(&self) -> bool {
         let objects = self.pages.bases.store().objects();
         !self.catalog.has_ended() && objects.put(&self.probe(), PutPayload::new()).await.is_ok()

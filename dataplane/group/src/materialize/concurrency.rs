@@ -1,20 +1,22 @@
-//! How many materializations go at once.
+//! [`ConcurrencyLimit`] adapts the number of concurrent materializations to the speed of the object store.
 //!
-//! INVARIANT: more small ones only while they are quick, and fewer when they are not (additive increase, multiplicative decrease: Chiu and Jain,
-//! 1989). A store that is slow because it is busy would let all of them run out of their time together, again and again. Tested by
-//! `small_ones_get_more_places_while_they_are_quick` and `idle_databases_send_no_request_to_the_object_store`.
+//! INVARIANT: the limit for small materializations grows only while they are fast, and shrinks when they are
+//! slow (additive increase, multiplicative decrease: Chiu and Jain, 1989). Otherwise an overloaded store
+//! would make all of them time out together, repeatedly. Tested by
+//! `small_ones_get_more_places_while_they_are_quick` and
+//! `idle_databases_send_no_request_to_the_object_store`.
 
 use super::Options;
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
-/// For small ones, at first and at least.
+/// The initial and minimum limit for small materializations.
 const SMALL_MIN: usize = 4;
 
-/// Who has one.
+/// The running materializations and their limits.
 pub(super) struct ConcurrencyLimit<Id> {
-    /// With when they began.
+    /// The small ones, with their start times.
     small: HashMap<Id, Instant>,
     large: HashSet<Id>,
     for_small: usize,
@@ -35,7 +37,7 @@ impl<Id: Eq + Hash> ConcurrencyLimit<Id> {
         }
     }
 
-    /// Whether there is one for such a materialization.
+    /// Whether another materialization of this size may start.
     pub(super) fn has(&self, is_small: bool) -> bool {
         match is_small {
             true => self.small.len() < self.for_small,
@@ -57,7 +59,7 @@ impl<Id: Eq + Hash> ConcurrencyLimit<Id> {
         };
         let next = match (now - began <= self.quick, has_failed) {
             (true, false) => (self.for_small + 1).min(self.at_once),
-            // For a reason of its own.
+            // A fast failure says nothing about the load of the store.
             (true, true) => self.for_small,
             (false, false) => self.for_small - 1,
             (false, true) => self.for_small / 2,

@@ -1,4 +1,5 @@
-//! One materialization of one database.
+//! One materialization of one database: [`materialize`] runs the steps that the parent module lists, and
+//! [`tidy`] deletes outdated checkpoints.
 
 use super::{Error, orphans};
 use crate::group::{self, Group};
@@ -13,31 +14,34 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-/// Of the pages that are resolved at once: bounds what a large overlay takes in memory.
+/// The bytes of pages that are resolved at once. Bounds the memory that a large overlay needs.
 const BYTES_AT_ONCE: usize = 4 << 20;
 
-/// Of the pages and records that a small materialization writes.
+/// The most bytes of pages and records that a small materialization writes.
 const SMALL_BYTES: u64 = 1 << 20;
 
-/// Checkpoints given up at a time while the database is written to: more than the one that came. Hundreds may be outdated after a pause,
-/// and its next materialization waits for them.
+/// How many checkpoints one materialization deletes. It is more than the one that it adds, but bounded:
+/// hundreds may be outdated after an idle period, and the next materialization waits for the deletes.
 const GIVEN_UP_WHILE_WRITTEN: usize = 3;
 
-/// Fewer manifests that a tidying leaves do not pay for the requests of another one, which leaves some too.
+/// Up to this many leftover manifests do not justify another cleanup, which would also leave some.
 const MANIFESTS_LEFT_MAX: usize = 8;
 
-/// Fewer pages that a database gives up do not pay for the requests of a merge.
+/// Freeing fewer pages than this does not justify the requests of a merge.
 const FREED_PAGES_MIN: u32 = 256;
 
 /// A base that is kept open between materializations.
 pub struct OpenBase {
+    /// The open writer of the base.
     pub writer: Writer,
+    /// When the base was last used.
     pub used: Instant,
-    /// By half or more, since that was last asked.
+    /// Whether the database has shrunk by half or more since the last `take_merge`.
     has_shrunk: bool,
 }
 
 impl OpenBase {
+    /// Wraps a writer that has just been opened.
     pub fn new(writer: Writer) -> OpenBase {
         OpenBase {
             writer,
@@ -46,9 +50,9 @@ impl OpenBase {
         }
     }
 
-    /// The merge that would pay now.
+    /// Returns the tables that are worth merging now, if any.
     ///
-    /// LIMIT: the newest checkpoint holds the tables of before a merge, until the database is written to again.
+    /// LIMIT: the newest checkpoint pins the tables from before a merge until the database is written again.
     pub fn take_merge(&mut self) -> Option<Tables> {
         match std::mem::take(&mut self.has_shrunk) {
             true => Some(Tables::All),
@@ -57,7 +61,7 @@ impl OpenBase {
     }
 }
 
-/// Runs steps 1 to 6 for one database. Answers the version that is materialized now.
+/// Runs steps 1 to 6 for one database. Returns the version that is now materialized.
 pub async fn materialize(
     group: &Arc<Group>,
     database: &Arc<group::Database>,
@@ -78,15 +82,16 @@ async fn attempt(
     database: &Arc<group::Database>,
     open: &mut Option<OpenBase>,
 ) -> Result<Version, Error> {
-    // INVARIANT: a page that cannot be read does not fill the object store with those before it, at each attempt. Tested by
-    // `attempts_with_a_page_that_cannot_be_read_write_nothing`.
+    // INVARIANT: with an unreadable page, retries do not fill the object store with the pages before it.
+    // Tested by `attempts_with_a_page_that_cannot_be_read_write_nothing`.
     if database.is_corrupt.load(Ordering::Relaxed) {
         check(&group.pages, &database.published.load_full()).await?;
     }
     let base = match open {
         Some(base) => base,
-        // INVARIANT: the base of a dropped database is not opened, here or to tidy it: after its purge that would make a new one, which
-        // nobody deletes. Tested by `upkeep_that_comes_after_a_purge_leaves_no_object`.
+        // INVARIANT: the base of a dropped database is never opened, here or in `tidy`. After a purge that
+        // would create a new base, which would never be deleted. Tested by
+        // `upkeep_that_comes_after_a_purge_leaves_no_object`.
         None if !database.is_owned() => return Ok(Version(0)),
         None => open.insert(OpenBase::new(writer(group, database).await?)),
     };
@@ -104,7 +109,7 @@ async fn attempt(
         return Ok(done);
     }
     must_have_checkpoint(&snapshot, &base.writer)?;
-    // INVARIANT: no page of a history that is not the archive's gets into a base. Tested by
+    // INVARIANT: no page from a history that differs from the archive's reaches a base. Tested by
     // `the_copy_that_archives_later_writes_into_no_base`.
     group.fencing.wait(group.applied_index().0).await;
     if group.retired().is_some() {
@@ -131,9 +136,9 @@ async fn attempt(
     Ok(snapshot.version)
 }
 
-/// Whether it has half of the most pages that its base had since this was last so.
+/// Whether the database has shrunk to half of its peak page count. The peak is reset when it has.
 ///
-/// LIMIT: as far as this node has materialized them, since its start.
+/// LIMIT: the peak covers only the materializations by this node since it started.
 fn has_halved(database: &group::Database, snapshot: &Snapshot) -> bool {
     let pages = snapshot.extent.page_count;
     let most = database
@@ -147,11 +152,15 @@ fn has_halved(database: &group::Database, snapshot: &Snapshot) -> bool {
     has_halved
 }
 
-/// INVARIANT: a base that is gone, or lacks its newest manifests, is not opened. The two more of each attempt would hide those that are
-/// brought back. Tested by `nothing_takes_the_place_of_a_base_that_is_gone` and `nothing_takes_the_place_of_a_manifest_that_is_gone`.
+/// Opens the base as its writer.
 ///
-/// INVARIANT: nor does a leader that no majority answers open one. It would fence the one that was elected meanwhile, again and again, until
-/// that one's overlay is full. Tested by `a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot`.
+/// INVARIANT: a base that is missing, or lacks its newest manifests, is not opened. Each attempt would add
+/// two manifests, which would hide the ones restored later. Tested by
+/// `nothing_takes_the_place_of_a_base_that_is_gone` and `nothing_takes_the_place_of_a_manifest_that_is_gone`.
+///
+/// INVARIANT: a leader without a quorum opens no base. It would repeatedly fence its successor, until the
+/// successor's overlay is full. Tested by
+/// `a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot`.
 async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Error> {
     group.check_is_confirmed().await?;
     let bases = &group.pages.bases;
@@ -160,7 +169,7 @@ async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Err
         Some(named) => bases.checkpoints(named.database, named.epoch).await?,
         None => Vec::new(),
     };
-    // That may have taken long, and a successor have given the checkpoint up.
+    // The listing may have taken long, and a successor may have deleted the checkpoint.
     group.check_is_confirmed().await?;
     if let Some(named) = named.filter(|named| !there.contains(named)) {
         return Err(lost(&named).into());
@@ -168,9 +177,9 @@ async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Err
     Ok(bases.writer(database.id, database.base_epoch).await?)
 }
 
-/// INVARIANT: changes are written only on top of the checkpoint that the log names. Into a base that lost it (an
-/// empty bucket, a file system that is not mounted) they would be a base of their own, in which every page that
-/// did not change is missing, and would be read as zeros. Tested by `a_lost_base_is_not_begun_anew`.
+/// INVARIANT: changes are written only on top of the checkpoint that the log names. If the base has lost it
+/// (an empty bucket, an unmounted file system), the changes would form a new base in which every unchanged
+/// page reads as zeros. Tested by `a_lost_base_is_not_begun_anew`.
 fn must_have_checkpoint(snapshot: &Snapshot, writer: &Writer) -> Result<(), base::Error> {
     let named = snapshot.checkpoint.as_deref();
     match named.filter(|named| !writer.checkpoints().contains(named)) {
@@ -191,17 +200,18 @@ fn lost(named: &Checkpoint) -> base::Error {
     }
 }
 
-/// Steps 4 and 5: the snapshot's changes, without the records whose time is over, and a checkpoint of them.
+/// Steps 4 and 5: writes the snapshot's changes, deletes expired records, and creates a checkpoint.
 ///
-/// LIMIT: records that the snapshot does not count may stay: those that a recovery found in the base and not in the archive.
+/// LIMIT: expired records that the snapshot does not count may stay. Those are records that a recovery found
+/// in the base but not in the archive.
 pub(crate) async fn store(
     pages: &Arc<Pages>,
     snapshot: &Arc<Snapshot>,
     writer: &mut Writer,
     now_ms: u64,
 ) -> Result<Checkpoint, Error> {
-    // INVARIANT: before the pages: where records cannot be read, each attempt would leave those in the object store. Tested by
-    // `an_attempt_that_cannot_read_records_writes_no_page`.
+    // INVARIANT: records come before pages. Otherwise, if records are unreadable, each attempt would leave
+    // its pages in the object store. Tested by `an_attempt_that_cannot_read_records_writes_no_page`.
     if let Some(earliest_ms) = snapshot.expiries.earliest().filter(|at| *at <= now_ms) {
         writer.delete_expired_records(earliest_ms, now_ms).await?;
     }
@@ -243,14 +253,14 @@ fn changed(snapshot: &Snapshot) -> Vec<(PageNo, Version)> {
     snapshot.slots().map(|(no, slot)| (no, slot.version)).collect()
 }
 
-/// What changed, and what is gone.
+/// Writes the changed pages and deletes the truncated ones.
 async fn write_pages(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>, writer: &mut Writer) -> Result<(), Error> {
     fail::fail_point!("materialize::before_pages");
     for part in changed(snapshot).chunks(pages_at_once(snapshot)) {
         let images = resolve(pages, snapshot, part.to_vec()).await?;
         writer.put_pages(images).await?;
     }
-    // Up to the page count, not only to that of the last checkpoint: an attempt that nobody heard of may have
+    // Go up to the current page count, not only that of the last checkpoint. An unrecorded attempt may have
     // written pages above it.
     let end = snapshot.base_page_count.max(snapshot.extent.page_count);
     let gone = (snapshot.base_limit.saturating_add(1)..=end).filter_map(PageNo::new);
@@ -259,7 +269,7 @@ async fn write_pages(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>, writer: &mut 
     Ok(())
 }
 
-/// Differences are resolved, which may read the base after all, on a thread where waiting is allowed.
+/// Expands deltas to page images on a blocking thread, because that may read the base.
 async fn resolve(
     pages: &Arc<Pages>,
     snapshot: &Arc<Snapshot>,
@@ -291,16 +301,17 @@ async fn write_records(snapshot: &Snapshot, writer: &mut Writer, now_ms: u64) ->
     Ok(())
 }
 
-/// What a tidying has left.
+/// What remains after [`tidy`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Left {
-    /// Nothing that is worth the requests of another one.
+    /// Nothing that justifies another cleanup.
     Little,
-    /// A checkpoint that a copy is taken of; or a manifest for each of many that were given up, which are too young to be collected.
+    /// A checkpoint that is being copied, or many manifests of deleted checkpoints that are too new to
+    /// collect.
     More,
 }
 
-/// Gives up the outdated checkpoints of a database that nobody writes to any more, and deletes what only they held.
+/// Deletes the outdated checkpoints of an idle database, and the objects that only they referenced.
 pub async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<Left, Error> {
     let _one = database.writing_base.lock().await;
     if !database.is_owned() {
@@ -328,10 +339,10 @@ async fn tidy_base(group: &Arc<Group>, database: &Arc<group::Database>) -> Resul
     })
 }
 
-/// Gives up checkpoints that were outdated for so long that no reader can have them.
+/// Deletes checkpoints that have been outdated for so long that no reader can still use them.
 ///
-/// INVARIANT: never the one that the log names, nor one that a copy is taken of here. Tested by `only_the_newest_checkpoint_stays` and
-/// `a_copy_that_takes_long_keeps_its_checkpoint`.
+/// INVARIANT: the checkpoint that the log names is never deleted, nor one that this node is copying. Tested
+/// by `only_the_newest_checkpoint_stays` and `a_copy_that_takes_long_keeps_its_checkpoint`.
 async fn give_up_outdated(
     group: &Arc<Group>,
     database: &Arc<group::Database>,

@@ -1,5 +1,6 @@
-//! Merging the tables of bases, beside the materializations: a merge of several GiB takes minutes, in which the
-//! database's overlay would fill up, and its writers would be refused.
+//! [`Merges`] merges the tables of bases in the background, separately from materializations. A merge of
+//! several GiB takes minutes. If it blocked materialization, the database's overlay would fill up and its
+//! writes would be refused.
 
 use super::orphans;
 use crate::group::{Database, Group};
@@ -10,10 +11,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
-/// Large bases whose tables are merged at once: each reads and writes as fast as the object store lets it.
+/// How many large bases are merged at once. Each reads and writes as fast as the object store allows.
 const LARGE_AT_ONCE: usize = 2;
 
-/// The merge of a base of at most so many bytes is mostly waiting, far away for some seconds, and takes little memory.
+/// Merging a base up to this size takes little memory, and mostly waits: some seconds on a remote store.
 const SMALL_BYTES: u64 = 16 << 20;
 
 #[derive(Clone, Copy)]
@@ -23,11 +24,11 @@ struct Merge {
     is_small: bool,
 }
 
-/// What is merged, and what waits for it.
+/// The running and the queued merges of a group.
 pub(super) struct Merges {
     group: Arc<Group>,
     line: Line,
-    /// Each ends with whether it is still to be done.
+    /// Each task returns its merge, and whether that merge is still to be done.
     tasks: JoinSet<(Merge, bool)>,
 }
 
@@ -38,7 +39,7 @@ struct Line {
 }
 
 impl Line {
-    /// Once, however often it is wanted until its turn.
+    /// Queues a merge. Repeated requests for the same base are combined.
     fn join(&mut self, merge: Merge) {
         match self
             .waiting
@@ -50,7 +51,7 @@ impl Line {
         }
     }
 
-    /// The first one that there is a place for. It is under way then.
+    /// Removes the first queued merge that the limits allow, and marks it as running.
     fn next(&mut self) -> Option<Merge> {
         if self.in_progress.len() >= self.at_once {
             return None;
@@ -82,7 +83,7 @@ impl Merges {
         }
     }
 
-    /// Merges the tables of this base when it is its turn.
+    /// Queues a merge of the tables of this base.
     pub(super) fn want(&mut self, base: &Writer, tables: Tables) {
         self.line.join(Merge {
             database: base.database(),
@@ -92,12 +93,12 @@ impl Merges {
         self.begin();
     }
 
-    /// Whoever leads now does what waits here.
+    /// Drops the queued merges, which are now the new leader's job.
     pub(super) fn clear(&mut self) {
         self.line.waiting.clear();
     }
 
-    /// Waits for the next one to end, and begins another. For ever where none is under way.
+    /// Waits for a merge to end, and starts the next. Never completes if none is running.
     pub(super) async fn next(&mut self) {
         match self.tasks.join_next().await {
             Some(Ok((merge, is_left))) => {
@@ -108,7 +109,8 @@ impl Merges {
             }
             Some(Err(panic)) => {
                 tracing::error!(error = %panic, "a merge of a base's tables ended by a panic");
-                // Whose it was is not known, and a second merge of a database waits for the first.
+                // It is unknown which merge panicked. Clearing all is safe: a second merge of a base waits
+                // for the first.
                 self.line.in_progress.clear();
             }
             None => std::future::pending().await,
@@ -116,7 +118,7 @@ impl Merges {
         self.begin();
     }
 
-    /// Ends those under way. What is merged already stays.
+    /// Cancels the running merges. Completed work is kept.
     pub(super) async fn end(&mut self) {
         self.group.pages.bases.end_merges();
         self.line.waiting.clear();
@@ -134,7 +136,7 @@ impl Merges {
             };
             let group = Arc::clone(&self.group);
             self.tasks.spawn(async move {
-                // It would fence the merge of whoever was elected meanwhile.
+                // A deposed leader's merge would fence its successor's.
                 if group.check_is_confirmed().await.is_err() {
                     return (next, true);
                 }
@@ -148,8 +150,11 @@ impl Merges {
     }
 }
 
-/// INVARIANT: damage is said by the first merge that meets it. Materializations go on for dozens of tables, in a quiet database for weeks,
-/// and by then the bucket may have no sound version any more. Tested by `a_damaged_table_is_said_by_the_first_merge_that_fails`.
+/// Merges the tables of a base, and marks the database as unmergeable if they are damaged.
+///
+/// INVARIANT: the first merge that finds damage reports it. Materializations keep working for dozens of
+/// tables, which is weeks for a quiet database. By then the bucket may have no intact version left. Tested by
+/// `a_damaged_table_is_said_by_the_first_merge_that_fails`.
 pub async fn merge(group: &Group, database: &Database, tables: Tables) -> Result<(), base::Error> {
     let merged = group
         .pages
@@ -161,7 +166,7 @@ pub async fn merge(group: &Group, database: &Database, tables: Tables) -> Result
     match merged.as_ref().map_err(base::Error::kind) {
         Ok(()) => _ = unmergeable.remove(&database.id),
         Err(base::Kind::Corrupt) => _ = unmergeable.insert(database.id),
-        // It has not found out.
+        // Any other error says nothing about damage.
         Err(_) => {}
     }
     merged

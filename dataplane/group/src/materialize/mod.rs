@@ -1,19 +1,25 @@
-//! Materialization: bringing committed pages into the object store, their lasting home. The leader's job.
+//! Materialization writes committed pages from the overlay to the database's base in the object store, which
+//! is their permanent home. Only the leader does it.
 //!
-//! # Order (design 5; SlateDB's writer epoch says who opened last, not who leads)
-//! 1. Open the base as its writer, which fences every other one: so not without a lease or a quorum.
-//! 2. A barrier: a quorum confirms, after the open, that this node leads.
-//! 3. V := the version that is applied now. The archiver assents to it (`group/fencing.rs`).
-//! 4. Write every page that changed since the last `Materialized`, exactly as of V; delete the keys of pages
-//!    that are gone; the header last.
-//! 5. Flush, and checkpoint `e<epoch>-v<V>`.
-//! 6. Propose `Materialized`, which the state machine refuses unless it is of the epoch and newer.
+//! # Steps
+//! The order matters, because SlateDB's writer epoch shows which node opened a base last, not which is the
+//! leader.
 //!
-//! INVARIANT: nobody reads the head of a base, only checkpoints that a `Materialized` entry names. So what a
-//! stale leader wrote between its barrier and its flush is never read: its writer was fenced by the open of
-//! the next leader, or its checkpoint is never named. Tested by `two_who_think_they_lead_lose_no_commit_and_name_no_wrong_page`.
-//! CRASH: at any step the next materialization begins again at 1; a checkpoint that nobody named is deleted
-//! by a later one.
+//! 1. Open the base as its writer. That fences every other writer, so it requires a lease or a quorum.
+//! 2. Run a barrier: a quorum confirms, after the open, that this node is the leader.
+//! 3. Let V be the applied version. Wait for the archiver's fencing check (`group/fencing.rs`).
+//! 4. Write every page that changed since the last `Materialized` entry, exactly as of V. Delete the keys of
+//!    truncated pages. Write the header last.
+//! 5. Flush, and create the checkpoint `e<epoch>-v<V>`.
+//! 6. Propose `Materialized`. The state machine refuses it unless it has the current epoch and a newer
+//!    version.
+//!
+//! INVARIANT: readers never use the head of a base, only checkpoints that a `Materialized` entry names. So
+//! the writes of a stale leader between its barrier and its flush are never read: either the next leader's
+//! open fences its writer, or its checkpoint is never named. Tested by
+//! `two_who_think_they_lead_lose_no_commit_and_name_no_wrong_page`.
+//! CRASH: after a crash at any step, the next materialization starts again at step 1. A later materialization
+//! deletes any checkpoint that no entry named.
 
 mod concurrency;
 mod job;
@@ -32,7 +38,7 @@ pub use orphans::keep_sweeping;
 pub use orphans::sweep;
 pub use scheduler::{Options, Scheduler};
 
-/// Why a materialization did not get to its end. Nothing is lost by it; it is tried again.
+/// Why a materialization failed. No data is lost, and the materialization is retried.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The base.
@@ -50,7 +56,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// What the object store had is damaged or gone, as far as it says: it does not help to wait.
+    /// Whether the object store reports the data as damaged or missing, so that waiting does not help.
     pub fn is_of_damage(&self) -> bool {
         use orion_core::backend::ReadError;
         use orion_storage::base::Kind;

@@ -1,8 +1,10 @@
-//! What a leader wrote into a base after it was replaced. Its successor does not wait for that with a purge, and nobody looks at a purged database again.
+//! Deletes the objects that a deposed leader wrote to a base after its purge. The successor's purge does not
+//! wait for those writes, and a purged database is never visited again.
 //!
-//! INVARIANT: who may have written after a purge purges once more, when it has heard of it. Tested by `upkeep_that_comes_after_a_purge_leaves_no_object`
-//! and `what_a_deposed_leader_wrote_goes_when_it_hears_of_the_purge`.
-//! LIMIT: not if it stops before, or hears of it only after the tombstone has gone.
+//! INVARIANT: a node that may have written after a purge repeats the purge when it learns of it. Tested by
+//! `upkeep_that_comes_after_a_purge_leaves_no_object` and
+//! `what_a_deposed_leader_wrote_goes_when_it_hears_of_the_purge`.
+//! LIMIT: the objects stay if the node stops first, or if the tombstone is gone before the node sees it.
 
 use crate::group::{Database, Group, State};
 use orion_api::DatabaseId;
@@ -15,19 +17,19 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(20);
 
-/// For so long a writer that was given up may still repeat an upload.
+/// How long an abandoned writer may still retry an upload.
 const UPLOADS: Duration = Duration::from_secs(180);
 
-/// This node has ended some work on the base of `database`.
+/// Records that this node has finished some work on the base of `database`.
 pub(super) fn note(group: &Group, database: &Database, has_failed: bool) {
-    // Then a purge is still to come, and finds all.
+    // In that case any purge is still to come, and will find all objects.
     let is_in_time = !has_failed && group.is_certain() && !database.is_dropped();
     if !is_in_time {
         group.written_late.lock().insert(database.id, Instant::now());
     }
 }
 
-/// Runs for ever, whoever leads.
+/// Sweeps periodically, whether or not this node is the leader. Never returns.
 pub async fn keep_sweeping(group: Arc<Group>, chains: Chains) {
     let mut checks = interval(POLL_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -37,7 +39,7 @@ pub async fn keep_sweeping(group: Arc<Group>, chains: Chains) {
     }
 }
 
-/// Purges those that are due.
+/// Repeats the purges that are due.
 pub async fn sweep(group: &Group, chains: &Chains) {
     let mut purged = Vec::new();
     group.written_late.lock().retain(|id, ended| {
@@ -59,7 +61,8 @@ pub async fn sweep(group: &Group, chains: &Chains) {
     }
 }
 
-/// INVARIANT: not where its id is in use again, by another group. Tested by `what_a_deposed_leader_wrote_goes_when_it_hears_of_the_purge`.
+/// INVARIANT: a base is not purged if another group uses its id again. Tested by
+/// `what_a_deposed_leader_wrote_goes_when_it_hears_of_the_purge`.
 async fn purge(group: &Group, chains: &Chains, id: DatabaseId) -> Result<(), Box<dyn Error + Send + Sync>> {
     if chains.current(id).await?.is_none_or(|owner| owner.is_dropped()) {
         group.pages.bases.purge(id).await?;

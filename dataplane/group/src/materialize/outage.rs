@@ -1,29 +1,33 @@
-//! When no database can be materialized, because the object store is away or no majority answers: one at a time is tried.
+//! Limits retries when no database can be materialized, because the object store or the quorum is
+//! unreachable.
 //!
-//! Thousands that were each tried every two seconds made hundreds of requests and of lines in the log a second.
+//! Retrying thousands of databases every two seconds would cause hundreds of requests and log lines per
+//! second. So during an [`Outage`] the scheduler tries one database at a time.
 //!
-//! INVARIANT: databases that fail for reasons of their own hold up others only until each has failed once: who has not failed is tried first, and one
-//! success ends it. Tested by `who_has_not_failed_is_tried_first_and_ends_an_outage`.
+//! INVARIANT: databases that fail for their own reasons delay others only until each has failed once. A
+//! database that has not failed is tried first, and one success ends the outage. Tested by
+//! `who_has_not_failed_is_tried_first_and_ends_an_outage`.
 
 use orion_api::DatabaseId;
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
-/// Databases that fail, with no success in between, before it is taken for an outage.
+/// How many databases must fail, with no success in between, to count as an outage.
 const FAILED_MIN: usize = 8;
 
-/// Between two attempts during one.
+/// The interval between attempts during an outage.
 const TRIALS_APART: Duration = Duration::from_millis(400);
 
-/// Between two lines in the log.
+/// The interval between log lines during an outage.
 const REPORTS_APART: Duration = Duration::from_secs(30);
 
-/// What has failed.
+/// Tracks failed materializations.
 #[derive(Debug, Default)]
 pub(super) struct Outage {
-    /// Those that have not succeeded since, with when each failed last, or had its trial: what that ends with may not be noted here.
+    /// The databases that have not succeeded since they failed, with the time of the last failure or trial.
+    /// The start of a trial counts, because its result may never be recorded here.
     failed: HashMap<DatabaseId, Instant>,
-    /// The first of those that failed since the last success of any.
+    /// The first databases that failed since the last success of any database.
     in_a_row: HashSet<DatabaseId>,
     tried: Option<Instant>,
     reported: Option<Instant>,
@@ -58,7 +62,7 @@ impl Outage {
         self.failed.retain(|database, _| is_dirty(*database));
     }
 
-    /// Which of those that are `due` is to be tried now, if any: its position.
+    /// Returns the position in `due` of the database to try now, if any.
     pub(super) fn trial(
         &mut self,
         due: impl Iterator<Item = (usize, DatabaseId)>,
@@ -73,7 +77,7 @@ impl Outage {
     }
 }
 
-/// Whether `last` is long enough ago; then it is now.
+/// Whether `last` is at least `apart` ago. If so, sets it to `now`.
 fn is_time(last: &mut Option<Instant>, apart: Duration, now: Instant) -> bool {
     let is_time = last.is_none_or(|last| now >= last + apart);
     if is_time {

@@ -1,8 +1,8 @@
-//! When which database is materialized, and when a base that is open is closed.
+//! The [`Scheduler`] decides when each database is materialized, and when an open base is closed.
 //!
-//! Lazy, because each flush of a changed database costs requests: by size, by age, at once where writes wait
-//! for room, and the largest first when all overlays together reach the node's limit. A database that did not
-//! change costs nothing.
+//! It is lazy, because each flush costs requests. A database is flushed when its overlay reaches a size or an
+//! age, or at once if its writes are waiting. When all overlays together approach the node's limit, the
+//! largest are flushed first. An unchanged database costs nothing.
 
 use super::Error;
 use super::concurrency::ConcurrencyLimit;
@@ -24,15 +24,16 @@ use tokio_util::sync::CancellationToken;
 /// When to materialize.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Bytes of a database's overlay.
+    /// The overlay size at which a database is flushed.
     pub flush_bytes: u64,
-    /// Age of its oldest change.
+    /// The age of the oldest change at which a database is flushed.
     pub flush_age: Duration,
-    /// Bytes of all overlays at which writes wait; from three quarters of it on the largest go.
+    /// The total overlay size at which writes wait. From three quarters of it, the largest overlays are
+    /// flushed.
     pub node_bytes: u64,
     /// Materializations at once.
     pub at_once: usize,
-    /// Those of them that are not [small](is_small).
+    /// How many of those may be large, that is, not [small](is_small).
     pub large_at_once: usize,
     /// A small one that takes no longer than this shows that the object store can take more.
     pub quick: Duration,
@@ -52,7 +53,8 @@ impl Options {
             flush_bytes: 8 << 20,
             flush_age: Duration::from_secs(300),
             node_bytes: 256 << 20,
-            // A small one is some seventeen requests in a row: far away a second of waiting, and here syncs of the disk that the log is on.
+            // A small materialization is about seventeen sequential requests. On a remote store that is a
+            // second of waiting. On a local store the requests sync the disk that also holds the log.
             at_once: if store.is_remote() { 32 } else { 4 },
             large_at_once: 4,
             quick: store.retry.attempt / 2,
@@ -66,49 +68,53 @@ impl Options {
 /// Materializes databases of one group while this node leads it.
 pub struct Scheduler {
     group: Arc<Group>,
-    /// All of the node: together they have room for `node_bytes`.
+    /// All groups of the node, which share `node_bytes`.
     groups: Arc<Groups>,
     options: Options,
     /// Open bases, with the epoch in which each was opened. Another group may write to the base between two
     /// epochs, so a writer is never used in a later one.
     open: HashMap<DatabaseId, (Epoch, OpenBase)>,
     retry_after: HashMap<DatabaseId, Instant>,
-    /// Bases that were closed with outdated checkpoints, and when those can go, if nobody writes before.
+    /// Bases that were closed with outdated checkpoints, and when to delete those unless a write comes first.
     ///
-    /// LIMIT: whoever leads next does not know of them; those of a database that is never written to again stay.
+    /// LIMIT: the next leader does not know this list. The outdated checkpoints of a database that is never
+    /// written again then stay.
     untidy: HashMap<DatabaseId, Instant>,
-    /// Those whose materialization found damage, and their last pause.
+    /// The databases whose materialization found damage, with their last retry delay.
     corrupt: HashMap<DatabaseId, Duration>,
-    /// Those whose time it is: the large ones, then the small ones, each with the most urgent first.
+    /// The databases that are due: large ones and then small ones, each with the most urgent first.
     due: VecDeque<Arc<group::Database>>,
-    /// Those of them, and of those under way, whose writers wait.
+    /// The due or running databases whose writers are waiting.
     urgent: HashSet<DatabaseId>,
     tasks: JoinSet<Ended>,
-    /// Whose they are.
+    /// The database of each running task.
     busy: HashMap<task::Id, DatabaseId>,
     places: ConcurrencyLimit<task::Id>,
     merges: Merges,
     outage: Outage,
 }
 
-/// What came of a task.
+/// The result of a task.
 enum Ended {
     /// With the base, if it is open.
     Materialization(Option<Box<(Epoch, OpenBase)>>, Result<(), Error>),
     Tidying(Left),
 }
 
-/// Each writer that waits asks, and a look at tens of thousands of databases takes long: looks on request are so many times their length apart.
+/// Every waiting writer requests a poll, and polling tens of thousands of databases is slow. So requested
+/// polls are at least this many times their own duration apart.
 const POLLS_APART: u32 = 5;
 
-/// Pause after a failed attempt.
+/// The delay after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
-/// After damage it doubles up to this: each attempt takes one of the places of all databases, and may leave an object. No longer,
-/// because writes are refused meanwhile, and what looks like damage may pass.
+/// After damage, the delay doubles up to this. Each attempt uses a slot that all databases share, and may
+/// leave an object behind. The delay is no longer because writes are refused meanwhile, and apparent damage
+/// may be temporary.
 const CORRUPT_RETRY_MAX: Duration = Duration::from_secs(60);
 
 impl Scheduler {
+    /// Creates the scheduler of `group`. `groups` are all groups of the node, which share its memory limit.
     pub fn new(group: Arc<Group>, groups: Arc<Groups>, options: Options) -> Scheduler {
         let merges = Merges::new(Arc::clone(&group), options.merges_at_once);
         let places = ConcurrencyLimit::new(&options);
@@ -130,7 +136,7 @@ impl Scheduler {
         }
     }
 
-    /// Runs until `stop`, and to the end of what it began.
+    /// Runs until `stop` is cancelled, and then waits for the running tasks.
     pub async fn run(mut self, stop: CancellationToken) {
         let mut ticks = tokio::time::interval(Duration::from_millis(500));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -163,7 +169,7 @@ impl Scheduler {
                 paused_until = began + began.elapsed() * POLLS_APART;
                 self.begin();
             } else {
-                // Whoever leads now has fenced these, or will.
+                // The new leader has fenced these writers, or will.
                 self.open.clear();
                 self.untidy.clear();
                 self.merges.clear();
@@ -177,10 +183,10 @@ impl Scheduler {
         }
     }
 
-    /// Begins with those that are due, as many as may go at once. Large ones hold up no small one. Tested by
+    /// Starts as many due materializations as the limits allow. Large ones never delay small ones. Tested by
     /// `small_materializations_go_beside_each_other_and_beside_large_ones`.
     ///
-    /// Only where this node leads: to open a base as its writer fences whoever does.
+    /// Does nothing unless this node is the leader, because opening a base fences the real leader's writer.
     fn begin(&mut self) {
         if !self.group.serves() {
             self.due.clear();
@@ -213,7 +219,7 @@ impl Scheduler {
         }
     }
 
-    /// The most urgent one that there is a place for.
+    /// Returns the most urgent due database that the concurrency limit allows.
     fn next_due(&mut self) -> Option<Arc<group::Database>> {
         let (for_small, for_large) = (self.places.has(true), self.places.has(false));
         let due = self.due.iter().enumerate();
@@ -235,7 +241,7 @@ impl Scheduler {
         self.untidy.insert(id, at);
     }
 
-    /// While few others are under way: each reads all manifests of its base.
+    /// Starts cleanups while few other tasks are running, because each reads all manifests of its base.
     fn begin_to_tidy(&mut self) {
         let now = Instant::now();
         let free = self.options.large_at_once.saturating_sub(self.tasks.len());
@@ -258,7 +264,7 @@ impl Scheduler {
         }
     }
 
-    /// Answers whose it was.
+    /// Handles a finished task, and returns its database.
     fn ended(&mut self, ended: Result<(task::Id, Ended), JoinError>) -> Option<DatabaseId> {
         let task = ended.as_ref().map_or_else(JoinError::id, |(task, _)| *task);
         let has_failed = !matches!(ended, Ok((_, Ended::Materialization(_, Ok(())))));
@@ -282,7 +288,7 @@ impl Scheduler {
                 match &result {
                     Ok(()) => {
                         self.outage.succeeded(id);
-                        // `count_corrupt` may have said it again since the state machine took it back.
+                        // `count_corrupt` may have set the flag again after the state machine cleared it.
                         let was_corrupt = self.corrupt.remove(&id).and_then(|_| self.group.catalog.get(id));
                         if let Some(database) = was_corrupt {
                             database.is_corrupt.store(false, Ordering::Relaxed);
@@ -313,8 +319,8 @@ impl Scheduler {
         Some(id)
     }
 
-    /// Says of databases that are stuck that they are, for as long as this node leads and until one is materialized. Of those that it leads
-    /// no more it says nothing, also not that they are unmergeable.
+    /// Flags databases as corrupt while this node is the leader, until they are materialized again. After
+    /// losing leadership, clears both the corrupt and the unmergeable flags.
     fn count_corrupt(&mut self) {
         let (catalog, leads) = (&self.group.catalog, self.group.serves());
         let mut bytes = 0;
@@ -337,8 +343,9 @@ impl Scheduler {
         catalog.unmergeable.lock().retain(is_led);
     }
 
-    /// INVARIANT: no room is expected of a database whose last attempt failed, and it goes behind others: a few large ones that cannot be stored would
-    /// else be all that is due at the node's limit. Tested by `databases_that_cannot_be_stored_keep_no_other_from_making_room`.
+    /// INVARIANT: a database whose last attempt failed is not expected to free memory, and queues behind the
+    /// others. Otherwise a few large databases that cannot be stored would be the only ones due at the node's
+    /// limit. Tested by `databases_that_cannot_be_stored_keep_no_other_from_making_room`.
     fn due(&mut self) -> VecDeque<Arc<group::Database>> {
         let now = Instant::now();
         self.urgent.extend(self.group.catalog.take_urgent());
@@ -349,7 +356,7 @@ impl Scheduler {
         let (urgent, options, outage) = (&self.urgent, &self.options, &self.outage);
         let freed = |id, bytes| if outage.has_failed(id) { 0 } else { bytes };
         let busy: HashSet<DatabaseId> = self.busy.values().copied().collect();
-        // Not this group's own count: for a moment that has an overlay which is materialized, and listed no more.
+        // Do not use this group's own total, which briefly includes overlays that are already materialized.
         let mut node_bytes = self
             .groups
             .led_overlay_bytes(|group| group.name != self.group.name);
@@ -380,7 +387,7 @@ impl Scheduler {
             let goes_last = outage.has_failed(database.id) && !urgent.contains(&database.id);
             (is_small(&database.published.load()), goes_last)
         });
-        // Whoever is neither among them nor under way does not wait any more.
+        // A database that is neither due nor running has no waiting writers.
         let due = dirty.iter().map(|(_, database)| database.id).chain(busy);
         self.urgent = due.filter(|id| self.urgent.contains(id)).collect();
         dirty.into_iter().map(|(_, database)| database).collect()

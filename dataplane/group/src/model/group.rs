@@ -1,8 +1,8 @@
-//! One incarnation of the group: two nodes and their log.
+//! Models one incarnation of the group: two nodes and their log.
 //!
-//! Raft is modelled as it promises: what the leader of the newest term proposes is appended to one log, what any other one proposes is
-//! lost; who leads a new term has applied everything before it serves. A node that was replaced, and an incarnation that was, go on for
-//! ever as if they were not: nothing worse can happen.
+//! Raft is modelled by its guarantees. Proposals of the newest term's leader are appended to one log, and all
+//! other proposals are lost. A new leader applies everything before it serves. As the worst case, a deposed
+//! node or a replaced incarnation keeps running forever without noticing.
 
 use super::machine::{Applied, Entry};
 use super::materializer::{self, Job};
@@ -22,9 +22,9 @@ pub(super) struct Node {
     leads: Option<u8>,
     /// Position of that term's first entry.
     since: usize,
-    /// So many entries of the log.
+    /// The number of applied entries.
     pub(super) applied: usize,
-    /// Its place in the order of those who opened the base.
+    /// Its position in the sequence of writers that opened the base.
     pub(super) writer: Option<u8>,
     pub(super) job: Job,
 }
@@ -39,7 +39,7 @@ pub(super) struct Member {
 pub(super) enum Step {
     Elect,
     Crash,
-    /// All there is: what it has applied in between is where it stopped earlier.
+    /// Applies the whole log. Earlier states cover the partially applied cases.
     Apply,
     /// Of this page, on top of what it has applied.
     Commit(usize),

@@ -1,8 +1,9 @@
-//! The lease that a group with automatic failover holds in the object store: without it the group acknowledges nothing and answers no
-//! strong read. No node holds one yet; these are the rules that it will have to keep.
+//! Models the lease that a group with automatic failover would hold in the object store. Without the lease,
+//! the group acknowledges no write and serves no strong read. No node holds such a lease yet, so this is a
+//! specification.
 //!
-//! The holder counts from before it sent a renewal, the taker from when it first saw the value that is there, each on its own clock. Both
-//! write on the condition that the value is the one that they know. Requests and replies take any time.
+//! Each side uses its own clock. The holder counts from before it sent a renewal. The taker counts from when
+//! it first saw the current value. Both use compare-and-swap. Requests and replies may take any time.
 
 use super::{InjectedBug, Protocol};
 
@@ -15,7 +16,7 @@ const SHORTEST: u8 = 2;
 #[derive(Clone, Debug, Default, Hash, PartialEq, Eq)]
 pub(super) struct Lease {
     held: u8,
-    /// A renewal on its way to the store, and its reply on the way back: for how long it is good.
+    /// A renewal in flight to the store, and its reply: how long each remains valid.
     sent: Option<u8>,
     stored: Option<u8>,
     /// Until the taker has seen one value for long enough.

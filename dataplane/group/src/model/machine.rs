@@ -1,4 +1,5 @@
-//! What a node makes of a log: `overlay::Snapshot` without the bytes, under the state machine's own rules.
+//! Models the state that a node derives from a log: `overlay::Snapshot` without page bytes, under the
+//! production rules of the state machine.
 
 use super::store::{Store, epoch_of};
 use super::{InjectedBug, NEW, OLD, PAGES, Pages, Protocol, State};
@@ -37,7 +38,7 @@ impl Applied {
     pub(super) fn of(protocol: &Protocol, state: &State, life: usize, entries: usize) -> Applied {
         let mut applied = Applied::default();
         if let (NEW, Some(seed)) = (life, state.takeover.seed) {
-            // The truth comes from the old log, not from what the takeover made of it.
+            // The expected pages come from the old log, not from the result of the takeover.
             let version = state.store.checkpoints[seed].version;
             for entry in &state.groups[OLD].log {
                 if applied.version < version {
@@ -95,7 +96,7 @@ impl Applied {
         }
     }
 
-    /// Lets go of what a checkpoint of `version` has.
+    /// Drops the overlay changes that a checkpoint of `version` contains.
     pub(super) fn rebase(&mut self, version: u64, checkpoint: usize) {
         self.version = self.version.max(version);
         (self.materialized, self.checkpoint) = (version, Some(checkpoint));

@@ -1,4 +1,5 @@
-//! A materialization, in the order of `materialize`: open, barrier, pages one by one, checkpoint, `Materialized`.
+//! Models a materialization in the order of `materialize`: open, barrier, one page at a time, checkpoint,
+//! `Materialized`.
 
 use super::group::Member;
 use super::machine::{Applied, Changes, Entry};

@@ -1,23 +1,26 @@
-//! One database through everything that decides who may write it, in every order (stateright): commits, elections and deaths in its
-//! group, materializations by two nodes that both think they lead, the group's lease, a takeover by the group's next incarnation, and a
-//! drop. The dangerous races are between these parts, so they share one state.
+//! A stateright model of everything that decides which node may write one database. It explores all
+//! interleavings of commits, elections, crashes, materializations by two competing leaders, the group's
+//! lease, a takeover by the next incarnation, and a drop. The dangerous races are between these parts, so
+//! they share one state.
 //!
-//! | part | steps these functions of the product |
+//! | part | production functions that it calls |
 //! |---|---|
 //! | [`machine`] | `group::rules::commit`, `group::rules::materialized` |
 //! | [`takeover`] | `archive::starting_point` |
 //! | [`store`] | `owner::follows`, `owner::outcome` |
-//! | [`group`], [`materializer`] | none: the order of steps in `materialize` |
-//! | [`lease`] | none: it specifies what automatic failover is to do |
+//! | [`group`], [`materializer`] | none: it copies the order of steps in `materialize` |
+//! | [`lease`] | none: it specifies what automatic failover must do |
 //!
-//! A page's content is the number of commits that changed it: each commit reads one and writes one more, so a commit that is lost or
-//! applied on top of something else shows.
+//! A page's content is the number of commits that changed it. Each commit reads the number and increments it,
+//! so a lost or misapplied commit is visible.
 //!
-//! What is one step here has a closer model beside its code: `raft/lease_model.rs`, `group/read_model.rs`, `owner/model.rs`.
+//! Some single steps of this model have a more detailed model next to their code: `group/read_model.rs`,
+//! `raft/lease_model.rs` in `orion_raft`, and `owner/model.rs` in `orion_storage`.
 //!
-//! A move between groups has a model of its own: [`moves`].
+//! A move between groups has its own model: [`moves`].
 //!
-//! A new protocol adds a file with its steps, a bound to [`Scope`], and a [`InjectedBug`] for each of its rules.
+//! To model a new protocol, add a file with its steps, a bound to [`Scope`], and an [`InjectedBug`] for each
+//! of its rules.
 
 mod group;
 mod lease;
@@ -58,7 +61,7 @@ struct Scope {
     is_leased: bool,
 }
 
-/// A rule that is broken on purpose, to show that the laws notice.
+/// A rule that is broken on purpose, to show that the properties detect it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum InjectedBug {
     NoBarrier,
@@ -103,7 +106,8 @@ enum Action {
     Takeover(takeover::Step),
 }
 
-/// Takes one of a [`Scope`]'s. As everywhere here, `None` says that the step cannot happen now.
+/// Uses up one of a [`Scope`]'s allowed steps. As everywhere here, `None` means that the step cannot happen
+/// now.
 fn spend(left: &mut u8) -> Option<()> {
     *left = left.checked_sub(1)?;
     Some(())

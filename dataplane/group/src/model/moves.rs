@@ -1,12 +1,13 @@
-//! One move between two groups, in every order (stateright).
+//! A stateright model of one move between two groups, in all interleavings.
 //!
-//! The model steps the product's `moves::rules::next`, `rules::commit`, `rules::materialized`,
-//! `rules::release` and `owner::outcome`. The order of requests is a copy of `orion_orion::placement`.
+//! The model calls the production functions `moves::rules::next`, `rules::commit`, `rules::materialized`,
+//! `rules::release` and `owner::outcome`. The order of requests is copied from the server's `placement`
+//! module.
 //!
-//! A leader *issues* a request when its state calls for it, and the request *lands* at any later time, in any
-//! order. That covers crashes, deposed leaders and repeated requests of both groups. The source can also lose
-//! its disks, with an archive that lacks the release. Both groups write to one base, and the last one to open
-//! it fences the other.
+//! A leader *issues* a request when its state calls for it, and the request *completes* at any later time, in
+//! any order. That covers crashes, deposed leaders and repeated requests in both groups. The source can also
+//! lose its disks, with an archive that lacks the release. Both groups write to one base, and the last one to
+//! open it fences the other.
 
 use crate::group::moves::rules::{self as stages, Step};
 use crate::group::moves::{Side, Stage};
@@ -78,7 +79,7 @@ struct State {
     materialized: u64,
     fenced_at: Option<u64>,
     offer: Option<u64>,
-    /// Who has the next epoch in the owner chain.
+    /// The claimant that has the next epoch in the owner chain.
     owner: Option<Claimant>,
     /// The version at which the source, and the target, attached the database.
     attached: [Option<u64>; 2],

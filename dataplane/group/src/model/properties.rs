@@ -1,13 +1,16 @@
-//! What holds in every state, and what must be reached for that to mean something.
+//! The properties that must hold in every state, and the states that must be reachable so that those
+//! properties are not vacuous.
 
 use super::machine::{Applied, Entry};
 use super::materializer::Job;
 use super::{NEW, OLD, PAGES, Protocol, Scope, State};
 use stateright::Property;
 
-/// No commit is lost within an incarnation, the next one begins with a prefix of them, and no page of a stale writer is read.
+/// No commit is lost within an incarnation, the next incarnation starts from a prefix of the commits, and no
+/// page of a stale writer is read.
 pub(super) const PAGES_ARE_RIGHT: &str = "every page is what the commits made it";
-/// The next checkpoint, which has only what changed since the named one written anew, would name such a page.
+/// The next checkpoint rewrites only the pages that changed since the named one, so it would include such a
+/// stale page.
 pub(super) const BASES_KEEP_UP: &str = "no page of a base is older than in the checkpoint that is named";
 pub(super) const DROPS_LAST: &str = "a database that was dropped is not taken over, nor the other way round";
 pub(super) const ONE_SERVES: &str = "the new incarnation does not begin while the old one trusts its lease";

@@ -1,7 +1,8 @@
-//! The object store: a base for each epoch, their checkpoints, and the owner chain.
+//! Models the object store: a base for each epoch, their checkpoints, and the owner chain.
 //!
-//! SlateDB is modelled as it promises, with every write durable at once, which is the worst it may do: who opens a base last is the only
-//! one whose writes and checkpoints succeed. Put-if-absent of one object is atomic.
+//! SlateDB is modelled by its guarantees: only the last writer to open a base can write and create
+//! checkpoints. Every write is durable at once, which is the worst case. Put-if-absent of one object is
+//! atomic.
 
 use super::machine::Changes;
 use super::{InjectedBug, NEW, OLD, Pages, Protocol};
@@ -117,7 +118,7 @@ impl Store {
         }
     }
 
-    /// As the product's functions take it; [`place_of`] is the way back.
+    /// The checkpoint in the form that production functions take. [`place_of`] is the inverse.
     pub(super) fn checkpoint(&self, at: usize) -> Checkpoint {
         Checkpoint {
             database: database(),

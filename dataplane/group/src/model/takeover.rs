@@ -1,8 +1,9 @@
-//! The database goes to the group's next incarnation, in the order of `archive/recover.rs`: plan, clone and open, look at the owner chain,
-//! pages, checkpoint, claim, seed. Meanwhile the old incarnation goes on, and may drop it.
+//! Models how the database passes to the group's next incarnation, in the order of `archive/recover.rs`:
+//! plan, clone and open, check the owner chain, pages, checkpoint, claim, seed. The old incarnation keeps
+//! running meanwhile, and may drop the database.
 //!
-//! An attempt may stop at any step for any time, so a death or a lost reply followed by a repeat is two attempts. The archive may
-//! lack any tail of the log.
+//! An attempt may pause at any step for any time, so two attempts cover a crash or a lost reply followed by a
+//! retry. The archive may lack any tail of the log.
 
 use super::machine::{Applied, Changes, Entry};
 use super::store::{Written, place_of};
@@ -19,7 +20,7 @@ pub(super) struct Takeover {
     pub(super) attempts: Vec<Attempt>,
     /// The checkpoint that the new incarnation has begun with.
     pub(super) seed: Option<usize>,
-    /// Somebody was told that the database is dropped.
+    /// Whether a client was told that the database is dropped.
     pub(super) is_dropped: bool,
 }
 
@@ -45,7 +46,8 @@ pub(super) enum Step {
     /// The next step of this attempt.
     Attempt(usize),
     Drop,
-    /// This entry of the old log is appended to the new one. No way for that is known; epochs are for the unknown ones.
+    /// Appends this entry of the old log to the new one. No known fault does that. Epochs guard against
+    /// unknown ones.
     Stray(usize),
 }
 

@@ -1,5 +1,5 @@
-//! The scopes that are checked to their end, and that each rule is needed. All bounds at their widest together are too many states: each
-//! scope is deep in some parts.
+//! Checks the model exhaustively in several scopes, and shows that each rule is needed. All bounds at their
+//! maximum would give too many states, so each scope is deep in only some parts.
 
 use super::properties::{BASES_KEEP_UP, DROPS_LAST, ONE_SERVES, PAGES_ARE_RIGHT};
 use super::{InjectedBug, Protocol, Scope};

@@ -1,4 +1,4 @@
-//! From a released database to its offer, and from an offer to the database in its next epoch.
+//! Converts a released database to its offer, and an offer to the database in its next epoch.
 
 use super::{DATABASE_OBJECTS, MoveRecord, Side};
 use crate::group::database::Origin;

@@ -1,4 +1,4 @@
-//! What a group knows of one move.
+//! A [`MoveRecord`] is one group's replicated state of one move.
 
 use super::{Side, Stage};
 use bytes::Bytes;
@@ -10,14 +10,19 @@ use std::time::Duration;
 /// One move in one group's state machine.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MoveRecord {
+    /// The operation id, which both groups use.
     pub id: OperationId,
     /// The index of the entry that recorded the move.
     pub index: u64,
     /// Orders the records of a group.
     pub(in crate::group) sequence: u64,
+    /// Whether this group is the source or the target.
     pub side: Side,
+    /// How far the move has progressed in this group.
     pub stage: Stage,
+    /// The id of the database that moves.
     pub database: DatabaseId,
+    /// The name of the database.
     pub name: DatabaseName,
     /// The epoch of the database in the source.
     pub epoch: Epoch,
@@ -36,15 +41,18 @@ pub struct MoveRecord {
     pub abort: Option<entry::Abort>,
     /// The last error after which a step was tried again.
     pub error: Option<String>,
+    /// The number of attempts: 1, plus one for each recorded retry.
     pub attempts: u32,
     /// When each stage began, by the proposers' wall clocks. Never empty.
     pub history: Vec<(Stage, u64)>,
+    /// When the record last changed, in Unix milliseconds.
     pub updated_at_ms: u64,
 }
 
 /// Where a database went.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Destination {
+    /// The group that now owns the database.
     pub group: GroupName,
     /// Absent if the source's nodes are members of that group.
     pub endpoint: Option<Endpoint>,

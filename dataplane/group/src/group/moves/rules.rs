@@ -39,6 +39,7 @@ pub enum Stage {
 }
 
 impl Stage {
+    /// Whether the move has neither completed nor been aborted.
     pub fn is_running(self) -> bool {
         !matches!(self, Stage::Completed | Stage::Aborted)
     }

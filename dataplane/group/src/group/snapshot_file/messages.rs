@@ -1,4 +1,4 @@
-//! The protobuf messages in the frames of a local snapshot. Tags are never used again.
+//! The protobuf messages in the frames of a local snapshot. Field tags are never reused.
 
 use bytes::Bytes;
 use orion_core::entry::{self, Policy, TokenKeys};
@@ -136,7 +136,7 @@ pub(super) struct ShrinkMessage {
     pub(in crate::group) page_count: u32,
 }
 
-/// How many records end at a time.
+/// How many records expire at one time.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(super) struct ExpiryMessage {
     #[prost(uint64, tag = "1")]

@@ -1,14 +1,16 @@
-//! A local snapshot: the catalog and the overlays of a group, as one file.
+//! The file format of a local snapshot, which holds the catalog and the overlays of a group.
 //!
 //! ```text
 //! "ORIONSNP" · format u32 · then frames: length u32 · XXH3-64 of the message · protobuf message
-//! first frame  Head: last log id, membership, format level, move records, numbers of databases and of objects
+//! first frame  Head: last log id, membership, format level, move records, database and object counts
 //! then         one Database per database and tombstone
 //! then         one Object per object of a manifest
 //! ```
-//! (little-endian). Written beside the old one, synced, renamed over it, and the folder synced.
+//! Integers are little-endian. A new snapshot is written to a temporary file, synced and renamed over the old
+//! one. Then the directory is synced.
 //!
-//! CRASH: the old file or the new one is there, never a half; the log is purged only after the new one is.
+//! CRASH: either the old file or the new one exists, never a partial one. The log is purged only after the
+//! new one is durable.
 
 mod messages;
 mod moves;
@@ -30,7 +32,8 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Held while one is given its name: a slow write of an older one and the arrival of a newer one may end at the same time.
+/// Held while a snapshot is renamed into place. A slow write of an older snapshot may finish just as a newer
+/// one arrives.
 static NAMING: Mutex<()> = Mutex::new(());
 
 const MAGIC: &[u8; 8] = b"ORIONSNP";

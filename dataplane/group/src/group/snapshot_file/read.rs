@@ -1,4 +1,5 @@
-//! From a local snapshot to the state of a group. What fails its checksum, or makes no sense, is corruption and never another state.
+//! Loads the state of a group from a local snapshot. A checksum mismatch or invalid content is reported as
+//! corruption, and never yields a different state.
 
 use super::messages::{ChangeMessage, DatabaseMessage, Head, ObjectMessage, RecordMessage, SlotMessage};
 use super::{FORMAT, Loaded, MAGIC, NAMING, Opened};
@@ -33,21 +34,21 @@ pub(in crate::group) trait ReadSnapshot {
     /// Log id and membership, without the databases.
     fn meta(&self) -> Result<SnapshotMetaOf<Types>, Error>;
 
-    /// The file, to be read by position, and what [`ReadSnapshot::meta`] says of the very same.
+    /// Opens the file for positional reads, and returns the [`ReadSnapshot::meta`] of that same file.
     fn open(&self) -> Result<Opened, Error>;
 
     /// Position of the newest entry in it; also of a seed, which has no members yet.
     fn last(&self) -> Result<Option<LogId>, Error>;
 
-    /// Reads it to its end, and says whether it is whole.
+    /// Reads the whole file to verify it.
     fn check(&self) -> Result<(), Error>;
 
-    /// Everything.
+    /// Loads the whole snapshot.
     fn load(&self) -> Result<Loaded, Error>;
 
-    /// Loads it, and makes it this member's own snapshot at `path` if it is not.
+    /// Loads the snapshot, and moves it to `path` unless it is already there.
     ///
-    /// CRASH: openraft lets the log before it go only after this: it must be durable under its name by then.
+    /// CRASH: openraft purges the log after this returns, so the snapshot must be durable at `path` by then.
     fn adopt(&self, path: &Path) -> Result<Loaded, Error>;
 }
 
@@ -132,7 +133,7 @@ impl ReadSnapshot for SnapshotFile {
     }
 }
 
-/// The first one, and the others.
+/// Returns the head frame, and a reader for the remaining frames.
 fn frames(snapshot: &SnapshotFile) -> Result<(Head, Frames<'_>), Error> {
     let file = File::open(&snapshot.path).map_err(io(snapshot, "open the local snapshot"))?;
     let mut frames = Frames {

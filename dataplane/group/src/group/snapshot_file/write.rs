@@ -1,4 +1,4 @@
-//! From the state of a group to its local snapshot.
+//! Writes the captured state of a group to its local snapshot.
 
 use super::messages::{
     ChangeMessage, CheckpointMessage, DatabaseMessage, ExpiryMessage, Head, MovedMessage, ObjectMessage,
@@ -46,11 +46,11 @@ impl Captured {
 
     /// Writes the file, durable under its name when this returns.
     pub(in crate::group) fn write(&self) -> Result<SnapshotFile, Error> {
-        // Two may be wanted at once, and both would have the same name until they are whole.
+        // Two snapshots may be requested at once, and both would use the same temporary file.
         let _one = WRITING.lock();
         let written = self.try_write();
         if written.is_err() {
-            // Half a snapshot would keep the space that a full disk needs back.
+            // A partial snapshot would waste space that a full disk needs.
             let _ = std::fs::remove_file(self.path.with_extension("new"));
         }
         written
@@ -85,11 +85,11 @@ impl Captured {
             path: self.path.clone(),
         };
         let _naming = NAMING.lock();
-        // INVARIANT: none takes the place of a newer one, up to which the log may be gone. Tested by
-        // `an_older_local_snapshot_does_not_replace_a_newer_one`.
+        // INVARIANT: a snapshot never replaces a newer one, because the log may be purged up to that one.
+        // Tested by `an_older_local_snapshot_does_not_replace_a_newer_one`.
         let is_newer = match named.path.exists().then(|| named.last()) {
             Some(Ok(there)) => there > self.last,
-            // Nobody can use a damaged one.
+            // A damaged snapshot is useless, so it may be replaced.
             None | Some(Err(Error::CorruptSnapshot { .. })) => false,
             Some(Err(other)) => return Err(other),
         };
@@ -148,8 +148,8 @@ fn write_header(out: &mut impl Write, len: usize, checksum: u64) -> std::io::Res
     out.write_all(&checksum.to_le_bytes())
 }
 
-/// One frame too, but a large one is written in pieces and its header last: else there would be a second copy of the overlay in memory.
-/// Protobuf reads messages that follow each other as one, with their lists joined.
+/// Writes a database as one frame. A large frame is written in pieces with its header last, to avoid a second
+/// copy of the overlay in memory. Protobuf reads concatenated messages as one, and joins their lists.
 fn write_database(out: &mut (impl Write + Seek), database: &CapturedDatabase) -> std::io::Result<()> {
     let mut slots = database.snapshot.slots().map(slot_message);
     let mut next_slots = || slots.by_ref().take(SLOTS_AT_ONCE).collect::<Vec<_>>();
@@ -184,7 +184,7 @@ fn write_database(out: &mut (impl Write + Seek), database: &CapturedDatabase) ->
 }
 
 impl CapturedDatabase {
-    /// Without its slots and parts.
+    /// The database's message, without its slots and chunks.
     fn message(&self) -> DatabaseMessage {
         let (database, snapshot) = (&self.database, &self.snapshot);
         let (dropped_at_ms, purged_at_ms) = match self.state {

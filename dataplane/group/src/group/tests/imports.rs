@@ -1,4 +1,4 @@
-//! The marker of an import decides whether its entry creates a database.
+//! Tests that the marker of an import decides whether its entry creates a database.
 
 use super::{Member, PAGE, create};
 use crate::group::ImportMarker;

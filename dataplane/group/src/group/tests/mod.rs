@@ -1,4 +1,5 @@
-//! What the state machine refuses, and what a local snapshot keeps or finds damaged.
+//! Tests of the entries that the state machine refuses, and of how local snapshots preserve state and detect
+//! damage.
 
 mod imports;
 mod moves;
@@ -761,7 +762,7 @@ async fn a_flipped_bit_in_a_local_snapshot_is_corruption_and_never_another_state
     assert!(matches!(file.load().err(), Some(Error::CorruptSnapshot { .. })));
 }
 
-/// Whoever is sent it would refuse it, until the next one is due.
+/// Otherwise every receiver would reject the damaged snapshot until the next one is due.
 #[tokio::test]
 async fn a_damaged_local_snapshot_is_written_anew_after_it_was_sent() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -773,7 +774,7 @@ async fn a_damaged_local_snapshot_is_written_anew_after_it_was_sent() {
         std::fs::write(&file.path, &damaged).expect("it writes");
         let mut is_whole = async || {
             let sent = member.machine.get_current_snapshot().await;
-            // The check has its turn.
+            // Let the background check run.
             tokio::task::yield_now().await;
             let sent = sent.expect("it can be had").expect("there is one");
             sent.snapshot.check().is_ok()

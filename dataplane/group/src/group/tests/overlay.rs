@@ -25,7 +25,7 @@ const EPOCH: Epoch = Epoch(3);
 #[derive(Clone, Debug, Default)]
 struct Version {
     pages: Vec<Vec<u8>>,
-    /// Values, and when they are over; 0 for never.
+    /// Each value with its expiry time, or 0 if it never expires.
     records: BTreeMap<Vec<u8>, (Vec<u8>, u64)>,
 }
 
@@ -439,7 +439,7 @@ fn an_attempt_that_cannot_read_records_writes_no_page() {
     });
 }
 
-/// What a page was in older checkpoints than the last would fill the cache in minutes, with many databases.
+/// With many databases, page images from older checkpoints would fill the cache within minutes.
 #[test]
 fn the_cache_has_two_images_of_a_page_that_is_materialized_again_and_again() {
     let runtime = Runtime::new().expect("a runtime");
@@ -516,7 +516,8 @@ fn a_follower_that_reads_each_change_keeps_one_image_of_it() {
     assert!(run.pages.in_memory(&older, PageNo::FIRST).is_some());
 }
 
-/// A page changes while what it was goes to the object store: the difference's other side must not be there alone.
+/// A page changes while its previous image is materialized. The delta must not be left without its other
+/// side.
 #[test]
 fn a_page_that_changed_while_it_was_materialized_is_in_memory_still() {
     let runtime = Runtime::new().expect("a runtime");
@@ -619,7 +620,7 @@ fn a_materialization_leaves_the_notes_of_other_pages_alone() {
     );
 }
 
-/// A run whose page cache has room for all that it reads.
+/// A run whose page cache is large enough for all that it reads.
 fn with_cache(runtime: &Runtime, seed: u64) -> Run<'_> {
     let mut run = Run::new(runtime, seed);
     let (cache, timeout) = (PageCache::new(1 << 20), Duration::from_secs(30));

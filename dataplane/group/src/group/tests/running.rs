@@ -1,4 +1,4 @@
-//! A group with its Raft and its log, and no node around it.
+//! Tests of a group with a real Raft instance and log, but without a node around it.
 
 use crate::group::{Group, Options, Start};
 use openraft::raft::VoteRequest;
@@ -44,7 +44,8 @@ async fn start(dir: &Path, disk: &Disk, committed_below: u64) -> Arc<Group> {
 async fn who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it() {
     let dir = tempfile::tempdir().expect("a folder");
     let of_the_leader = Vote::new_committed(1, 7);
-    // In an earlier life: who has just written a vote grants no pre-vote (`raft/election.rs`).
+    // Vote before a restart, because a member that has just written a vote grants no pre-vote
+    // (`raft/election.rs`).
     let disk = open_log(dir.path());
     disk.group(NAME).save_vote(&of_the_leader).await.expect("durable");
     drop(disk);
@@ -66,7 +67,8 @@ async fn what_is_sent_to_a_raft_that_ends_is_refused_as_by_no_leader() {
     use orion_core::entry::{Kind, Proposal, SetFormatLevel};
     use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-    /// Raft gives up what it has in the midst of its end, and so the next one meets that moment.
+    /// Sends each proposal from the previous one's callback. Raft drops its callbacks while it shuts down, so
+    /// the next proposal hits exactly that moment.
     fn send_until_refused(group: &Arc<Group>, most: u32, refusals: UnboundedSender<NotProposed>) {
         let (again, told) = (Arc::clone(group), refusals.clone());
         let proposal = Proposal::new(Kind::SetFormatLevel(SetFormatLevel { level: 1 }));
