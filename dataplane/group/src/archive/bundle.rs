@@ -35,7 +35,8 @@ pub(super) fn encode(archive_id: &ArchiveId, objects: &[(u64, Bytes)], end: u64)
             Object::Seal(_) => None,
         };
         if last.is_none_or(|last| last.index + 1 != end) {
-            let detail = format!("it does not end before {end}, where the next begins");
+            let detail =
+                format!("its last entry is not the one before index {end}, where the next object begins");
             return Err(Error::damaged(&archive_id.object(*first), &detail));
         }
     }
@@ -57,7 +58,7 @@ pub(super) fn encode(archive_id: &ArchiveId, objects: &[(u64, Bytes)], end: u64)
 
 /// Splits the bundle at `path` into its objects, each with its first index.
 pub(super) fn decode(path: &Path, bundle: &Bytes) -> Result<Vec<(u64, Bytes)>, Error> {
-    let damaged = || Error::damaged(path, "it does not have its checksum, or is no bundle");
+    let damaged = || Error::damaged(path, "checksum mismatch, or not a valid bundle");
     if bundle.len() < HEADER + TRAILER || &bundle[..8] != MAGIC {
         return Err(damaged());
     }

@@ -57,7 +57,7 @@ impl Maintenance {
         while stop.run_until_cancelled(self.due.notified()).await.is_some() {
             if let Some(Err(error)) = stop.run_until_cancelled(self.once()).await {
                 // No data is lost, and the next snapshot triggers another run.
-                tracing::warn!(group = %self.chain.archive_id.group, "old objects of the log archive stay as they are until its next snapshot: {}", error_chain::text(&error));
+                tracing::warn!(group = %self.chain.archive_id.group, "log archive maintenance failed and will be retried after the next snapshot: {}", error_chain::text(&error));
             }
         }
     }
@@ -159,7 +159,7 @@ impl Maintenance {
             Err(error) => {
                 tracing::warn!(
                     error = error_chain::text(&error),
-                    "some old objects of the log archive cannot be merged, and stay as they are"
+                    "could not merge some old objects of the log archive; they are left unchanged"
                 );
                 return Ok(());
             }

@@ -75,10 +75,10 @@ pub use writer::{Archiver, Counters};
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A request to the object store failed.
-    #[error("the object store did not go along")]
+    #[error("the object store request failed")]
     Store(#[from] orion_storage::store::Error),
     /// An operation on the group failed.
-    #[error("the group did not go along")]
+    #[error("a group operation failed")]
     Group(#[from] crate::group::Error),
     /// The Raft log could not be read.
     #[error("the log cannot be read")]
@@ -101,7 +101,7 @@ pub enum Error {
         detail: String,
     },
     /// An object has a format that this release does not support.
-    #[error("{path} has archive format {format}, which this release does not know")]
+    #[error("{path} has archive format {format}, which this release does not support; use a newer release")]
     Format {
         /// The path of the object.
         path: Path,
@@ -109,7 +109,9 @@ pub enum Error {
         format: u32,
     },
     /// The archive's history differs from this member's.
-    #[error("{path} has another entry at index {index} than this member applied: the histories forked")]
+    #[error(
+        "the entry at index {index} in {path} differs from the one that this member applied: the histories forked"
+    )]
     Forked {
         /// The path of the object that differs.
         path: Path,
@@ -117,30 +119,30 @@ pub enum Error {
         index: u64,
     },
     /// A recovery has ended this incarnation.
-    #[error("the group was recovered: this incarnation of it is over")]
+    #[error("the group was recovered, so this incarnation has ended")]
     Sealed,
     /// An owner chain or a group record could not be read or written.
-    #[error("the owner chains did not go along")]
+    #[error("could not read or update the owner chains")]
     Owner(#[from] orion_storage::owner::Error),
     /// An operation on a base failed.
-    #[error("a base failed")]
+    #[error("could not read or write a database's base")]
     Base(#[from] base::Error),
     /// The replayed changes could not be written to a base.
-    #[error("a database was not materialized")]
+    #[error("could not write a database's changes to the object store")]
     Materialize(#[from] materialize::Error),
     /// The group never existed in this object store.
     #[error(
-        "no group {0} was ever begun in this object store: check `object_store.url`; without one the store is `objects` in the data directory"
+        "group {0} has never existed in this object store; check `object_store.url` (if it is unset, the store is `objects` in the data directory)"
     )]
     NeverBegun(GroupName),
     /// The group has no archive, or the archive has no usable starting point.
     #[error(
-        "nothing of the group {0} is archived, or no snapshot of its archive is whole: there is nothing to begin from"
+        "group {0} cannot be recovered: its log archive is empty, or has neither an intact snapshot nor the start of the log"
     )]
     NothingArchived(GroupName),
     /// The archive ends earlier than it did in a previous read.
     #[error(
-        "the log archive was read up to index {known} before, and only up to {found} now: run the recovery again; if it stays so, bring back what is missing or damaged in the object store"
+        "the log archive now ends at index {found}, but an earlier read reached index {known}; run the recovery again, and if this persists, restore the missing or damaged objects in the object store"
     )]
     Shorter {
         /// The index after the last entry, in the previous read.
@@ -151,7 +153,7 @@ pub enum Error {
     /// The plan names a checkpoint that is too old for the archive. Only plans of earlier releases can do
     /// that, because they do not record how far the archive was replayed.
     #[error(
-        "the recovery was planned to begin database {database} from version {planned}, and by now the log archive needs version {named}"
+        "the recovery plan starts database {database} from version {planned}, but the log archive now requires version {named}"
     )]
     Outdated {
         /// The affected database.
@@ -163,14 +165,14 @@ pub enum Error {
     },
     /// The object store has lost pages of these databases.
     #[error(
-        "the object store does not have the pages any more that {} from: {}. Bring their objects back (older versions, a copy of the bucket), or give these databases up: --drop-lost <name> for each",
-        match .0.len() { 1 => "a database begins", _ => "databases begin" },
+        "the object store has lost pages of {}: {}. Restore the missing or damaged objects (from older object versions or a copy of the bucket), or pass --drop-lost <name> for each database to drop it and recover the rest",
+        match .0.len() { 1 => "this database", _ => "these databases" },
         .0.iter().map(Lost::to_string).collect::<Vec<_>>().join(", ")
     )]
     BasesLost(Vec<Lost>),
     /// An earlier attempt left a damaged base that is still unclaimed. The source of that base is intact.
     #[error(
-        "what an earlier attempt left in {0} is damaged: see that no other recovery runs, delete that folder alone, and run this one again"
+        "an earlier recovery attempt left damaged objects in {0}; make sure that no other recovery is running, delete only that folder, and run the recovery again"
     )]
     Unfinished(Path, #[source] Box<Error>),
     /// The owner chain gives the database to another group, incarnation or epoch.
@@ -246,7 +248,7 @@ pub async fn fetch_seed(store: &Store, recovered: &Recovered, file: &std::path::
     else {
         return Err(damage);
     };
-    tracing::warn!(error = %damage, "the seed cannot be used; its copy is");
+    tracing::warn!(error = %damage, "the recovery seed is damaged; using its second copy");
     snapshots::download(store, copy, file).await.map(drop)
 }
 

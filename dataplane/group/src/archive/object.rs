@@ -214,29 +214,31 @@ pub(crate) fn decode(archive_id: &ArchiveId, first: u64, object: &Bytes) -> Resu
         && footer.incarnation == archive_id.incarnation.0
         && footer.first_index == first;
     if !is_meant {
-        return Err(damaged("it is another object under this name"));
+        return Err(damaged(
+            "its group, incarnation or first index does not match its path",
+        ));
     }
     if !footer.sealed_by.is_empty() {
         let operation = footer.sealed_by.as_ref().try_into();
-        let operation = operation.map_err(|_| damaged("its seal makes no sense"))?;
+        let operation = operation.map_err(|_| damaged("the seal has an invalid operation id"))?;
         return Ok(Object::Seal(Uuid::from_bytes(operation)));
     }
     let mut entries = Vec::new();
     let mut blocks = Vec::with_capacity(footer.blocks.len());
     for block in &footer.blocks {
-        let bytes = slice(object, block).ok_or_else(|| damaged("a block lies outside of it"))?;
+        let bytes = slice(object, block).ok_or_else(|| damaged("a block is out of bounds"))?;
         if xxh3_64(&bytes) != block.sum {
-            return Err(damaged("a block does not have its checksum"));
+            return Err(damaged("checksum mismatch in a block"));
         }
         read_block(bytes, &mut entries).map_err(|detail| damaged(&detail))?;
-        blocks.push(known(block).ok_or_else(|| damaged("a block makes no sense"))?);
+        blocks.push(known(block).ok_or_else(|| damaged("a block has an invalid database id"))?);
     }
     entries.sort_by_key(RaftEntry::index);
     let indexes = entries.iter().map(RaftEntry::index);
     let is_whole = indexes.eq(first..first + entries.len() as u64);
     let last = entries.last().map(RaftEntry::log_id);
     if !is_whole || last.is_none() || last != footer.last.map(LogId::from) {
-        return Err(damaged("its entries are not those that it names"));
+        return Err(damaged("its entries do not match the index range in its footer"));
     }
     Ok(Object::Entries(Entries {
         entries,
@@ -341,13 +343,13 @@ fn footer(path: &Path, object: &Bytes) -> Result<Footer, Error> {
         detail: detail.to_owned(),
     };
     if object.len() < HEADER + TRAILER || &object[..8] != MAGIC {
-        return Err(damaged("it is no object of a log archive, or cut off"));
+        return Err(damaged("not a log archive object, or truncated"));
     }
     let body = object.len() - TRAILER;
     let trailer = &object[body..];
     let length = u32::from_le_bytes([trailer[0], trailer[1], trailer[2], trailer[3]]) as usize;
     if &trailer[12..] != END || trailer[4..12] != xxh3_64(&object[..body]).to_le_bytes() {
-        return Err(damaged("it does not have its checksum, or is cut off"));
+        return Err(damaged("checksum mismatch, or truncated"));
     }
     let format = u32::from_le_bytes([object[8], object[9], object[10], object[11]]);
     if format != FORMAT {
@@ -357,9 +359,9 @@ fn footer(path: &Path, object: &Bytes) -> Result<Footer, Error> {
         });
     }
     let start = body.checked_sub(length).filter(|start| *start >= HEADER);
-    let start = start.ok_or_else(|| damaged("its footer lies outside of it"))?;
+    let start = start.ok_or_else(|| damaged("its footer is out of bounds"))?;
     let footer = Footer::decode(object.slice(start..body));
-    let footer = footer.map_err(|_| damaged("its footer makes no sense"))?;
+    let footer = footer.map_err(|_| damaged("its footer cannot be decoded"))?;
     // The checksum does not cover the footer length in the trailer. If that length is too large, the bytes
     // before the footer may parse as footer fields.
     let blocks_end = match footer.blocks.last() {
@@ -395,7 +397,7 @@ fn known(block: &BlockMessage) -> Option<Block> {
 
 fn read_block(mut block: Bytes, entries: &mut Vec<Entry>) -> Result<(), String> {
     while !block.is_empty() {
-        let short = || "an entry is cut off".to_owned();
+        let short = || "an entry is truncated".to_owned();
         let prefix = block.split_at_checked(ENTRY_PREFIX).ok_or_else(short)?.0;
         let mut number = [0; 8];
         number.copy_from_slice(&prefix[..8]);

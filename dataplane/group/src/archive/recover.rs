@@ -298,7 +298,7 @@ impl Recovery {
         let mut active = replayed.state.databases();
         active.retain(|database| database.is_owned());
         let choose = |database: Arc<Database>| async move { self.choose(&database).await };
-        let choices = for_each("looking at their pages", active, choose).await?;
+        let choices = for_each("checking their pages", active, choose).await?;
         let (mut checkpoints, mut lost) = (Vec::new(), Vec::new());
         for choice in choices {
             match choice {
@@ -416,7 +416,12 @@ impl Recovery {
                 }
             }
         };
-        for_each("carrying them over", replayed.state.databases(), carry).await
+        for_each(
+            "carrying them over to the new incarnation",
+            replayed.state.databases(),
+            carry,
+        )
+        .await
     }
 
     /// Step 4 for a database whose pages were intact at planning time, but may have been lost since.
@@ -449,7 +454,7 @@ impl Recovery {
             let folder = Bases::path(database.id, database.epoch.next());
             return Err(Error::Unfinished(folder, Box::new(error)));
         }
-        tracing::warn!(database = %database.name, error = error_chain::text(&error), "its pages are lost");
+        tracing::warn!(database = %database.name, error = error_chain::text(&error), "the database's pages are lost");
         if !self.may_drop.contains(&database.name) {
             let version = database.published.load().version;
             return Err(Error::BasesLost(vec![lost(database, version)]));

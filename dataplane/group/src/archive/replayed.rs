@@ -248,7 +248,7 @@ async fn begin(
             Err(error @ (Error::Damaged { .. } | Error::Group(group::Error::CorruptSnapshot { .. }))) => {
                 tracing::warn!(
                     error = error_chain::text(&error),
-                    "a snapshot in the archive cannot be used; the one before is"
+                    "a snapshot in the log archive is damaged; falling back to the previous snapshot or the start of the log"
                 )
             }
             Err(error) => return Err(error),

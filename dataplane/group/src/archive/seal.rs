@@ -27,7 +27,7 @@ impl Chain {
         loop {
             let end = match self.end(0).await {
                 Err(error @ Error::Damaged { .. }) => {
-                    tracing::warn!(group = %self.archive_id.group, "the log archive is not sealed: {}", error_chain::text(&error));
+                    tracing::warn!(group = %self.archive_id.group, "could not seal the log archive, so a leader that is still running will not notice the recovery: {}", error_chain::text(&error));
                     return Ok(0);
                 }
                 end => end?,
@@ -79,7 +79,10 @@ impl Chain {
             Some(Object::Entries(entries)) => Ok(entries.last().map_or(first, |last| last.index + 1)),
             Some(Object::Seal(_)) => Ok(first),
             // Maintenance never deletes or merges the newest object.
-            None => Err(Error::damaged(&self.archive_id.object(first), "it is gone")),
+            None => Err(Error::damaged(
+                &self.archive_id.object(first),
+                "the object is missing",
+            )),
         }
     }
 }

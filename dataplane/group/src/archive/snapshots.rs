@@ -164,7 +164,7 @@ impl Stored {
     pub(super) fn seed_of(recovered: &Recovered) -> Result<Stored, Error> {
         let folder = Path::from(recovered.seed.as_str());
         let stored = Stored::at(folder.clone()).filter(|stored| stored.index == recovered.index);
-        stored.ok_or_else(|| Error::damaged(&folder, "it is no snapshot's folder"))
+        stored.ok_or_else(|| Error::damaged(&folder, "not a valid snapshot folder"))
     }
 
     /// Whether `other` is the same snapshot or a copy of it.
@@ -189,11 +189,11 @@ impl Stored {
 pub(crate) async fn head(store: &Store, stored: &Stored) -> Result<Head, Error> {
     let path = stored.folder.clone().join(HEAD);
     let found = store.get(&path).await?;
-    let found = found.ok_or_else(|| Error::damaged(&path, "it is gone"))?;
+    let found = found.ok_or_else(|| Error::damaged(&path, "the object is missing"))?;
     let head = decode(&path, &found)?;
     match head.index == stored.index && head.folder == stored.folder.as_ref() {
         true => Ok(head),
-        false => Err(Error::damaged(&path, "it is another snapshot's")),
+        false => Err(Error::damaged(&path, "the head belongs to a different snapshot")),
     }
 }
 
@@ -207,7 +207,7 @@ pub(crate) async fn download(store: &Store, stored: &Stored, file: &std::path::P
     for part in 0..head.parts {
         let path = path_of(&stored.folder, part);
         let found = store.get(&path).await?;
-        let found = found.ok_or_else(|| Error::damaged(&path, "it is gone"))?;
+        let found = found.ok_or_else(|| Error::damaged(&path, "the object is missing"))?;
         bytes += found.len() as u64;
         sum.update(&found);
         out.write_all(&found).map_err(Error::io("write a snapshot"))?;
@@ -215,7 +215,7 @@ pub(crate) async fn download(store: &Store, stored: &Stored, file: &std::path::P
     if bytes != head.bytes || sum.digest() != head.sum {
         return Err(Error::damaged(
             &stored.folder,
-            "its parts do not have its checksum",
+            "the snapshot's parts do not match the checksum in its head",
         ));
     }
     Ok(head)
@@ -249,12 +249,12 @@ fn encode(head: &Head) -> Bytes {
 
 fn decode(path: &Path, found: &Bytes) -> Result<Head, Error> {
     if found.len() < PREFIX || &found[..8] != MAGIC {
-        return Err(Error::damaged(path, "it is no head of a snapshot"));
+        return Err(Error::damaged(path, "not a snapshot head"));
     }
     let format = u32::from_le_bytes([found[8], found[9], found[10], found[11]]);
     let content = found.slice(PREFIX..);
     if found[12..PREFIX] != sum(format, &content) {
-        return Err(Error::damaged(path, "it does not have its checksum"));
+        return Err(Error::damaged(path, "checksum mismatch"));
     }
     if format != FORMAT {
         return Err(Error::Format {
@@ -262,7 +262,7 @@ fn decode(path: &Path, found: &Bytes) -> Result<Head, Error> {
             format,
         });
     }
-    Head::decode(content).map_err(|_| Error::damaged(path, "it makes no sense"))
+    Head::decode(content).map_err(|_| Error::damaged(path, "the snapshot head cannot be decoded"))
 }
 
 #[cfg(test)]

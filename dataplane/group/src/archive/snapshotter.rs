@@ -55,7 +55,7 @@ impl Snapshotter {
         {
             while let Some(Err(error)) = stop.run_until_cancelled(self.once()).await {
                 self.counters.failures.fetch_add(1, Relaxed);
-                tracing::warn!(group = %self.group.name, "the log archive goes on without a new snapshot, which is tried again: {}", error_chain::text(&error));
+                tracing::warn!(group = %self.group.name, "could not archive a snapshot; log archiving continues and the snapshot will be retried: {}", error_chain::text(&error));
                 let pause = match error {
                     Error::Group(group::Error::NotLeader) => UNCONFIRMED_RETRY_AFTER,
                     _ => RETRY_AFTER,

@@ -298,7 +298,7 @@ impl Archiver {
         match self.step().await {
             Ok(()) => {
                 if self.said.take().is_some() {
-                    tracing::info!(group = %self.group.name, "the log archive goes on");
+                    tracing::info!(group = %self.group.name, "log archiving has resumed");
                 }
                 true
             }
@@ -310,7 +310,7 @@ impl Archiver {
             // write pages to the same bases. Tested by
             // `of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no_more`.
             Err(error @ Error::Forked { .. }) => {
-                let advice = "a copy of a data directory has run on this object store; keep both, and see \"Two copies\" in docs/recovery.md";
+                let advice = "a copy of a data directory has run against this object store; keep both directories, and see \"Two copies\" in docs/recovery.md";
                 self.group.retire(format!("{error}; {advice}"));
                 false
             }
@@ -319,7 +319,7 @@ impl Archiver {
                 let what = orion_storage::store::Error::lasting_text(&error);
                 if self.said.as_ref() != Some(&what) {
                     let text = error_chain::text(&error);
-                    tracing::warn!(group = %self.group.name, "the log archive lags, and is tried again: {text}");
+                    tracing::warn!(group = %self.group.name, "the log archive lags because archiving failed; retrying: {text}");
                     self.said = Some(what);
                 }
                 // Another leader may have extended the chain, so look up its end again.
@@ -379,7 +379,7 @@ impl Archiver {
             Ok(Some(end)) => self.group.note_archived(end),
             Ok(None) => {}
             Err(error) => {
-                tracing::debug!(group = %self.group.name, error = error_chain::text(&error), "how far the archive is cannot be seen");
+                tracing::debug!(group = %self.group.name, error = error_chain::text(&error), "could not determine the end of the log archive");
             }
         }
     }
@@ -437,7 +437,7 @@ impl Archiver {
         }
         let reach = self.chain.reach().await?;
         if reach < known {
-            tracing::warn!(group = %self.group.name, from = reach, to = known, "the object store lacks entries that were archived; they are archived again");
+            tracing::warn!(group = %self.group.name, from = reach, to = known, "the object store lacks entries that were archived; archiving them again");
         }
         Ok(reach.min(known))
     }
@@ -481,7 +481,7 @@ impl Archiver {
         let entries = self.entries(lead.next, applied).await?;
         if entries.first().map(RaftEntry::index) != Some(lead.next) {
             self.counters.gaps.fetch_add(1, Relaxed);
-            tracing::error!(group = %self.group.name, from = lead.next, "the log archive has a gap: it lagged for longer than the log is kept; it begins anew with a snapshot");
+            tracing::error!(group = %self.group.name, from = lead.next, "the log archive has a gap: entries were purged from the log before they were archived; continuing from a new snapshot");
             let end = lead.next;
             lead.next = self.snapshotter.make().await?;
             // INVARIANT: a recovery seals the end of the chain first, and then looks for a snapshot to seal

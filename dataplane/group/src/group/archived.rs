@@ -69,13 +69,13 @@ impl Group {
     /// problem.
     pub fn retire(&self, why: String) {
         if self.leadership.retire(why) {
-            tracing::error!(group = %self.name, why = self.retired(), "this member serves no more");
+            tracing::error!(group = %self.name, why = self.retired(), "this member has stopped serving");
         }
     }
 
     /// [Retires](Group::retire) this member because a later incarnation exists.
     pub fn retire_as_recovered(&self) {
-        let why = "the group was recovered: this incarnation of it is over; stop its members, and start them with empty data directories";
+        let why = "the group was recovered, so this incarnation has ended; stop its members and restart them with empty data directories";
         self.retire(why.to_owned());
     }
 

@@ -102,10 +102,10 @@ pub(crate) struct Origin {
 
 impl Database {
     /// The message for a [corrupt](Database::is_corrupt) database.
-    pub const CORRUPT: &str = "what the object store has of this database is damaged or gone, so that nothing can be added to it; the node's log says what";
+    pub const CORRUPT: &str = "this database's data in the object store is damaged or gone, so new changes cannot be stored there; see the node's log for details";
 
     /// The message for an [unmergeable](super::Catalog::unmergeable) database.
-    pub const UNMERGEABLE: &str = "this database's tables in the object store cannot be merged: one may be damaged, and then writes will come to be refused; the node's log says more";
+    pub const UNMERGEABLE: &str = "this database's tables in the object store cannot be merged; if one is damaged, writes will eventually be refused; see the node's log for details";
 
     pub(super) fn new(create: &entry::Create, id: DatabaseId, name: DatabaseName) -> Database {
         let epoch = Epoch(create.epoch);

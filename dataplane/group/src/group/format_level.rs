@@ -64,7 +64,7 @@ impl Group {
         }
         let readable = self.readable_format();
         if level > readable {
-            let message = format!("a member reads format levels up to {readable} only");
+            let message = format!("a member supports format levels only up to {readable}");
             return Err(Error::Membership(message));
         }
         let set = Kind::SetFormatLevel(SetFormatLevel { level });

@@ -77,7 +77,7 @@ impl Group {
             return;
         }
         if is_majority(&self.metrics(), self.reachable_with_space().len()) && self.hand_over().await {
-            tracing::warn!(group = %self.name, "the disk is full: another node leads now");
+            tracing::warn!(group = %self.name, "the disk is full; handed leadership to another node");
         }
     }
 
@@ -167,14 +167,14 @@ impl Group {
     async fn take_back(&self) {
         self.leadership.take_back();
         if let Err(error) = self.raft.trigger().elect(true).await {
-            tracing::error!(group = %self.name, %error, "no election after a hand-over that failed");
+            tracing::error!(group = %self.name, %error, "could not start an election after a failed hand-over");
         }
     }
 
     async fn wait_until_applied(&self) {
         let applied = self.wait_applied(|| self.log.proposals().load(Ordering::Relaxed) == 0);
         if tokio::time::timeout(DRAIN_TIMEOUT, applied).await.is_err() {
-            tracing::warn!(group = %self.name, "leadership is handed over while commits are under way");
+            tracing::warn!(group = %self.name, "handing over leadership while commits are still in flight");
         }
     }
 }

@@ -57,7 +57,7 @@ pub enum NotProposed {
     #[error("the log's disk is full")]
     DiskFull,
     /// Raft's queue is full.
-    #[error("the group has more to do than it can queue")]
+    #[error("the group's proposal queue is full")]
     Overloaded,
 }
 
@@ -216,7 +216,7 @@ impl Group {
             Err(_) if !snapshot_path.exists() && state.last_purged_log_id.is_some() => {
                 let (path, detail) = (
                     snapshot_path,
-                    "it is gone, and the log begins behind it".to_owned(),
+                    "the file is missing, and the log entries that it covered have been purged".to_owned(),
                 );
                 return Err(Error::CorruptSnapshot { path, detail });
             }
@@ -591,9 +591,9 @@ impl Group {
 
     /// Stops the group. In-flight proposals end with an unknown outcome.
     pub async fn stop(&self) {
-        self.leadership.end("the node stops");
+        self.leadership.end("the node is stopping");
         if let Err(error) = self.raft.shutdown().await {
-            tracing::error!(group = %self.name, %error, "Raft did not stop in order");
+            tracing::error!(group = %self.name, %error, "Raft did not shut down cleanly");
         }
     }
 }

@@ -36,7 +36,7 @@ impl Group {
             sleep(POLL_INTERVAL).await;
             let is_in_doubt = self.serves() && self.log.hangs_for() > POLL_INTERVAL;
             if is_in_doubt && self.only_this_disk_hangs().await && self.hand_over().await {
-                tracing::warn!(group = %self.name, "the disk hangs: another node leads now");
+                tracing::warn!(group = %self.name, "the disk hangs; handed leadership to another node");
             }
         }
     }

@@ -538,7 +538,7 @@ impl RaftStateMachine<Types> for Machine {
             Some(_) => match self.meta_to_send(&file) {
                 Ok(meta) => meta,
                 Err(error) => {
-                    tracing::error!(%error, "the local snapshot is damaged, and is written anew");
+                    tracing::error!(%error, "the local snapshot is damaged; writing a new one");
                     // Nothing is applied meanwhile.
                     let _urgent = Urgent::new();
                     self.asked = None;
@@ -578,7 +578,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
             // changes nothing. The next attempt may be smaller, because it omits what was materialized in the
             // meantime.
             Err(error) if lacks_space => {
-                tracing::warn!(%error, "no room for a local snapshot; it will be tried again");
+                tracing::warn!(%error, "not enough disk space for a local snapshot; will retry");
                 Ok(SnapshotOf::<Types, SnapshotFile> {
                     meta: SnapshotMetaOf::<Types>::default(),
                     snapshot: SnapshotFile {

@@ -113,7 +113,7 @@ impl Member for Group {
     ) -> Result<VoteResponse<Types>, MemberStopped> {
         if Instant::now() < self.votes_from && request.leadership_transfer_from.is_none() {
             return Err(MemberStopped(
-                "this voter was started again and does not vote yet".into(),
+                "this voter has just restarted and does not vote yet".into(),
             ));
         }
         // INVARIANT: no vote goes to a candidate that lacks archived entries. A disk from a backup has lost

@@ -80,7 +80,7 @@ fn cannot_vote(metrics: &Metrics, member: u64) -> Option<String> {
         .as_ref()
         .and_then(|all| all.get(&member)?.as_ref());
     let Some(matched) = matched else {
-        return Some("has not taken anything from this leader yet".into());
+        return Some("has not received any entries from this leader".into());
     };
     let lacks = metrics.last_log_index.unwrap_or(0).saturating_sub(matched.index);
     (lacks > CAUGHT_UP).then(|| format!("lacks {lacks} entries"))
@@ -95,7 +95,7 @@ fn check_addresses(metrics: &Metrics, now: &BTreeSet<u64>, wanted: &BTreeSet<u64
         if let Some(old) = wanted.intersection(now).find(|old| address(old) == address(new)) {
             let (old, new) = (NodeId(*old), NodeId(*new));
             return Err(Error::Membership(format!(
-                "node {new} has the address of the voter {old}; if that one has lost its disk, exchange them: {new}=voter {old}=learner"
+                "node {new} has the address of the voter {old}; if {old} has lost its disk, exchange them: {new}=voter {old}=learner"
             )));
         }
     }
@@ -124,7 +124,7 @@ impl Group {
         let membership = metrics.membership_config.membership();
         let Some(known) = self.admit(&join, &metrics)? else {
             self.add_learner(join, &metrics).await?;
-            return Ok(not_yet("it learns"));
+            return Ok(not_yet("the node was added as a learner"));
         };
         let place = Place {
             address: join.address.clone(),
@@ -134,12 +134,12 @@ impl Group {
         };
         if place != *known {
             self.set_place(NodeId(join.node), place).await?;
-            return Ok(not_yet("its address, release or topology has changed"));
+            return Ok(not_yet("the node's address, release or topology has changed"));
         }
         let voters = voters(&metrics);
         let begins_to_vote = known.role == Role::Voter && !voters.contains(&join.node);
         if begins_to_vote && let Some(why) = cannot_vote(&metrics, join.node) {
-            return Ok(not_yet(&format!("it {why}")));
+            return Ok(not_yet(&format!("the node {why}")));
         }
         // The node replaces the members that had its address, because their disk is gone. The exception is a
         // node that already votes. It has only moved, and a voter that had the address will return elsewhere
@@ -172,7 +172,7 @@ impl Group {
         }
         if self.catalog.has_left(join.node) {
             return Err(Error::Membership(format!(
-                "node {} was removed from the group; with an empty data directory it comes back as another one",
+                "node {} was removed from the group; restart it with an empty data directory to join under a new id",
                 NodeId(join.node)
             )));
         }
@@ -184,7 +184,7 @@ impl Group {
             .filter(|founder| self.ever_had(*founder) == Some(false))
         {
             return Err(Error::Membership(format!(
-                "the newcomer's object store has another group of this name, begun by node {founder}; give it the object_store.url of the members"
+                "the joining node's object store has another group of this name, created by node {founder}; set its object_store.url to that of the members"
             )));
         }
         Ok(None)
@@ -208,7 +208,7 @@ impl Group {
         match there.is_some_and(|there| there.node == join.node) {
             true => Ok(()),
             false => Err(Error::Membership(format!(
-                "{} is the address of node {}, and the one that wants it does not answer there; unless it replaces that one, give it a cluster.advertise of its own",
+                "{} is the address of node {}, and the joining node does not answer there; unless it replaces that node, give it its own cluster.advertise",
                 join.address,
                 NodeId(*member)
             ))),
@@ -433,7 +433,7 @@ impl Group {
     async fn check_can_decide(&self, voters: BTreeSet<u64>) -> Result<(), Error> {
         let many = voters.len();
         if many == 0 {
-            return Err(Error::Membership("nobody would be left who votes".into()));
+            return Err(Error::Membership("the group would have no voters left".into()));
         }
         let newest = self.metrics().last_log_index;
         let answers = self.leadership.is_followed_by(voters.clone()).await;
@@ -456,7 +456,7 @@ impl Group {
         // A deposed leader gets no responses either, so rule that out first.
         self.check_leads()?;
         Err(Error::Membership(format!(
-            "{many} would vote then, and no majority of them answers and writes: the group could not write any more; bring those back that are away, or remove them first"
+            "the group would have {many} voter(s), and no majority of them is reachable and able to write, so all writes would stop; bring the unavailable members back, or remove them first"
         )))
     }
 
@@ -480,7 +480,7 @@ impl Group {
             return Ok(());
         }
         Err(Error::Membership(
-            "nobody takes over from a leader without a vote".into(),
+            "the leader is no longer a voter, and no voter took over".into(),
         ))
     }
 
@@ -604,7 +604,7 @@ fn not_changed(error: RaftError<Types, ClientWriteError<Types>>) -> Error {
             Error::Membership(why.to_string())
         }
         lost => {
-            tracing::info!(error = %lost, "a change of members did not get to its end here");
+            tracing::info!(error = %lost, "a membership change was interrupted on this node");
             Error::Unknown
         }
     }

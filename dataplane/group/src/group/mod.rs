@@ -59,7 +59,7 @@ pub enum Error {
     #[error(transparent)]
     Log(#[from] orion_raft::log::Error),
     /// A local snapshot could not be written or read.
-    #[error("{what} {path}")]
+    #[error("could not {what} {path}")]
     Io {
         /// The operation that failed.
         what: &'static str,
@@ -91,12 +91,12 @@ pub enum Error {
     },
     /// The object store has more of the log than this member.
     #[error(
-        "the log archive in the object store is newer than this data directory; a leader sends the rest, but if all members were restored from a backup, run `orion recover` and start with empty directories, in which `objects` stays if that is the object store; if object_store.url was changed, change it back"
+        "the log archive in the object store is newer than this data directory. If the group has a leader, it sends the missing entries. If all members were restored from a backup, run `orion recover` and start them with empty data directories (keep `objects` if that is the object store). If object_store.url was changed, change it back"
     )]
     Behind,
     /// The group has other voters, but this node has no cluster configuration.
     #[error(
-        "this data directory is of a group with other voters: configure `cluster`; if they are lost for good, see `orion recover`"
+        "this data directory belongs to a group with other voters: configure `cluster`, or see `orion recover` if they are permanently lost"
     )]
     OfSeveral,
     /// Raft stopped, or cannot start.

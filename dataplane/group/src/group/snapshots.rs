@@ -145,7 +145,7 @@ impl Group {
             // Raft ignores the request while it writes a snapshot. That one may be too old, so ask again.
             asked.get_or_insert((applied, self.applied_index().0));
             if let Err(error) = self.raft.trigger().snapshot().await {
-                tracing::error!(group = %self.name, %error, "no local snapshot");
+                tracing::error!(group = %self.name, %error, "could not request a local snapshot");
             }
         }
     }
@@ -205,7 +205,7 @@ impl Group {
         }
         // Before any stream is cut: else Raft would begin the next one where that ended.
         if let Err(error) = self.raft.trigger().purge_log(upto).await {
-            tracing::error!(group = %self.name, %error, "the log does not get shorter");
+            tracing::error!(group = %self.name, %error, "could not purge the log");
         }
         // Raft keeps the entries that a connected member needs until its stream is cut. Do not cut for a
         // small lag: all members behind a large transaction would get a snapshot instead of its chunks, and

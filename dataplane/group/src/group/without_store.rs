@@ -55,7 +55,7 @@ impl Group {
             }
             in_a_row = 0;
             if self.hand_over_to(move |node| able.contains(&node)).await {
-                tracing::warn!(group = %self.name, "the object store does not work from here: another node leads now");
+                tracing::warn!(group = %self.name, "this node cannot use the object store; handed leadership to another node");
             }
         }
     }

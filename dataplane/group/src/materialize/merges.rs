@@ -108,7 +108,7 @@ impl Merges {
                 }
             }
             Some(Err(panic)) => {
-                tracing::error!(error = %panic, "a merge of a base's tables ended by a panic");
+                tracing::error!(error = %panic, "a merge of a base's tables panicked");
                 // It is unknown which merge panicked. Clearing all is safe: a second merge of a base waits
                 // for the first.
                 self.line.in_progress.clear();
@@ -142,7 +142,7 @@ impl Merges {
                 }
                 if let Err(error) = merge(&group, &database, tables).await {
                     let error = error_chain::text(&error);
-                    tracing::warn!(database = %id, error, "merging a base's tables did not get to its end; it goes on after the next materialization");
+                    tracing::warn!(database = %id, error, "merging a base's tables failed; it resumes after the next materialization");
                 }
                 (next, false)
             });

@@ -42,10 +42,10 @@ pub use scheduler::{Options, Scheduler};
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The base.
-    #[error("the base failed")]
+    #[error("could not read or write the database's base")]
     Base(#[from] orion_storage::base::Error),
     /// The group.
-    #[error("the group did not go along")]
+    #[error("a group operation failed")]
     Group(#[from] crate::group::Error),
     /// A page that is to be written cannot be read.
     #[error("a page cannot be read")]

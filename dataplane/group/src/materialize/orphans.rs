@@ -55,7 +55,7 @@ pub async fn sweep(group: &Group, chains: &Chains) {
     for (id, ended) in purged {
         if let Err(error) = purge(group, chains, id).await {
             let error = error_chain::text(&*error);
-            tracing::warn!(database = %id, error, "objects of a purged database may be left; it will be tried again");
+            tracing::warn!(database = %id, error, "could not delete leftover objects of a purged database; will retry");
             group.written_late.lock().insert(id, ended);
         }
     }

@@ -256,7 +256,7 @@ impl Scheduler {
             let task = self.tasks.spawn(async move {
                 Ended::Tidying(tidy(&group, &database).await.unwrap_or_else(|error| {
                     let error = error_chain::text(&error);
-                    tracing::warn!(database = %id, error, "outdated pages stay in the object store for now");
+                    tracing::warn!(database = %id, error, "could not delete outdated pages from the object store");
                     Left::More
                 }))
             });
@@ -307,10 +307,10 @@ impl Scheduler {
         if let Some(error) = failure {
             match (is_news, self.outage.is_on()) {
                 (true, false) => {
-                    tracing::warn!(database = %id, error, "a database was not materialized; it will be tried again")
+                    tracing::warn!(database = %id, error, "a database was not materialized; will retry")
                 }
                 (true, true) => {
-                    tracing::warn!(database = %id, error, "no database can be materialized; one after the other is tried until one is")
+                    tracing::warn!(database = %id, error, "no database can be materialized; retrying one at a time until one succeeds")
                 }
                 (false, _) => {}
             }
@@ -415,7 +415,7 @@ impl Scheduler {
             }
             closing.push(async move {
                 if let Err(error) = base.writer.close().await {
-                    tracing::debug!(database = %id, error = error_chain::text(&error), "a base did not close in order");
+                    tracing::debug!(database = %id, error = error_chain::text(&error), "a base did not close cleanly");
                 }
             });
         }

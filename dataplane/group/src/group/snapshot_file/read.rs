@@ -82,7 +82,7 @@ impl ReadSnapshot for SnapshotFile {
         let mut databases = Vec::new();
         for _ in 0..head.databases {
             let message: DatabaseMessage = frames.next()?;
-            let database = restore(message).ok_or_else(|| corrupt(self, "a database that makes no sense"))?;
+            let database = restore(message).ok_or_else(|| corrupt(self, "an invalid database record"))?;
             databases.push(Arc::new(database));
         }
         let mut objects = Vec::new();
@@ -103,7 +103,7 @@ impl ReadSnapshot for SnapshotFile {
                 head.signing_key
                     .as_ref()
                     .try_into()
-                    .map_err(|_| corrupt(self, "a signing key of another length"))?,
+                    .map_err(|_| corrupt(self, "a signing key of the wrong length"))?,
             ),
         };
         let moves = head
@@ -127,7 +127,7 @@ impl ReadSnapshot for SnapshotFile {
         let loaded = self.load()?;
         if self.path != path {
             let _naming = NAMING.lock();
-            durable::install(&self.path, path).map_err(io(self, "rename the snapshot that arrived"))?;
+            durable::install(&self.path, path).map_err(io(self, "rename the received snapshot"))?;
         }
         Ok(loaded)
     }
@@ -213,7 +213,7 @@ impl Frames<'_> {
     fn end(self) -> Result<(), Error> {
         match self.left {
             0 => Ok(()),
-            _ => Err(corrupt(self.of, "more than its head announces")),
+            _ => Err(corrupt(self.of, "unexpected data after the last frame")),
         }
     }
 }
