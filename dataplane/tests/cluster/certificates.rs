@@ -140,7 +140,7 @@ async fn only_nodes_with_a_certificate_of_the_authority_are_heard() {
     cluster.nodes[2].kill();
     configure(&theirs, dir.path(), 2);
     cluster.nodes[2].start();
-    cluster.wait_for_problem(2, "no TLS with").await;
+    cluster.wait_for_problem(2, "TLS handshake with").await;
 }
 
 /// Writes to any node, one after the other, until `stop`: how many were done, and what was not.

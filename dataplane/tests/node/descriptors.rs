@@ -160,7 +160,7 @@ async fn requests_that_wait_leave_connections_to_other_databases() {
     };
     let (first, _, waiting) = select_all((0..13).map(|_| Box::pin(ask()))).await;
     let first = first.expect("a reply");
-    assert!(first.contains("as many requests under way as it may"), "{first}");
+    assert!(first.contains("too many requests in progress"), "{first}");
     node.run("other", "SELECT 1").await.expect("there is room");
     on_stream(baton, "COMMIT")
         .await

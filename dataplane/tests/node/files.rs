@@ -247,7 +247,7 @@ async fn what_cannot_be_copied_as_sql_is_said_and_arrives_page_for_page() {
         ),
         (
             "CREATE TABLE t (v); INSERT INTO t VALUES (1); PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = 'CREATE TABLE t (caf' || x'e9' || ')'",
-            "no UTF-8",
+            "text that is not UTF-8",
         ),
         (
             "CREATE VIRTUAL TABLE f USING fts4(v, content=''); INSERT INTO f (docid, v) VALUES (1, 'a word')",
@@ -442,7 +442,7 @@ async fn an_import_writes_into_no_later_database_of_its_name() {
         orion_db(&running, &["import", "shop", "--as-sql"], &file),
         makes_anew
     );
-    assert_refused(&ended, "was kept");
+    assert_refused(&ended, "nothing was imported");
     running
         .run("shop", "CREATE TABLE t (v)")
         .await
@@ -484,7 +484,7 @@ async fn interrupt_an_import(hangup: &str, signals: &[Signal], ended_by: &str) {
     let said = ended.expect("no panic").expect("it ends").stderr;
     let said = String::from_utf8_lossy(&said);
     assert!(
-        said.contains(&format!("was kept: interrupted by {ended_by}")),
+        said.contains(&format!("nothing was imported: interrupted by {ended_by}")),
         "{said}"
     );
     let left = client.all_databases(false).await.expect("the list");

@@ -221,7 +221,7 @@ async fn an_end_that_cannot_be_carried_out_says_why_and_can_be_called_off() {
         .expect("marked");
     let says = |object: &Value| {
         let why = object["status"]["message"].as_str().unwrap_or_default();
-        why.contains("the object store did not go along")
+        why.contains("the object store request failed")
     };
     server.until(DATABASES, "app", "it says why", says).await;
     let other = database("app", json!({"deletionPolicy": "Delete", "readPolicy": "Local"}));
@@ -439,7 +439,7 @@ async fn what_cannot_be_is_refused_with_a_sentence() {
         (with("/kind", json!("Pod")), "\"Pod\""),
         (
             with("/metadata", json!({"name": "app", "labels": {"a": 1}})),
-            "metadata.labels must be a map of texts",
+            "metadata.labels must be a map of strings",
         ),
         (database("app", json!({"size": 1})), "unknown field \"spec.size\""),
         (
@@ -524,7 +524,7 @@ async fn a_groups_object_says_what_it_is_and_stays_while_databases_refer_to_it()
     let object = server.until(GROUPS, "default", "members lack", lacks).await;
     let why = object["status"]["message"].as_str().unwrap_or_default();
     assert!(
-        why.contains("3 of role Voter are wished, 1 are there"),
+        why.contains("the spec has 3 of role Voter, but the group has 1"),
         "{object:#}"
     );
 
@@ -677,7 +677,7 @@ async fn the_command_line_does_what_kubectl_does() {
     assert_eq!(mixed.status.code(), Some(1), "one of them fails");
     let told = String::from_utf8_lossy(&mixed.stderr);
     assert!(
-        told.contains("bad.yaml: Pod \"x\"") && told.contains("there is no kind \"Pod\""),
+        told.contains("bad.yaml: Pod \"x\"") && told.contains("unknown kind \"Pod\""),
         "{told}"
     );
     assert!(

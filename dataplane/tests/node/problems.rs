@@ -91,7 +91,7 @@ async fn a_start_that_is_not_possible_says_why_by_its_number() {
     first.stop().await;
     let other = tempfile::tempdir().expect("a folder");
     let ended = end_of(other.path(), &objects_in(dir.path())).await;
-    assert_ended(&ended, exit::GROUP_ELSEWHERE, "was begun by node");
+    assert_ended(&ended, exit::GROUP_ELSEWHERE, "was founded by node");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -126,7 +126,7 @@ fn a_stop_is_cut_short_by_another_interrupt() {
         "POST /v2/pipeline HTTP/1.1\r\nhost: localhost\r\nexpect: 100-continue\r\ncontent-length: 9\r\n\r\n";
     client.get_mut().write_all(head.as_bytes()).expect("sent");
     line_with(&mut client, "100 Continue");
-    for answer in ["SIGINT: stopping", "orion: the stop was cut short"] {
+    for answer in ["SIGINT: stopping", "orion: the shutdown was interrupted"] {
         kill_process(Pid::from_child(&child), Signal::INT).expect("it is there");
         line_with(&mut logged, answer);
     }
@@ -147,7 +147,7 @@ async fn a_node_does_not_start_on_another_object_store() {
     node.run("appdb", "CREATE TABLE t (x)").await.expect("written");
     node.stop().await;
     let ended = end_of(dir.path(), "object_store:\n  url: memory:///\n").await;
-    assert_ended(&ended, exit::GROUP_ELSEWHERE, "not begun in this object store");
+    assert_ended(&ended, exit::GROUP_ELSEWHERE, "not founded in this object store");
     let other = tempfile::tempdir().expect("a folder");
     Running::start(config(other.path(), ""))
         .await
@@ -155,7 +155,7 @@ async fn a_node_does_not_start_on_another_object_store() {
         .stop()
         .await;
     let ended = end_of(dir.path(), &objects_in(other.path())).await;
-    assert_ended(&ended, exit::GROUP_ELSEWHERE, "not begun in this object store");
+    assert_ended(&ended, exit::GROUP_ELSEWHERE, "not founded in this object store");
     let node = Running::start(config(dir.path(), ""))
         .await
         .expect("starts on its own");

@@ -89,7 +89,7 @@ async fn tools_speak_https_to_whom_they_believe() {
     );
     let refused = orion(&running.client.root().replace("http://", "https://"), &[]).await;
     assert!(
-        String::from_utf8_lossy(&refused.stderr).contains("speaks no TLS"),
+        String::from_utf8_lossy(&refused.stderr).contains("does not use TLS"),
         "{refused:?}"
     );
     let missing = orion(&url, &["--ca-cert", "/no/such"]).await;

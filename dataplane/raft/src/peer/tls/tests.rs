@@ -83,7 +83,7 @@ fn a_certificate_that_is_over_can_be_renewed() {
     let tls = read(dir.path());
     assert_eq!(tls.ends_in(), Duration::ZERO);
     let said = tls.reload().expect_err("it is said").to_string();
-    assert!(said.contains("is over"), "{said}");
+    assert!(said.contains("has expired"), "{said}");
     write(dir.path(), "node", None, Some(&ours.certify("orion-peer", 3000)));
     assert!(tls.reload().expect("good"));
     assert!(tls.ends_in() > 900 * YEAR);
