@@ -23,6 +23,11 @@
 //!
 //! # Caveats
 //! LIMIT: between `Release` and `Attach` the database needs the object store, and waits out an outage of it.
+//!
+//! A move keeps the base because a clone takes dozens of sequential requests, and old epochs are never
+//! collected. The CLI and the operator only start a move, so no outside process can prolong the pause. Both
+//! groups archive their first entry before they continue, so a recovery needs to check only the owner chains
+//! of recorded moves.
 
 mod checks;
 mod drain;

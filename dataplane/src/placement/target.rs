@@ -1,4 +1,7 @@
 //! The steps of a move in the target group, which receives the database.
+//!
+//! The target logs `Claim` before it claims the epoch. Otherwise a deposed leader could win the epoch after
+//! its successor had withdrawn, and no group would serve the database.
 
 use super::driver::{Driver, StepError, wait_for_record};
 use super::{ClientTransport, Placement};

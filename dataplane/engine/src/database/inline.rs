@@ -4,6 +4,9 @@
 //! prepare, and a view can hide it behind a few bytes. All other clients of the event loop wait meanwhile. So
 //! each database is charged for its [`Stalls`]. After too many, its requests run only on SQL threads for a
 //! while, where its CPU quota applies (`throttle.rs`).
+//!
+//! A limit on the length of SQL text would not prevent stalls, because a view can hide the expensive part.
+//! Stalls are measured in CPU time, so that a pause of the host is not blamed on a database.
 
 use super::Progress;
 use super::backend::ConnectionBackend;

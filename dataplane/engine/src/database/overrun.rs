@@ -12,6 +12,9 @@
 //!
 //! The statement keeps its place in the lane, its heap, and the write lock if it holds it. So only its own
 //! database is affected.
+//!
+//! Ending such a statement would need a modified SQLite or a process for each database. It keeps its slot in
+//! the lane so that its database cannot create ever more stuck threads.
 
 use super::lane::{Blockage, Dismissal, Lane};
 use orion_api::DatabaseId;

@@ -2,6 +2,10 @@
 //!
 //! The queue sees a [`Request`] only as [`Erased`]. The client holds a [`Wait`]. Both share a [`Ticket`],
 //! which decides whether the request is kept or cancelled.
+//!
+//! A request whose client disconnects is interrupted and undone, unless it is already in a log entry, and its
+//! idempotency key stays unused. While it runs, the statement time limit applies and not the commit deadline,
+//! which would forbid a long `CREATE INDEX`.
 
 use super::answer::Answer;
 use super::interrupt::Running;

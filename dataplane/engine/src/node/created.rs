@@ -1,5 +1,8 @@
 //! Groups that are created at run time. The home group's log records them, and every member of the home
 //! group starts each one, also after a restart.
+//!
+//! Nodes join a group through their own configuration, because a node's id is created with its disk and
+//! cannot be named in advance. `groups create` and `add-member` only assign roles to nodes that have joined.
 
 use super::{Hosted, LifecycleError, Node, Options};
 use orion_api::admin::{CreateGroup, GroupPlacement, MOVE_FORMAT, MemberSettings, Role};

@@ -1,5 +1,8 @@
 //! The node's dedicated runtimes ([`Threads`]) for Raft, TLS handshakes and maintenance. They keep this work
 //! apart from client connections and SQLite.
+//!
+//! openraft handles heartbeats and entries on one task, so a separate runtime for heartbeats would not help.
+//! Slow work, such as purging and reading the log, is kept off that task instead.
 
 use orion_core::cores;
 use std::io;

@@ -9,6 +9,9 @@
 //! ```
 //! Integers are little-endian. Objects are copied unchanged, so each keeps its own `complete_until_ms`.
 //!
+//! Bundles keep the number of objects, and so the list requests of a recovery, small. The originals are
+//! deleted only after the bundle exists.
+//!
 //! INVARIANT: a bundle contains only objects that decode and that are contiguous up to `end`, because the
 //! originals are deleted afterwards. A listing can miss objects while another node merges, and the bundle
 //! must not claim to cover those. Tested by `nothing_damaged_and_no_gap_is_bundled`.

@@ -10,6 +10,10 @@
 //! a listing. Each upload has a new operation id, so two leaders that upload the same index never mix their
 //! parts.
 //!
+//! Archiving the whole state machine, and not a list of checkpoints, means that the catalog needs no second
+//! format and that recovery runs the members' own code. The next snapshot also closes any gap in the chain.
+//! The price is that the overlays are uploaded.
+//!
 //! CRASH: a snapshot without a head does not exist. Its parts are deleted when later snapshots expire.
 
 use super::Error;

@@ -1,5 +1,8 @@
 //! Stores the manifest objects of a group. [`Objects`] treats each as opaque JSON with a name and a version.
 //! The server interprets them (`server/manifests`).
+//!
+//! Objects live in the catalog, so snapshots, the archive and recovery include them, and a new leader needs
+//! no hand-over. A table in a special database would need a reserved name and its own access rules.
 
 use bytes::Bytes;
 use orion_core::entry::SetObject;

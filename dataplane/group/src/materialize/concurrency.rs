@@ -1,5 +1,8 @@
 //! [`ConcurrencyLimit`] adapts the number of concurrent materializations to the speed of the object store.
 //!
+//! Concurrency hides the latency of a remote store. It stays low for a local directory, because the Raft log
+//! would wait behind the directory's syncs.
+//!
 //! INVARIANT: the limit for small materializations grows only while they are fast, and shrinks when they are
 //! slow (additive increase, multiplicative decrease: Chiu and Jain, 1989). Otherwise an overloaded store
 //! would make all of them time out together, repeatedly. Tested by

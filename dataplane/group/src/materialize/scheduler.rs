@@ -3,6 +3,9 @@
 //! It is lazy, because each flush costs requests. A database is flushed when its overlay reaches a size or an
 //! age, or at once if its writes are waiting. When all overlays together approach the node's limit, the
 //! largest are flushed first. An unchanged database costs nothing.
+//!
+//! At the node's limit, the largest overlays are chosen rather than those of the waiting writers, which may
+//! be thousands of tiny ones.
 
 use super::Error;
 use super::concurrency::ConcurrencyLimit;

@@ -1,4 +1,7 @@
 //! Identifies the key that signed a token, and restricts the token's permissions accordingly.
+//!
+//! A database's own keys replace its group's keys, because otherwise no token could be revoked. Members learn
+//! of new keys at different times, so only the leader finally refuses a token that no known key has signed.
 
 use super::{AuthError, Grant, PublicKey};
 use orion_core::entry::TokenKeys;

@@ -8,6 +8,10 @@
 //!
 //! The highest bit of the sequence marks a stream without state, which any node may replace with a new
 //! stream. A release that does not know this bit forwards such a baton to its node, like any other.
+//!
+//! The signing secret is in the group's log, so batons and session tokens are valid on every member and
+//! survive the loss of a disk. A database keeps the secret of the group that created it, so they also survive
+//! a move.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -4,6 +4,10 @@
 //! statement, as it does before running it. All statements are classified, because this node cannot know
 //! which batch conditions held on the other node.
 //!
+//! Running the request again without write access would prove nothing, because a condition may choose a
+//! different step here. Generating an idempotency key for every forwarded request would cost a stored record
+//! for each.
+//!
 //! INVARIANT: a plan that is classified as read-only changed nothing, whatever the schema was on the other
 //! node and whichever steps ran. A statement that does not compile here counts as a write: for example, a
 //! DROP TABLE that was applied no longer compiles.

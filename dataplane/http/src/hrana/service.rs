@@ -8,6 +8,11 @@
 //!
 //! An error from this module ends the stream, as Hrana's specification requires for HTTP errors. A client
 //! that disconnects drops the future, which also ends the stream.
+//!
+//! A result reserves reply memory as its rows are produced, on an SQL thread that must not wait. If the pool
+//! is exhausted, the statement is undone: a read-only request waits for memory and runs again, and a write or
+//! a statement on a stream fails with `ORION_OVERLOADED`. Waiting after the commit instead would force a
+//! choice between unbounded memory and a false error.
 
 use super::dry_run::DryRun;
 use super::permits::{ConnectionPermit, ConnectionPermits, Full};

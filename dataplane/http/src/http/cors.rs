@@ -10,6 +10,8 @@
 //! Browsers set `Origin` and `Sec-Fetch-Site` themselves. A page cannot change them, and other clients have
 //! no reason to send them. A page that reads from its own host over plain HTTP sends neither header. Such a
 //! request is recognized by `Accept-Language` without any `Sec-Fetch-…` header.
+//!
+//! A list of allowed host names would also block ordinary clients that reach the server under another name.
 
 use super::status::HttpError;
 use axum::body::Body;

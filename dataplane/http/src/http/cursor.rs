@@ -2,6 +2,8 @@
 //!
 //! All results are complete before the first line is sent, because a client must not see data that is not yet
 //! durable. The limit on a unit's result size bounds the memory.
+//!
+//! Streaming the rows would also let a slow client hold a snapshot or the write lock.
 
 use super::body::Arrival;
 use super::cohort;

@@ -8,6 +8,10 @@
 //! The others wait for the next round, which begins at once if the loop is otherwise idle. Longer requests
 //! are charged to the database's CPU quota instead (`database/throttle.rs` in `orion-engine`).
 //!
+//! Charging short requests to the CPU quota would throttle every busy database and leave cores idle. A
+//! separate task wakes the waiters, because a lock that they handed to each other could stay with a
+//! connection that hyper does not poll.
+//!
 //! LIMIT: there is one [`Flow`] for each recently active database, and each connection queues at most one
 //! request. A forwarded request is not queued, because the forwarding node has queued it.
 

@@ -4,6 +4,10 @@
 //! forwarded to that node. If there is no leader, it waits, because an election takes well under a second.
 //! There is only one hop: the receiving node either handles the request or reports that it applied nothing.
 //!
+//! Requests are forwarded as HTTP, so that the leader applies the same routes, token checks and limits. A
+//! forwarded body keeps its memory reservation on this node and is sent in slices, so that the leader can
+//! account for it as it arrives.
+//!
 //! INVARIANT: a request is retried only if it was certainly not applied, or if it is idempotent (it has an
 //! idempotency key, or it only reads).
 //!

@@ -4,6 +4,9 @@
 //! move to other servers the request is forwarded to the target's client port. A redirect would not do,
 //! because clients drop `Authorization` when the host changes. The target checks the client's token.
 //!
+//! The source forwards requests only after it has seen the target's claim. Until then a cancellation can
+//! still win, and the target would respond "not found".
+//!
 //! INVARIANT: as in `forward`, a request is repeated only if it was not applied, or if it has an idempotency
 //! key.
 

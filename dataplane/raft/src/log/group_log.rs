@@ -1,4 +1,7 @@
 //! [`GroupLog`] implements openraft's log storage for one group, on top of the node's shared log.
+//!
+//! A leader with followers leaves its sync to the flusher thread, so that entries are replicated while its
+//! own disk writes them.
 
 use super::disk::Core;
 use super::flusher::{Append, Job, SubmissionQueue};

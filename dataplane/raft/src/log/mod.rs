@@ -22,12 +22,15 @@
 //! (`SubmissionQueue::append_here`). The flusher thread writes all queued jobs as one frame, makes it durable
 //! (by direct I/O or fdatasync) and completes the callbacks. Order is preserved, so an append never overtakes
 //! a vote. The preallocator thread keeps a blank segment ready, because overwriting preallocated blocks costs
-//! half as much as growing a file. DESIGN.md explains why the log does not use Fjall.
+//! half as much as growing a file.
 //!
 //! # Guarantees
 //! INVARIANT: a callback reports success only when its frame and all earlier frames are durable, that is,
 //! after fdatasync or an `O_DSYNC` write has returned. Tested by
 //! `a_failed_fsync_is_reported_and_nothing_is_accepted_after_it`.
+//!
+//! The log does not use Fjall, whose journal reader silently truncates the file at some damaged records. One
+//! flipped bit would then lose the acknowledged entries behind it.
 //!
 //! INVARIANT: an invalid frame followed by a valid one is corruption, and the log refuses to open. A crash
 //! can tear only the last frame, because each frame is synced before the next is written. When idle, the

@@ -2,6 +2,10 @@
 //!
 //! [`Caller`] gives the handshakes a short timeout and name resolution a long one. A peer that is down is
 //! thus detected quickly, while a slow name server does not make peers unreachable.
+//!
+//! The probe timeout is a setting (`cluster.peer_timeout_ms`) because no value suits every network. A short
+//! one quickly frees requests that were forwarded to an unreachable leader, but fails on links where one lost
+//! packet takes as long.
 
 use super::Tls;
 use super::tls::server_name;

@@ -4,6 +4,8 @@
 //! share a host or storage system stall together, and would then agree on a needless election. Cassandra's
 //! failure detector discounts local pauses for the same reason.
 //!
+//! Longer election timeouts would also prevent this, but would slow every failover.
+//!
 //! INVARIANT: after a stall, a node waits for heartbeats before it grants a pre-vote or requests one. A
 //! leader that has received no responses would grant that request. Tested by
 //! `followers_that_stall_together_keep_their_leader`.

@@ -9,6 +9,8 @@
 //! duration of that write. If an election needs a slow disk, every majority includes one, and that member
 //! holds back the next election. A majority of fast members does not have to wait.
 //!
+//! Doubling the election timeout instead would need several failed elections to reach a sufficient value.
+//!
 //! INVARIANT: this only withholds pre-votes, as a lost message would, so it cannot affect safety. Tested by
 //! `voters_with_slow_disks_elect_a_leader` and `a_slow_disk_that_is_not_needed_delays_no_election`.
 

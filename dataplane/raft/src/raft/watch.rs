@@ -1,8 +1,9 @@
 //! A cheap watch channel for openraft, which updates about fifteen watched values per entry, usually with no
 //! waiter.
 //!
-//! tokio's channel takes eight locks for each update, even without waiters. [`Sender`] notifies only if a
-//! receiver is waiting, and wakes receivers in a fixed order, so that simulations are deterministic.
+//! tokio's channel wakes its receivers in a random order, so the simulation could not repeat a run from its
+//! seed (`the_same_seed_is_the_same_run`). It also takes eight locks for each update. [`Sender`] notifies only
+//! if a receiver is waiting, and wakes receivers in a fixed order.
 //!
 //! INVARIANT: no update is missed. A sender increments the version before it checks for waiters, and a
 //! receiver registers as a waiter before it reads the version. Tested by `who_waits_hears_of_the_last_value`.

@@ -1,4 +1,8 @@
 //! A [`Connection`] runs statements on one database, one at a time, under the authorizer and within limits.
+//!
+//! Foreign keys are on and double-quoted strings are accepted, as in libsql-server. Its clients send each
+//! statement on a new stream or inside a transaction, where the pragma has no effect, and existing schemas
+//! use double-quoted strings.
 
 use super::arguments::{self, Args};
 use super::budget::{Budget, Watch};

@@ -2,6 +2,10 @@
 //!
 //! rusqlite caches prepared statements by their text. SQLite calls the authorizer only while it prepares, so
 //! each statement's [`Facts`] are cached beside it.
+//!
+//! A write to a virtual table never runs inline. Inline execution lowers SQLite's limit on the length of
+//! values, and FTS4 and FTS5 ignore a refusal of their own writes, which would leave the index incomplete.
+//! The authorizer, or `EXPLAIN` if the module's statements are already prepared, identifies such writes.
 
 use super::connection::{BEGIN_READ_ONLY, Connection, is_begin_read_only};
 use super::facts::{Facts, Instead};

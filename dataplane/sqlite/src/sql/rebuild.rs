@@ -11,6 +11,10 @@
 //! 3. A transaction is rolled back if it renames a table and one of its DROPs changes rows of other tables.
 //!    Tested by `a_rebuild_that_has_cost_rows_is_rolled_back`.
 //!
+//! Rule 2 exists because Knex sends the pragma inside a transaction, and refusing the DROP would fail all
+//! such migrations. Rule 3 applies to any RENAME, because following the keys would miss a child that is also
+//! rebuilt and a parent that is renamed first.
+//!
 //! INVARIANT: foreign keys stay on for all other statements. SQLite only counts violations of deferred keys,
 //! and writes that it did not see would make the count wrong. Tested by `foreign_keys_hold_for_all_else`.
 //! LIMIT: a DROP under rule 1 or 2 is missing from that count too. A transaction that also violates a

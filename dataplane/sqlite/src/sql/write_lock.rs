@@ -2,6 +2,10 @@
 //!
 //! A write without the lock fails, and runs again once the connection holds it. The client sent the statement
 //! once, so it must not see any effect of the first attempt.
+//!
+//! The lock is therefore requested before the statement starts, if the authorizer has shown that it writes. A
+//! refusal by the VFS alone is safe, but SQLite treats it as a failed statement and resets state that the
+//! client can see.
 
 use super::connection::Connection;
 use super::facts::Facts;

@@ -15,6 +15,10 @@
 //!
 //! Memory that one connection frees while another runs on the thread would be miscounted. That cannot happen,
 //! because connections share no memory: the shared cache is off, and each has its own page cache.
+//!
+//! Lower depth limits would refuse real queries and would still multiply. Allocations fail only some time
+//! after the deadline, so that most statements are interrupted first, which lets a reader keep its
+//! transaction.
 
 #![allow(unsafe_code, reason = "an allocator for SQLite is made of C functions")]
 

@@ -6,6 +6,9 @@
 //! times that a page is rewritten grows only with the logarithm of the database's size.
 //!
 //! SlateDB retries a failed merge forever and only logs the failure. The scheduler detects that too.
+//!
+//! Damage is reported and not repaired. All members share this one copy, and the archive is not certain to
+//! hold an old page.
 
 use super::bases::{Bases, bounded};
 use super::blocks::Blocks;

@@ -1,4 +1,8 @@
 //! The [`PageCache`] holds page images of all databases of the node, up to a limit in bytes.
+//!
+//! The key holds the version that wrote the page, not the checkpoint's version, which would empty the cache
+//! of a busy database at every materialization. The member that proposes a change drops the page's previous
+//! image, because versions that no reader asks for would fill the cache.
 
 use super::disk_cache::DiskCache;
 use orion_api::{DatabaseId, Epoch, Version};

@@ -5,6 +5,10 @@
 //! time over the oldest one. The index is only in memory, so the cache is empty after each start and cannot
 //! serve a page of another history. It uses the page cache's keys, whose content never changes.
 //!
+//! The cache holds pages and not parts of SlateDB's tables, because pages outlast compactions and can be read
+//! without opening a checkpoint, even during an outage. A page is written only when memory evicts it, so
+//! short-lived versions rarely reach the disk.
+//!
 //! INVARIANT: every page that is read back is verified against a checksum that stayed in memory. A failing
 //! disk only costs requests. Tested by `a_page_that_was_damaged_on_the_disk_is_not_served` and
 //! `what_the_disk_does_not_take_is_let_go`.

@@ -2,6 +2,8 @@
 //! While the store hangs, a few cold databases could otherwise take all threads from databases that are in
 //! memory.
 //!
+//! More threads would only raise the number of cold databases needed to block them all.
+//!
 //! INVARIANT: while the store sends nothing, at most [`LONG_MAX`] threads wait longer than [`SHORT`]. Once
 //! that many do, further reads fail almost at once. A store that is merely busy causes no such failure.
 //! Tested by `a_store_that_hangs_holds_few_threads` and `a_store_that_is_busy_is_waited_for`.

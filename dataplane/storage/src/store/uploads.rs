@@ -4,6 +4,9 @@
 //! all restart, so one burst of writes could leave a database permanently unwritable. [`Uploads`] therefore
 //! has a byte semaphore for each [`Lane`], and an upload waits for its permit.
 //!
+//! Longer timeouts are no alternative: they would also delay the detection of a store that has stopped
+//! responding.
+//!
 //! INVARIANT: the timeout of an attempt starts when it gets its permit, and no lane waits for another. Tested
 //! by `large_uploads_take_turns`.
 //!

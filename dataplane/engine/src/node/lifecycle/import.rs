@@ -6,6 +6,9 @@
 //! 3. It writes the pages and makes a checkpoint.
 //! 4. It claims the name and logs `Import`, which adds the database and removes the marker.
 //!
+//! SQLite checks the file's structure before any page is written, because a damaged page must never enter a
+//! base.
+//!
 //! CRASH: between 1 and 4. The next leader finds a marker without a running import, frees the name and
 //! deletes the base. Tested by `an_import_that_a_crash_ends_leaves_nothing`.
 

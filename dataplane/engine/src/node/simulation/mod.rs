@@ -10,6 +10,9 @@
 //! connections, materialization and the archive. Each has its own tests. Raft's timers run at the same rate
 //! on all nodes, and only the lease clocks drift. Local snapshots are instant and never fail.
 //!
+//! The simulation replaces the transport and not TCP, as turmoil would, because the layers in between (hyper
+//! and h2) are not Orion's code.
+//!
 //! LIMIT: `tests.rs` shows for four safety rules that a violation is detected. Rules whose violation needs a
 //! rarer order of events are covered by the lease and read models (`lease_model.rs`, `read_model.rs`).
 //!

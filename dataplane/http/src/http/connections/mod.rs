@@ -25,6 +25,8 @@
 //! reconnect silently after an idle connection closes, whereas a rejection is an error for their user. A new
 //! connection gets `ORION_OVERLOADED` only if all others are busy.
 //!
+//! The server has its own accept loop because `axum::serve` neither counts connections nor times them out.
+//!
 //! INVARIANT: only a connection's own task closes it, after checking that it is still in the phase that timed
 //! out. So a request that arrives at that moment is served. Tested by
 //! `a_request_in_the_last_moment_is_answered`.
