@@ -15,6 +15,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use tokio::sync::{Notify, watch};
 
+/// LIMIT: the entries in a group's page version indexes, about 30 bytes each. Without a limit, every page
+/// ever written would cost memory. Tested by `notes_of_materialized_pages_are_bounded_over_all_databases`.
+const VERSION_INDEX_MAX: u64 = 500_000;
+
 /// All databases of the group, tombstones included.
 #[derive(Debug, Default)]
 pub struct Catalog {
@@ -40,6 +44,8 @@ pub struct Catalog {
     pub snapshot_lacks_space: AtomicBool,
     /// The total length of the page version indexes of all databases.
     version_index_len: AtomicU64,
+    /// Replaces [`VERSION_INDEX_MAX`], if it is set.
+    pub version_index_max: std::sync::OnceLock<u64>,
     pub(super) applied_index: AtomicU64,
     pub(super) applied_bytes: AtomicU64,
     pub(super) format_level: AtomicU32,
@@ -68,6 +74,10 @@ impl Catalog {
             overlay_bytes_max,
             ..Catalog::default()
         }
+    }
+
+    pub(super) fn version_index_max(&self) -> u64 {
+        self.version_index_max.get().copied().unwrap_or(VERSION_INDEX_MAX)
     }
 
     /// The secret that signs batons and session tokens. It is pending until the group has one.

@@ -31,11 +31,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::task::JoinHandle;
 
-/// LIMIT: the entries in a group's page version indexes, about 30 bytes each. Without a limit, every page
-/// ever written would cost memory. Tests use a small value. Tested by
-/// `notes_of_materialized_pages_are_bounded_over_all_databases`.
-const GROUP_VERSION_INDEX_MAX: u64 = if cfg!(test) { 200 } else { 500_000 };
-
 /// Copying and checksumming this many bytes of pages takes a millisecond or two.
 const LARGE_BYTES: u64 = 4 << 20;
 
@@ -417,10 +412,9 @@ impl Machine {
             self.pages.discard(before);
         };
         block_in_place_if(is_large, publish);
-        if self.catalog.version_index_len() > GROUP_VERSION_INDEX_MAX {
-            block_in_place_if(true, || {
-                self.catalog.trim_version_index(GROUP_VERSION_INDEX_MAX / 4 * 3)
-            });
+        let most = self.catalog.version_index_max();
+        if self.catalog.version_index_len() > most {
+            block_in_place_if(true, || self.catalog.trim_version_index(most / 4 * 3));
         }
         Ok(())
     }

@@ -559,6 +559,12 @@ async fn a_materialization_that_takes_long_holds_up_no_other() {
 async fn notes_of_materialized_pages_are_bounded_over_all_databases() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
+    node.home
+        .group
+        .catalog
+        .version_index_max
+        .set(200)
+        .expect("not set yet");
     let names: Vec<String> = (0..12).map(|number| format!("app{number}")).collect();
     for name in &names {
         with_table(&node, name).await;
