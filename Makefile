@@ -62,10 +62,11 @@ lint: tools
 deny: ## Licenses, sources and crates of the dependencies, as deny.toml wants them
 	deny=$$(tests/program cargo-deny) && "$$deny" check licenses bans sources
 
-generate: ## The definitions of the kinds from crds/src, and config/rbac and config/manager from charts/orion
+generate: ## The CRDs, config/rbac, config/manager, openapi.json and docs/reference, from the source and the chart
 	$(CARGO) build --workspace --features orion/failpoints --bin orion-crds
 	$${CARGO_TARGET_DIR:-target}/debug/orion-crds config/crd charts/orion/crds
 	config/generate
+	ORION_UPDATE_GOLDEN=1 $(CARGO_TEST) -- reference_is_current the_checked_in_document
 
 manifests: ## The chart, and that kustomize installs what it does
 	config/generate --check

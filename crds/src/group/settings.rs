@@ -340,7 +340,8 @@ pub struct GroupLimits {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 100))]
     pub cpu_percent: Option<u32>,
-    /// The rate at which a node writes snapshots and preallocates its log. Defaults to 128Mi; 0 means no limit.
+    /// The rate at which a node writes snapshots and preallocates its log. Defaults to 128Mi; 0 means no
+    /// limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub background_io_bytes_per_second: Option<Quantity>,
     /// A node is restarted when stuck statements hold more threads than this. Defaults to 8; 0 means never.

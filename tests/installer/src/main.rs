@@ -1,6 +1,8 @@
-//! `orion-installer <folder> <package>…` installs packages of conda-forge, with what they need, into a new folder.
+//! `orion-installer <folder> <package>…` installs packages of conda-forge, with what they need, into a new
+//! folder.
 //!
-//! rattler is conda's own client library. Its command line would do the same, but does not build without CMake.
+//! rattler is conda's own client library. Its command line would do the same, but does not build without
+//! CMake.
 
 use anyhow::Context;
 use rattler::install::Installer;

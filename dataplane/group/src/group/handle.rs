@@ -631,7 +631,8 @@ fn raft_config(name: &GroupName) -> openraft::Config {
         snapshot_policy: SnapshotPolicy::Never,
         // `Group::purge` decides.
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A restarted leader would campaign at once, without a pre-vote and before `campaign_later` allows it.
+        // A restarted leader would campaign at once, without a pre-vote and before `campaign_later` allows
+        // it.
         enable_leader_restore: Some(false),
         // A member that was restored from a backup has lost entries that it acknowledged. Without this, only
         // the next leader would resend them. Tested by `a_member_that_was_restored_from_a_backup_catches_up`.

@@ -2,7 +2,8 @@
 //! waiter.
 //!
 //! tokio's channel wakes its receivers in a random order, so the simulation could not repeat a run from its
-//! seed (`the_same_seed_is_the_same_run`). It also takes eight locks for each update. [`Sender`] notifies only
+//! seed (`the_same_seed_is_the_same_run`). It also takes eight locks for each update. [`Sender`] notifies
+//! only
 //! if a receiver is waiting, and wakes receivers in a fixed order.
 //!
 //! INVARIANT: no update is missed. A sender increments the version before it checks for waiters, and a

@@ -1,7 +1,8 @@
 //! `orion db import` and `orion db export`: databases from files, and to them.
 //!
 //! An SQLite file is uploaded page for page (`pages`). A CSV file or an SQL script is first loaded into a
-//! temporary SQLite file (`convert`). Where the server cannot take pages, the rows are sent as SQL (`replay`).
+//! temporary SQLite file (`convert`). Where the server cannot take pages, the rows are sent as SQL
+//! (`replay`).
 
 mod convert;
 mod export;

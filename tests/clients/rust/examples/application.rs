@@ -1,5 +1,7 @@
-//! An application as people write it: the crate `libsql`, and the two variables that a Database's Secret gives. The tests on a
-//! Kubernetes cluster run it in a pod (e2e/scenarios). It prints what it read and ends with an error where anything is not
+//! An application as people write it: the crate `libsql`, and the two variables that a Database's Secret
+//! gives. The tests on a
+//! Kubernetes cluster run it in a pod (e2e/scenarios). It prints what it read and ends with an error where
+//! anything is not
 //! as it wrote it. With the argument `keep-writing` it writes until the table `stop` has a row.
 
 use anyhow::{Context, Result, ensure};

@@ -1,0 +1,207 @@
+//! The reference page of the HTTP API.
+//!
+//! Admin routes come from the OpenAPI document and error codes from their definitions. The other routes and
+//! the
+//! headers are described here, and the test fails if the source has one that is missing.
+
+use orion::http::HttpError;
+use orion_api::Code;
+use orion_testkit::reference::{at_root, check, read, table};
+use serde_json::Value;
+
+const ROUTES: [[&str; 3]; 13] = [
+    ["POST", "/v2/pipeline", "Runs a Hrana 2 pipeline, in JSON."],
+    ["POST", "/v3/pipeline", "Runs a Hrana 3 pipeline, in JSON."],
+    [
+        "POST",
+        "/v3/cursor",
+        "Runs a Hrana 3 batch, and returns one JSON line for each row.",
+    ],
+    [
+        "POST",
+        "/",
+        "Runs a batch of the legacy form `{\"statements\": [...]}` as one transaction.",
+    ],
+    [
+        "GET",
+        "/dump",
+        "Returns the database as SQL text. Each `table` parameter is a LIKE pattern.",
+    ],
+    [
+        "GET",
+        "/v1",
+        "Returns 200. Clients use it to detect the protocol version.",
+    ],
+    [
+        "GET",
+        "/v2",
+        "Returns 200. Clients use it to detect the protocol version.",
+    ],
+    [
+        "GET",
+        "/v3",
+        "Returns 200. Clients use it to detect the protocol version.",
+    ],
+    [
+        "GET",
+        "/v3-protobuf",
+        "Returns 404, so that clients fall back to JSON.",
+    ],
+    ["GET", "/health", "Returns 200 while the process runs."],
+    [
+        "GET",
+        "/livez",
+        "Returns 200, or 503 if stuck statements hold too many threads.",
+    ],
+    [
+        "GET",
+        "/readyz",
+        "Returns 200 if the node can serve, or 503 with the reason.",
+    ],
+    ["GET", "/version", "Returns the release and the node id."],
+];
+
+const HEADERS: [[&str; 2]; 11] = [
+    [
+        "authorization",
+        "`Bearer <token>`, if the server requires [tokens](../tokens.md).",
+    ],
+    [
+        "x-namespace",
+        "The name of the database. It takes precedence over the path.",
+    ],
+    [
+        "x-namespace-bin",
+        "The name in base64. It takes precedence over `x-namespace`.",
+    ],
+    [
+        "x-orion-read-policy",
+        "`strong`, `revocation_safe`, `session`, `bounded_staleness` or `local`. See [consistency](../consistency.md).",
+    ],
+    [
+        "x-orion-session-token",
+        "A token from an earlier reply. The read sees at least that state.",
+    ],
+    [
+        "x-orion-min-applied-index",
+        "The read waits until the node has applied this version of the database.",
+    ],
+    [
+        "x-orion-max-staleness-ms",
+        "The bound of the policy `bounded_staleness`.",
+    ],
+    [
+        "x-orion-read-timeout-ms",
+        "How long a read waits for recent enough data. The default is 1,000 and the maximum 60,000.",
+    ],
+    [
+        "x-orion-idempotency-key",
+        "Makes a pipeline safe to [retry](../transactions.md): it is applied once.",
+    ],
+    [
+        "x-orion-hops",
+        "Set by nodes. It counts the groups that have forwarded the request after a move.",
+    ],
+    ["x-orion-code", "In an error reply: the error code."],
+];
+
+/// The string literals that directly follow `prefix` in the source of the routes.
+fn literals_after(prefix: &str) -> Vec<String> {
+    let files = std::fs::read_dir(at_root("dataplane/http/src/http")).expect("the source");
+    let sources = files.filter_map(|file| std::fs::read_to_string(file.ok()?.path()).ok());
+    let sources = sources.map(|source| {
+        source
+            .split("#[cfg(test)]\nmod tests {")
+            .take(1)
+            .collect::<String>()
+    });
+    let source: String = sources.collect();
+    let literals = source
+        .split(prefix)
+        .skip(1)
+        .filter_map(|rest| rest.split('"').next());
+    let literals = Vec::from_iter(literals.map(str::to_owned));
+    assert!(!literals.is_empty(), "nothing follows {prefix}");
+    literals
+}
+
+fn routes() -> String {
+    for route in literals_after(".route(\"") {
+        let path = route.trim_start_matches("/{database}").trim_start_matches('/');
+        assert!(
+            ROUTES.iter().any(|known| known[1][1..] == *path),
+            "{route} is not described"
+        );
+    }
+    let rows = ROUTES.map(|[method, path, meaning]| [format!("`{method} {path}`"), meaning.to_owned()]);
+    table(["route", "meaning"], rows)
+}
+
+fn headers() -> String {
+    for name in literals_after("HeaderName::from_static(\"x-") {
+        assert!(
+            HEADERS.iter().any(|known| known[0] == format!("x-{name}")),
+            "x-{name} is not described"
+        );
+    }
+    table(
+        ["header", "meaning"],
+        HEADERS.map(|[name, meaning]| [format!("`{name}`"), meaning.to_owned()]),
+    )
+}
+
+fn admin_routes() -> String {
+    let document = serde_json::to_value(orion::http::admin::document()).expect("JSON");
+    let members = |value: &Value| value.as_object().cloned().expect("an object");
+    let mut rows = Vec::new();
+    for (path, operations) in members(&document["paths"]) {
+        for (method, operation) in members(&operations) {
+            let texts = ["summary", "description"].map(|key| operation[key].as_str().unwrap_or_default());
+            rows.push([format!("`{} {path}`", method.to_uppercase()), texts.join(" ")]);
+        }
+    }
+    table(["route", "meaning"], rows)
+}
+
+/// The meaning of a code is its doc comment.
+fn error_codes() -> String {
+    let source = read("dataplane/api/src/error.rs");
+    let row = |code: &Code| {
+        let (before, _) = source
+            .split_once(&format!(" = \"{}\",", code.as_str()))
+            .expect("its definition");
+        let comment = before
+            .lines()
+            .rev()
+            .skip(1)
+            .map_while(|line| line.trim().strip_prefix("///"));
+        let meaning = comment.fold(String::new(), |later, line| format!("{line}{later}"));
+        let status = HttpError::new(*code, "").status();
+        [
+            format!("`{}`", code.as_str()),
+            status.as_u16().to_string(),
+            meaning,
+        ]
+    };
+    table(["code", "status", "meaning"], Code::OWN.iter().map(row))
+}
+
+#[test]
+fn the_http_reference_is_current() {
+    let text = format!(
+        "# HTTP API\n\n## Routes\n\n\
+         Each of these paths may follow the name of a database, as in `/appdb/v2/pipeline`.\n\
+         `GET /metrics` returns the node's [metrics](metrics.md).\n\n{}\n\
+         ## Headers\n\n{}\n\
+         ## Admin routes\n\n\
+         [openapi.json](../../dataplane/api/openapi.json) has the parameters, bodies and replies.\n\n{}\n\
+         ## Error codes\n\n\
+         The status applies when the whole request fails. The error of one statement is part of a reply with\n\
+         status 200. SQLite's own errors keep their names, such as `SQLITE_CONSTRAINT_UNIQUE`.\n\n{}",
+        routes(),
+        headers(),
+        admin_routes(),
+        error_codes(),
+    );
+    check("http-api.md", &text);
+}

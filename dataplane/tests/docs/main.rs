@@ -1,0 +1,11 @@
+//! The documentation agrees with the product: the reference pages are current, and the README's commands
+//! work.
+
+mod http_api;
+mod kinds;
+mod pages;
+mod readme;
+mod server;
+
+/// The program under test.
+const ORION: &str = env!("CARGO_BIN_EXE_orion");
