@@ -53,7 +53,7 @@ pub(super) fn connections(wish: Option<usize>, descriptors: u64) -> Result<usize
         Some(wish) if wish > capacity => Err(Error::Descriptors {
             wish,
             descriptors,
-            capacity,
+            room: capacity,
         }),
         Some(wish) => Ok(wish),
         None => Ok(capacity.min(Limits::default().most)),

@@ -61,7 +61,7 @@ pub enum Error {
     },
     /// `limits.connections_max` exceeds what the file descriptor limit allows.
     #[error(
-        "limits.connections_max is {wish}, but {descriptors} file descriptors allow only {capacity} \
+        "limits.connections_max is {wish}, but {descriptors} file descriptors allow only {room} \
          connections; raise the hard limit (ulimit -Hn) or lower the setting"
     )]
     Descriptors {
@@ -70,7 +70,7 @@ pub enum Error {
         /// The file descriptor limit of the process.
         descriptors: u64,
         /// The number of connections that this limit allows.
-        capacity: usize,
+        room: usize,
     },
     /// The threads that serve connections cannot be started.
     #[error("cannot start the threads that serve connections")]

@@ -2,6 +2,8 @@
 
 #![allow(deprecated)]
 
+mod paths;
+
 use orion::{database, hrana, log, memory_pool, owner, room, sql, store, vfs};
 use orion_api::admin;
 use std::time::Duration;
