@@ -20,7 +20,7 @@ async fn members_and_leader_are_changed_from_the_command_line() {
     };
 
     let table = groups(&["members", "default"]).await;
-    assert!(table.contains("ANSWERS") && !table.contains('?'), "{table}");
+    assert!(table.contains("REACHABLE") && !table.contains('?'), "{table}");
     let table = groups(&["runtime"]).await;
     assert!(table.contains("default  leader"), "{table}");
     let table = cluster.nodes[old].db(&["placement", "default"]).await;

@@ -78,7 +78,7 @@ pub(super) fn runtime(all: &[Group]) -> Rows {
         "APPLIED",
         "COMMITTED",
         "LAST",
-        "TROUBLES",
+        "PROBLEMS",
     ]);
     for group in all {
         let troubles = Vec::from_iter(group.troubles.iter().map(|trouble| trouble.message.as_str()));
@@ -114,7 +114,14 @@ pub(super) fn placement(placement: &Placement) -> Rows {
 /// A line for each member.
 pub(super) fn members(group: &Group) -> Rows {
     let mut rows = Rows::new(&[
-        "NODE", "ROLE", "VOTES", "LEADS", "ANSWERS", "LACKS", "FORMAT", "ADDRESS",
+        "NODE",
+        "ROLE",
+        "VOTES",
+        "LEADS",
+        "REACHABLE",
+        "LAG",
+        "FORMAT",
+        "ADDRESS",
     ]);
     let yes = |flag: bool| if flag { "yes" } else { "-" }.to_owned();
     for member in &group.members {

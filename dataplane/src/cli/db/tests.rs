@@ -91,7 +91,7 @@ fn the_runtime_of_a_group_says_its_troubles() {
     rows.print(&mut out).expect("memory");
     assert_eq!(
         String::from_utf8_lossy(&out),
-        "GROUP  STATE     PURGED  SNAPSHOT  APPLIED  COMMITTED  LAST  TROUBLES\n\
+        "GROUP  STATE     PURGED  SNAPSHOT  APPLIED  COMMITTED  LAST  PROBLEMS\n\
          eu     follower  3       4         5        6          7     no room; refused\n"
     );
 }
