@@ -1,8 +1,8 @@
 //! One rate limit for the process's background writes to local disks.
 //!
-//! Local snapshots, blank log segments and the objects of a `file://` store share a disk with the Raft log.
-//! Written at full speed, they fill the disk's queue and every commit waits behind them. Their writers call
-//! [`throttle`] after each chunk. RocksDB limits flushes and compactions in the same way.
+//! Local snapshots, blank log segments, the disk cache and the objects of a `file://` store share a disk with
+//! the Raft log. Written at full speed, they fill the disk's queue and every commit waits behind them. Their
+//! writers call [`throttle`] after each chunk. RocksDB limits flushes and compactions in the same way.
 //!
 //! The limit is lifted while an [`Urgent`] exists, because a client then waits for the background work.
 
@@ -70,6 +70,12 @@ pub fn waited_micros() -> u64 {
 /// Lifts the limit until it is dropped. It is held while a client or a new member waits for background work.
 #[derive(Debug)]
 pub struct Urgent(());
+
+impl Default for Urgent {
+    fn default() -> Urgent {
+        Urgent::new()
+    }
+}
 
 impl Urgent {
     /// Lifts the limit until the returned guard is dropped.

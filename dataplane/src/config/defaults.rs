@@ -38,11 +38,11 @@ pub(super) fn limits() -> Limits {
     // The other three quarters are for overlays, caches, request bodies and replies.
     let a_quarter = memory::available().map_or(u64::MAX, |bytes| bytes / 4);
     Limits {
-        // Four busy databases fill the node. With four or more cores a single query is never throttled.
-        cpu_percent: 25,
+        // Two busy databases can fill the node, and with two or more cores a single query is never throttled.
+        cpu_percent: 50,
         // About the throughput of a basic cloud volume.
         background_io_bytes_per_second: 128 << 20,
-        // One database can hold this many with reads alone.
+        // The reads of one database can hold this many, and one tenant's mistake should not restart the node.
         stuck_threads: 8,
         size_bytes: options.database_bytes,
         transaction_bytes: options.sql.transaction_bytes,

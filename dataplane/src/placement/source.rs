@@ -3,6 +3,7 @@
 use super::driver::{Driver, StepError};
 use bytes::Bytes;
 use orion_api::Version;
+use orion_core::background_io::Urgent;
 use orion_core::entry::{self, MoveStep, Offer, TokenKeys};
 use orion_group::group::Database;
 use orion_group::group::moves::{DATABASE_OBJECTS, MoveRecord};
@@ -146,6 +147,8 @@ impl Driver {
 
     /// Waits until the base has every commit so far. False if the base is damaged.
     async fn flush(&self, database: &Database) -> bool {
+        // The database's writes may be paused until this ends.
+        let _urgent = Urgent::new();
         let wanted = database.published.load().version;
         let is_stored = || {
             database

@@ -9,6 +9,7 @@ use super::{Cluster, Error, Options, created, duplicate_id, first_entries, incar
 use futures::FutureExt;
 use orion_api::admin::{CreateGroup, GroupPlacement, Role};
 use orion_api::{DatabaseId, DatabaseName, GroupName, NodeId};
+use orion_core::background_io::Urgent;
 use orion_core::clock::Clock;
 use orion_group::archive::{self, Archiver};
 use orion_group::group::{self, ChangeLock, Group, Groups};
@@ -320,6 +321,7 @@ impl Hosted {
         if !self.group.has_disk_space() {
             return;
         }
+        let _urgent = Urgent::new();
         match tokio::time::timeout(LAST_SNAPSHOT, self.group.snapshot()).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {

@@ -84,6 +84,12 @@ impl std::fmt::Debug for Tasks {
     }
 }
 
+impl Default for Tasks {
+    fn default() -> Tasks {
+        Tasks::new()
+    }
+}
+
 impl Tasks {
     /// Creates an empty set of tasks on the current runtime.
     pub fn new() -> Tasks {

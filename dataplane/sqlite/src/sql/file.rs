@@ -74,7 +74,8 @@ fn write(file: Connection, out: &mut impl Write) -> Result<(), DumpError> {
 struct File(Connection);
 
 impl File {
-    /// INVARIANT: nothing of a file is left out silently. Tested by `what_cannot_be_copied_is_said`.
+    /// INVARIANT: nothing of a file is left out silently. Tested by
+    /// `what_cannot_be_copied_as_sql_is_said_and_arrives_page_for_page`.
     fn check(&mut self) -> Result<(), Error> {
         // Each index, with the number of its columns that its content table lacks, or NULL if it has no such
         // table.

@@ -40,6 +40,12 @@ pub(crate) struct MemoryBackend {
     writer: bool,
 }
 
+impl Default for Memory {
+    fn default() -> Memory {
+        Memory::new()
+    }
+}
+
 impl Memory {
     /// An empty database.
     pub fn new() -> Memory {

@@ -18,6 +18,7 @@ use crate::node::{Hosted, Node};
 use bytes::Bytes;
 use orion_api::admin::IMPORT_FORMAT;
 use orion_api::{DatabaseId, DatabaseName};
+use orion_core::background_io::Urgent;
 use orion_core::entry::{self, Limits};
 use orion_core::page::{Extent, PageNo, PageSize};
 use orion_core::{durable, error_chain};
@@ -106,6 +107,8 @@ impl Node {
         self.check_import(hosted, &import.name).await?;
         hosted.running_imports.lock().insert(import.id);
         let _running = Running(hosted, import.id);
+        // The client waits for these writes.
+        let _urgent = Urgent::new();
         let marker = hosted.mark_import(import).await?;
         let Err(error) = self.store_and_create(hosted, import, &marker, progress).await else {
             return Ok(());

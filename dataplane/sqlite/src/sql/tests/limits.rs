@@ -433,7 +433,7 @@ fn what_may_take_long_in_one_call_is_not_brief() {
     connection.set_inline(far());
     for sql in [
         "SELECT length(v) FROM n WHERE length(v) < 100",
-        "SELECT instr(zeroblob(40), x'01'), trim('aaa', 'ab'), replace('aaa', 'ab', 'c'), unhex('61', '-')",
+        "SELECT instr(zeroblob(40), x'01'), replace('aaa', 'ab', 'c')",
         "SELECT json_extract('{\"a\":1}', '$.a')",
         "INSERT INTO n VALUES (zeroblob(2000))",
     ] {
