@@ -1,6 +1,7 @@
 # Generated from charts/orion by config/generate.
-# A group's spec chooses image, ServiceAccount and Secrets of pods that the operator makes with its own rights. Without this, who may
-# write groups would have every account of the namespace, and in the operator's namespace every Secret of the cluster.
+# A group's spec chooses the image, ServiceAccount and Secrets of pods that the operator creates with its own
+# permissions. Without this policy, a user who may write groups could use every ServiceAccount of the
+# namespace. In the operator's namespace that would expose every Secret of the cluster.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -34,7 +35,7 @@ spec:
       authorizer.group('cert-manager.io').resource('certificates').namespace(request.namespace).check('create').allowed()
     reason: Forbidden
     message: >-
-      with a ClusterIssuer a group's pods get a certificate that other groups of that issuer believe, so it needs the right to create
+      with a ClusterIssuer a group's pods get a certificate that other groups of that issuer trust, so it needs the right to create
       Certificates in this namespace
 ---
 apiVersion: admissionregistration.k8s.io/v1

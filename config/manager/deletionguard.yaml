@@ -1,5 +1,5 @@
 # Generated from charts/orion by config/generate.
-# In the foreground Kubernetes deletes a group's pods and keys before the operator's finalizer has a say.
+# Foreground deletion would remove a group's pods and keys before the operator's finalizer runs.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

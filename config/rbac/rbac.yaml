@@ -1,5 +1,6 @@
 # Generated from charts/orion by config/generate.
-# What the operator does, and nothing else: the end-to-end tests run under it and fail where it is refused anything.
+# The minimal permissions of the operator. The end-to-end tests run with them, and fail if a request is
+# denied.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -18,7 +19,7 @@ rules:
 - apiGroups: [orion-db.dev]
   resources: [replicationgroups/status, databases/status, placementmoves/status]
   verbs: [patch]
-# Where the owner of an object must be allowed to hold up its owner's deletion.
+# Needed where setting blockOwnerDeletion requires permission on the owner's finalizers.
 - apiGroups: [orion-db.dev]
   resources: [replicationgroups/finalizers, databases/finalizers]
   verbs: [update]
@@ -31,7 +32,7 @@ rules:
 - apiGroups: [""]
   resources: [configmaps, serviceaccounts]
   verbs: [get, list, watch, create, patch]
-# Of lists only metadata is asked for. RBAC has no word for that.
+# The operator lists and watches only metadata, but RBAC cannot express that.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, patch, delete]
@@ -62,11 +63,12 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch]
-# Of machines that they are there, and their taints: a member whose machine is gone for good is replaced.
+# The operator checks that Nodes exist and reads their taints, to replace members whose Node is permanently
+# gone.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# Of volumes whether they can be used on another machine: then nothing is lost.
+# The operator checks whether a volume can be used on another Node, in which case its member is not lost.
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [get]
@@ -92,7 +94,7 @@ subjects:
   name: orion-operator
   namespace: "orion-system"
 ---
-# Which replica acts is agreed in the operator's own namespace.
+# Leader election uses a Lease in the operator's own namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

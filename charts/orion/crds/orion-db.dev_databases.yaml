@@ -40,74 +40,76 @@ spec:
         description: One SQLite database in a ReplicationGroup, with a Secret and a Service of its own.
         properties:
           spec:
-            description: What a database is to be.
+            description: The desired state of a database.
             properties:
               adopt:
                 description: |-
-                  A database that is there already, to be managed by this object from now on: its id, or `Existing` for whichever has the
-                  name and no other object, and else a new one.
+                  Adopts an existing database. Either its id, or `Existing`, which adopts the database with this name if
+                  no other object manages it, and creates one if none exists.
                 maxLength: 36
                 type: string
                 x-kubernetes-validations:
-                - message: "adopt: the id of a database (orion db list shows it), or Existing"
+                - message: "adopt: must be the id of a database (see orion db list), or Existing"
                   rule: "self == 'Existing' || self.matches('^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$')"
               connection:
                 default: {}
-                description: Names of the Secret and the Service.
+                description: The names of the Secret and the Service that applications use.
                 properties:
                   secretName:
-                    description: The Secret's name; absent for <name>-db.
+                    description: The name of the Secret. Defaults to <name>-db.
                     maxLength: 253
                     type: string
                     x-kubernetes-validations:
-                    - message: a Secret's name has a to z, 0 to 9, '-' and '.', and begins and ends with a letter or digit
+                    - message: a Secret's name must contain only a to z, 0 to 9, '-' and '.', and begin and end with a letter or digit
                       rule: "self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')"
                   service:
                     default: ExternalName
-                    description: Whether there is a Service.
+                    description: The type of the database's Service, or None for no Service.
                     enum:
                     - ExternalName
                     - None
                     type: string
                   serviceName:
-                    description: The Service's name; absent for <name>.
+                    description: The name of the Service. Defaults to <name>.
                     maxLength: 63
                     type: string
                     x-kubernetes-validations:
-                    - message: a Service's name has a to z, 0 to 9 and '-', begins with a letter and ends with a letter or digit
+                    - message: a Service's name must contain only a to z, 0 to 9 and '-', begin with a letter and end with a letter or digit
                       rule: "self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')"
                 type: object
               deletionPolicy:
                 default: Retain
-                description: What happens to the data with this object.
+                description: Whether the data is retained or dropped when this object is deleted.
                 enum:
                 - Retain
                 - Delete
                 type: string
               failover:
-                description: What differs from the group's failover.
+                description: Overrides of the group's failover settings. Not supported in this version.
                 properties:
                   automatic:
-                    description: Promote a standby without a person.
+                    description: Whether a standby is promoted automatically.
                     type: boolean
                   maxStaleness:
-                    description: How far a standby may lag to be promoted.
+                    description: The maximum lag at which a standby may be promoted.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                    - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                 type: object
               groupRef:
-                description: The group to hold it. A change moves the database to the new group, which must share the object store.
+                description: |-
+                  The group that hosts the database. A change moves the database to the new group, which must share the
+                  object store.
                 properties:
                   name:
-                    description: Its name.
+                    description: The name of the group.
                     maxLength: 30
                     minLength: 1
                     type: string
                   namespace:
-                    description: Its namespace; absent for this object's own.
+                    description: The namespace of the group. Defaults to this object's namespace.
                     maxLength: 63
                     type: string
                 required:
@@ -115,41 +117,41 @@ spec:
                 type: object
               limits:
                 default: {}
-                description: Limits that differ from the group's.
+                description: Limits that override the group's defaults.
                 properties:
                   connections:
-                    description: Open streams.
+                    description: The maximum number of open streams.
                     format: int32
                     maximum: 10000
                     minimum: 1
                     type: integer
                   size:
-                    description: Bytes as SQLite sees them; writes beyond are refused.
+                    description: The maximum size as SQLite sees it. Writes beyond it are rejected.
                     maxLength: 32
                     pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                    - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
                       rule: isQuantity(string(self))
                   statementTimeout:
-                    description: Longest time of all statements of one request.
+                    description: The maximum total time for the statements of one request.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                    - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                 type: object
                 x-kubernetes-validations:
-                - message: "limits.size: at least a byte (500m is half of one; write 500M or 500Mi); leave it out for the group's"
+                - message: "limits.size: must be at least one byte (500m is half a byte; write 500M or 500Mi); omit it to use the group's limit"
                   rule: "!has(self.size) || !isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity('1')) >= 0"
-                - message: "limits.statementTimeout: more than 0; leave it out for the node's"
+                - message: "limits.statementTimeout: must be more than 0; omit it to use the node's default"
                   rule: "!has(self.statementTimeout) || self.statementTimeout.matches('[1-9]')"
               name:
-                description: Its name in the group; absent for this object's own.
+                description: The name of the database in its group. Defaults to this object's name.
                 maxLength: 128
                 type: string
                 x-kubernetes-validations:
-                - message: a to z, 0 to 9, '-', '_' and '.', beginning and ending with a letter or digit
+                - message: must contain only a to z, 0 to 9, '-', '_' and '.', and must begin and end with a letter or digit
                   rule: "self.matches('^[a-z0-9]([-_.a-z0-9]*[a-z0-9])?$')"
               placement:
                 default: Sticky
@@ -160,7 +162,9 @@ spec:
                 type: string
               readPolicy:
                 default: Strong
-                description: "How fresh reads are that do not say it themselves: Session without a token as Local, BoundedStaleness at most 10 s old."
+                description: |-
+                  The consistency of reads that do not specify their own. Session without a session token behaves as
+                  Local. BoundedStaleness returns data at most 10 s old.
                 enum:
                 - Strong
                 - RevocationSafe
@@ -169,10 +173,10 @@ spec:
                 - Local
                 type: string
               source:
-                description: What it holds at first; absent for nothing.
+                description: The initial contents. Omit it for an empty database.
                 properties:
                   branchOf:
-                    description: What another database holds.
+                    description: A copy of another database. Not supported in this version.
                     properties:
                       database:
                         description: Name of the Database object.
@@ -180,39 +184,39 @@ spec:
                         minLength: 1
                         type: string
                       time:
-                        description: As of this time.
+                        description: The time to branch from.
                         format: date-time
                         type: string
                       version:
-                        description: As of this version.
+                        description: The version to branch from.
                         format: int64
                         type: integer
                     required:
                     - database
                     type: object
                   restore:
-                    description: What a database held.
+                    description: A restore of a database's earlier state. Not supported in this version.
                     properties:
                       databaseId:
-                        description: Its id.
+                        description: The id of the database to restore.
                         maxLength: 36
                         minLength: 1
                         type: string
                       time:
-                        description: As of this time.
+                        description: The time to restore to.
                         format: date-time
                         type: string
                     required:
                     - databaseId
                     type: object
                   sqlDump:
-                    description: The result of a script.
+                    description: A SQL script that initializes the database.
                     properties:
                       configMap:
-                        description: In a ConfigMap.
+                        description: The ConfigMap key that holds the script.
                         properties:
                           key:
-                            description: The key in its data.
+                            description: The key in the object's data.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -226,10 +230,10 @@ spec:
                         - name
                         type: object
                       secret:
-                        description: In a Secret.
+                        description: The Secret key that holds the script.
                         properties:
                           key:
-                            description: The key in its data.
+                            description: The key in the object's data.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -243,43 +247,43 @@ spec:
                         - name
                         type: object
                       sha256:
-                        description: Its checksum, in hexadecimal.
+                        description: The SHA-256 checksum of the script, in hexadecimal.
                         maxLength: 64
                         type: string
                       url:
                         description: |-
-                          Where it lies: `https://`, also signed in advance by an object store; or `http://` with its `sha256`. The operator reads only below
-                          URLs that it was installed with (`sourceUrls` of the chart).
+                          The URL of the script: `https://` (presigned URLs work too), or `http://` with `sha256`. It must be
+                          below one of the URLs that the operator was installed with (`sourceUrls` in the chart).
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
-                        - message: "begin with https://, or with http:// and add sha256"
+                        - message: "must begin with https://, or with http:// if sha256 is set"
                           rule: "self.matches('^https?://')"
                     type: object
                     x-kubernetes-validations:
                     - message: "sqlDump: set exactly one of url, secret and configMap"
                       rule: "[has(self.url), has(self.secret), has(self.configMap)].filter(x, x).size() == 1"
-                    - message: "sqlDump: a script that comes by http:// needs its sha256; or use https://"
+                    - message: "sqlDump: an http:// URL requires sha256; set it, or use https://"
                       rule: "!has(self.url) || self.url.startsWith('https:') || has(self.sha256)"
                 type: object
                 x-kubernetes-validations:
-                - message: "source: set exactly one of sqlDump, branchOf and restore; leave source out for an empty database"
+                - message: "source: set exactly one of sqlDump, branchOf and restore; omit source for an empty database"
                   rule: "[has(self.sqlDump), has(self.branchOf), has(self.restore)].filter(x, x).size() == 1"
               standbys:
-                description: Warm copies in other groups.
+                description: Warm standby copies in other groups. Not supported in this version.
                 items:
-                  description: A warm copy in another group.
+                  description: A warm standby copy in another group.
                   properties:
                     groupRef:
-                      description: The other group.
+                      description: The group that hosts the standby.
                       properties:
                         name:
-                          description: Its name.
+                          description: The name of the group.
                           maxLength: 30
                           minLength: 1
                           type: string
                         namespace:
-                          description: Its namespace; absent for this object's own.
+                          description: The namespace of the group. Defaults to this object's namespace.
                           maxLength: 63
                           type: string
                       required:
@@ -287,7 +291,7 @@ spec:
                       type: object
                     readService:
                       default: false
-                      description: Whether it gets a Service for reads.
+                      description: Whether the standby gets a Service for reads.
                       type: boolean
                   required:
                   - groupRef
@@ -296,29 +300,29 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               tokens:
-                description: Further tokens, each in a Secret of its own.
+                description: Additional tokens, each in its own Secret.
                 items:
-                  description: A further token.
+                  description: An additional token.
                   properties:
                     access:
                       default: ReadOnly
-                      description: What it allows.
+                      description: The access that the token grants.
                       enum:
                       - ReadOnly
                       - ReadWrite
                       type: string
                     name:
-                      description: Its name in this list.
+                      description: The name of this entry.
                       maxLength: 32
                       minLength: 1
                       type: string
                     secretName:
-                      description: The Secret that holds it.
+                      description: The name of the Secret that holds the token.
                       maxLength: 253
                       minLength: 1
                       type: string
                       x-kubernetes-validations:
-                      - message: a Secret's name has a to z, 0 to 9, '-' and '.', and begins and ends with a letter or digit
+                      - message: a Secret's name must contain only a to z, 0 to 9, '-' and '.', and begin and end with a letter or digit
                         rule: "self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')"
                   required:
                   - name
@@ -331,11 +335,11 @@ spec:
                 x-kubernetes-list-type: map
               tombstoneRetention:
                 default: "168h"
-                description: How long the objects of a dropped database stay in the object store. Nothing here brings it back.
+                description: How long a dropped database's objects stay in the object store. This resource cannot restore them.
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
             required:
             - groupRef
@@ -343,42 +347,42 @@ spec:
             x-kubernetes-validations:
             - message: "name: cannot change"
               rule: "has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)"
-            - message: "source: is read once, at creation; cannot change"
+            - message: "source: cannot change, because it is read only when the database is created"
               rule: "has(self.source) == has(oldSelf.source) && (!has(self.source) || self.source == oldSelf.source)"
           status:
-            description: What a database is now.
+            description: The observed state of a database.
             properties:
               conditions:
-                description: In detail.
+                description: The detailed state.
                 items:
-                  description: One thing that is so, or is not, or is not known.
+                  description: One aspect of an object's state.
                   properties:
                     lastTransitionTime:
-                      description: "When `status` changed last."
+                      description: "When `status` last changed."
                       format: date-time
                       type: string
                     message:
-                      description: Why, for people.
+                      description: A human-readable explanation.
                       maxLength: 1024
                       type: string
                     observedGeneration:
-                      description: "The `metadata.generation` that this is about."
+                      description: "The `metadata.generation` that the condition is based on."
                       format: int64
                       type: integer
                     reason:
-                      description: Why, in CamelCase, for programs.
+                      description: A machine-readable reason, in CamelCase.
                       maxLength: 64
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it is so.
+                      description: "Whether the condition holds: True, False or Unknown."
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                       type: string
                     type:
-                      description: What it is about, in CamelCase.
+                      description: The type of the condition, in CamelCase.
                       maxLength: 64
                       type: string
                   required:
@@ -394,106 +398,110 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               databaseId:
-                description: Never changes, never used again.
+                description: The id of the database. It never changes and is never reused.
                 maxLength: 36
                 type: string
               databaseName:
-                description: Its name in the group. A move does not change it.
+                description: The name of the database in its group. A move does not change it.
                 maxLength: 128
                 type: string
               endpoint:
-                description: URL that clients take as it stands.
+                description: The URL that clients connect to.
                 maxLength: 512
                 type: string
               epoch:
-                description: Ownership counter.
+                description: The ownership epoch, which increases with each move.
                 format: int64
                 type: integer
               group:
-                description: "The group that holds it now, which differs from `spec.groupRef` after a PlacementMove or a drain."
+                description: |-
+                  The group that hosts the database now. It differs from `spec.groupRef` after a PlacementMove or a
+                  drain.
                 properties:
                   name:
-                    description: Its name.
+                    description: The name of the group.
                     maxLength: 30
                     minLength: 1
                     type: string
                   namespace:
-                    description: Its namespace; absent for this object's own.
+                    description: The namespace of the group. Defaults to this object's namespace.
                     maxLength: 63
                     type: string
                 required:
                 - name
                 type: object
               handledGroupRef:
-                description: "The `spec.groupRef` that was carried out last: only another one makes a move."
+                description: "The `spec.groupRef` that was last applied. Only a different value starts a move."
                 properties:
                   name:
-                    description: Its name.
+                    description: The name of the group.
                     maxLength: 30
                     minLength: 1
                     type: string
                   namespace:
-                    description: Its namespace; absent for this object's own.
+                    description: The namespace of the group. Defaults to this object's namespace.
                     maxLength: 63
                     type: string
                 required:
                 - name
                 type: object
               limits:
-                description: "Limits that the spec named last: one that leaves it ends, and one that somebody else set stays."
+                description: |-
+                  The limits last applied from the spec. A limit that is removed from the spec is lifted, and one that
+                  was set by other means stays.
                 properties:
                   connections:
-                    description: Open streams.
+                    description: The maximum number of open streams.
                     format: int32
                     maximum: 10000
                     minimum: 1
                     type: integer
                   size:
-                    description: Bytes as SQLite sees them; writes beyond are refused.
+                    description: The maximum size as SQLite sees it. Writes beyond it are rejected.
                     maxLength: 32
                     pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                    - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
                       rule: isQuantity(string(self))
                   statementTimeout:
-                    description: Longest time of all statements of one request.
+                    description: The maximum total time for the statements of one request.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                    - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                 type: object
                 x-kubernetes-validations:
-                - message: "limits.size: at least a byte (500m is half of one; write 500M or 500Mi); leave it out for the group's"
+                - message: "limits.size: must be at least one byte (500m is half a byte; write 500M or 500Mi); omit it to use the group's limit"
                   rule: "!has(self.size) || !isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity('1')) >= 0"
-                - message: "limits.statementTimeout: more than 0; leave it out for the node's"
+                - message: "limits.statementTimeout: must be more than 0; omit it to use the node's default"
                   rule: "!has(self.statementTimeout) || self.statementTimeout.matches('[1-9]')"
               message:
-                description: Why, in one sentence.
+                description: A one-sentence explanation of the phase.
                 maxLength: 256
                 type: string
               movingTo:
                 description: The target of the move that the spec has requested, until the database is where the spec says.
                 properties:
                   name:
-                    description: Its name.
+                    description: The name of the group.
                     maxLength: 30
                     minLength: 1
                     type: string
                   namespace:
-                    description: Its namespace; absent for this object's own.
+                    description: The namespace of the group. Defaults to this object's namespace.
                     maxLength: 63
                     type: string
                 required:
                 - name
                 type: object
               observedGeneration:
-                description: "The `metadata.generation` that this is about."
+                description: "The `metadata.generation` that this status is based on."
                 format: int64
                 type: integer
               phase:
-                description: A database in one word.
+                description: A one-word summary of a database's state.
                 enum:
                 - Pending
                 - Creating
@@ -506,24 +514,24 @@ spec:
                 - Failed
                 type: string
               size:
-                description: Rounded, at most once a minute.
+                description: The rounded size, updated at most once a minute.
                 maxLength: 16
                 type: string
               standbys:
-                description: Its copies.
+                description: The state of the standby copies.
                 items:
-                  description: A copy.
+                  description: The state of one standby copy.
                   properties:
                     behindSeconds:
-                      description: How old it is.
+                      description: The standby's lag in seconds.
                       format: int64
                       type: integer
                     group:
-                      description: "Its group, `namespace/name`."
+                      description: "The standby's group, as `namespace/name`."
                       maxLength: 94
                       type: string
                     state:
-                      description: Whether a copy could take over.
+                      description: Whether a standby could be promoted.
                       enum:
                       - Seeding
                       - Fresh
@@ -537,11 +545,15 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               tokenKeyId:
-                description: "Public part of the key that signed the tokens in its Secrets, url-safe base64: the group's, or one of its own."
+                description: |-
+                  The public key that verifies the tokens in the Secrets, in URL-safe base64. It is the group's key or
+                  the database's own.
                 maxLength: 64
                 type: string
               version:
-                description: "Its newest committed version at `versionTime`. A sample, renewed about every ten minutes; `orion db get` has the present one."
+                description: |-
+                  The newest committed version at `versionTime`. It is sampled about every ten minutes; `orion db get`
+                  shows the current one.
                 format: int64
                 type: integer
               versionTime:
@@ -556,9 +568,9 @@ spec:
         x-kubernetes-validations:
         - message: "name: must be a DNS label, because its Service has this name"
           rule: "self.metadata.name.size() <= 63 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')"
-        - message: "tokens: give each a secretName of its own; <name>-db, <name>-db-keys and that of connection are taken"
+        - message: "tokens: each token needs its own secretName, different from <name>-db, <name>-db-keys and connection.secretName"
           rule: "has(self.status) || !has(self.spec.tokens) || (self.spec.tokens.all(t, self.spec.tokens.exists_one(o, o.secretName == t.secretName)) && ![self.metadata.name + '-db', self.metadata.name + '-db-keys'].exists(n, self.spec.tokens.exists(t, t.secretName == n)) && !(has(self.spec.connection.secretName) && self.spec.tokens.exists(t, t.secretName == self.spec.connection.secretName)))"
-        - message: "tokens: give each a secretName of its own; <name>-db, <name>-db-keys and that of connection are taken"
+        - message: "tokens: each token needs its own secretName, different from <name>-db, <name>-db-keys and connection.secretName"
           rule: "self.spec == oldSelf.spec || !has(self.spec.tokens) || (self.spec.tokens.all(t, self.spec.tokens.exists_one(o, o.secretName == t.secretName)) && ![self.metadata.name + '-db', self.metadata.name + '-db-keys'].exists(n, self.spec.tokens.exists(t, t.secretName == n)) && !(has(self.spec.connection.secretName) && self.spec.tokens.exists(t, t.secretName == self.spec.connection.secretName)))"
     served: true
     storage: true

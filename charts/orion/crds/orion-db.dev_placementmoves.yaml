@@ -46,22 +46,22 @@ spec:
         description: One move of a database to another ReplicationGroup, or the promotion of a standby.
         properties:
           spec:
-            description: Which database goes where.
+            description: The database to move, and its target.
             properties:
               bandwidth:
-                description: Most bytes a second that are copied. A move within one object store copies nothing.
+                description: The maximum number of bytes copied per second. A move within one object store copies nothing.
                 maxLength: 32
                 pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                 x-kubernetes-int-or-string: true
                 x-kubernetes-validations:
-                - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
                   rule: isQuantity(string(self))
               cancel:
                 default: false
                 description: Cancels the move, unless the target has claimed the database already.
                 type: boolean
               databaseRef:
-                description: The Database object, of this namespace.
+                description: The Database object to move, in this namespace.
                 properties:
                   name:
                     description: Name of the Database object.
@@ -77,24 +77,24 @@ spec:
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               force:
                 default: false
-                description: "With Promote: also without the checks."
+                description: "With Promote: skip the safety checks."
                 type: boolean
               maxStaleness:
-                description: "With Promote: how far the standby may lag."
+                description: "With Promote: the maximum lag of the standby."
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               repair:
                 description: Makes a running move retry its present step at once.
                 properties:
                   id:
-                    description: Another one repairs again.
+                    description: Identifies the request. A new value triggers another repair.
                     maxLength: 36
                     minLength: 1
                     type: string
@@ -112,15 +112,15 @@ spec:
                 - phase
                 type: object
               target:
-                description: The group to own it.
+                description: The group that is to own the database.
                 properties:
                   name:
-                    description: Its name.
+                    description: The name of the group.
                     maxLength: 30
                     minLength: 1
                     type: string
                   namespace:
-                    description: Its namespace; absent for this object's own.
+                    description: The namespace of the group. Defaults to this object's namespace.
                     maxLength: 63
                     type: string
                 required:
@@ -132,15 +132,15 @@ spec:
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               ttlAfterFinished:
                 default: "168h"
-                description: How long this object stays once the move is over.
+                description: How long this object is kept after the move has finished.
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               type:
                 default: Move
@@ -150,15 +150,15 @@ spec:
                 - Promote
                 type: string
               unmanaged:
-                description: A database without an object.
+                description: A database to move that has no Database object.
                 properties:
                   databaseId:
-                    description: Its id.
+                    description: The id of the database.
                     maxLength: 36
                     minLength: 1
                     type: string
                   group:
-                    description: The group that holds it, of this namespace.
+                    description: The group that hosts the database, in this namespace.
                     maxLength: 30
                     minLength: 1
                     type: string
@@ -172,50 +172,50 @@ spec:
             x-kubernetes-validations:
             - message: set exactly one of databaseRef and unmanaged
               rule: "has(self.databaseRef) != has(self.unmanaged)"
-            - message: a move cannot be changed into another; make a new PlacementMove
+            - message: the database, target, type and force of a move cannot change; create a new PlacementMove
               rule: "has(self.databaseRef) == has(oldSelf.databaseRef) && (!has(self.databaseRef) || self.databaseRef == oldSelf.databaseRef) && has(self.unmanaged) == has(oldSelf.unmanaged) && (!has(self.unmanaged) || self.unmanaged == oldSelf.unmanaged) && self.target == oldSelf.target && self.type == oldSelf.type && self.force == oldSelf.force"
-            - message: "cancel: cannot be taken back; make a new PlacementMove"
+            - message: "cancel: cannot be undone; create a new PlacementMove"
               rule: "self.cancel || !oldSelf.cancel"
-            - message: "force and maxStaleness: only with type Promote"
+            - message: "force and maxStaleness: allowed only with type Promote"
               rule: "self.type == 'Promote' || (!self.force && !has(self.maxStaleness))"
           status:
-            description: How far a move is.
+            description: The progress of a move.
             properties:
               attempts:
-                description: How often a step was tried.
+                description: The number of attempts at a step.
                 format: int64
                 type: integer
               conditions:
-                description: "In detail: Accepted, Fenced, Complete."
+                description: The conditions Accepted, Fenced and Complete.
                 items:
-                  description: One thing that is so, or is not, or is not known.
+                  description: One aspect of an object's state.
                   properties:
                     lastTransitionTime:
-                      description: "When `status` changed last."
+                      description: "When `status` last changed."
                       format: date-time
                       type: string
                     message:
-                      description: Why, for people.
+                      description: A human-readable explanation.
                       maxLength: 1024
                       type: string
                     observedGeneration:
-                      description: "The `metadata.generation` that this is about."
+                      description: "The `metadata.generation` that the condition is based on."
                       format: int64
                       type: integer
                     reason:
-                      description: Why, in CamelCase, for programs.
+                      description: A machine-readable reason, in CamelCase.
                       maxLength: 64
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it is so.
+                      description: "Whether the condition holds: True, False or Unknown."
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                       type: string
                     type:
-                      description: What it is about, in CamelCase.
+                      description: The type of the condition, in CamelCase.
                       maxLength: 64
                       type: string
                   required:
@@ -239,7 +239,7 @@ spec:
                 maxLength: 128
                 type: string
               databaseId:
-                description: Its id.
+                description: The id of the database.
                 maxLength: 36
                 type: string
               fencedVersion:
@@ -247,32 +247,32 @@ spec:
                 format: int64
                 type: integer
               finishedAt:
-                description: When it was over.
+                description: When the move finished.
                 format: date-time
                 type: string
               handledRepair:
-                description: "The `spec.repair.id` that was carried out last."
+                description: "The `spec.repair.id` that was last applied."
                 maxLength: 36
                 type: string
               history:
-                description: Its steps.
+                description: The steps of the move, oldest first.
                 items:
                   description: One step of a move.
                   properties:
                     at:
-                      description: When.
+                      description: When the phase started.
                       format: date-time
                       type: string
                     message:
-                      description: Why, for people.
+                      description: A human-readable explanation.
                       maxLength: 256
                       type: string
                     phase:
-                      description: What began.
+                      description: The phase that started.
                       maxLength: 16
                       type: string
                     reason:
-                      description: Why, for programs.
+                      description: A machine-readable reason.
                       maxLength: 64
                       type: string
                   required:
@@ -283,19 +283,19 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               lostVersions:
-                description: Versions that a promotion lost.
+                description: The number of versions that a promotion lost.
                 format: int64
                 type: integer
               message:
-                description: Why, in one sentence.
+                description: A one-sentence explanation of the phase.
                 maxLength: 256
                 type: string
               objectsReused:
-                description: Objects that were there already.
+                description: The number of objects that did not have to be copied.
                 format: int64
                 type: integer
               observedGeneration:
-                description: "The `metadata.generation` that this is about."
+                description: "The `metadata.generation` that this status is based on."
                 format: int64
                 type: integer
               pause:
@@ -303,7 +303,7 @@ spec:
                 maxLength: 16
                 type: string
               phase:
-                description: A move in one word.
+                description: A one-word summary of a move's progress.
                 enum:
                 - Pending
                 - Planned
@@ -317,26 +317,26 @@ spec:
                 - Failed
                 type: string
               source:
-                description: The group that it leaves.
+                description: The group that the database leaves.
                 properties:
                   name:
-                    description: Its name.
+                    description: The name of the group.
                     maxLength: 30
                     minLength: 1
                     type: string
                   namespace:
-                    description: Its namespace; absent for this object's own.
+                    description: The namespace of the group. Defaults to this object's namespace.
                     maxLength: 63
                     type: string
                 required:
                 - name
                 type: object
               sourceEpoch:
-                description: Ownership counter before.
+                description: The database's ownership epoch before the move.
                 format: int64
                 type: integer
               startedAt:
-                description: When it began.
+                description: When the move started.
                 format: date-time
                 type: string
             type: object

@@ -40,18 +40,18 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Nodes that agree by Raft, and the SQLite databases they hold.
+        description: A Raft group of Orion nodes and the SQLite databases that it hosts.
         properties:
           spec:
-            description: What a group is to be.
+            description: The desired state of a group.
             properties:
               allowedNamespaces:
                 default: {}
-                description: From where Databases may refer to this group.
+                description: The namespaces whose Databases may use this group.
                 properties:
                   from:
                     default: Same
-                    description: Which namespaces.
+                    description: "Which namespaces are admitted: Same, Selector or All."
                     enum:
                     - Same
                     - Selector
@@ -61,16 +61,20 @@ spec:
                     additionalProperties:
                       maxLength: 63
                       type: string
-                    description: "With `from: Selector`: labels that a namespace must have. Without any, no other namespace is let in."
+                    description: |-
+                      With `from: Selector`: the labels that a namespace must have. If empty, no other namespace is
+                      admitted.
                     maxProperties: 64
                     type: object
                 type: object
               auth:
                 default: {}
-                description: Who may do what.
+                description: Token authentication and key rotation.
                 properties:
                   audience:
-                    description: "The names by which a token's `aud` claim may address this group. A token for any other audience is refused."
+                    description: |-
+                      The names by which a token's `aud` claim may address this group. A token for any other audience is
+                      refused.
                     items:
                       maxLength: 253
                       minLength: 1
@@ -79,11 +83,13 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   keyLifetime:
-                    description: "How long a key signs tokens before another one takes its place, an hour at least; absent until the annotation `orion-db.dev/rotate-token` asks."
+                    description: |-
+                      How long a key signs tokens before it is rotated, at least one hour. By default only the annotation
+                      `orion-db.dev/rotate-token` starts a rotation.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                    - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                   mode:
                     default: Token
@@ -94,26 +100,28 @@ spec:
                     type: string
                   rotationOverlap:
                     default: "24h"
-                    description: How long an old key is believed when all Secrets have tokens of its successor.
+                    description: How long the old key stays trusted after all Secrets have tokens of the new one.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                    - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                   tokenLifetime:
-                    description: How long tokens of the operator live, ten minutes at least; absent for ever.
+                    description: |-
+                      The lifetime of the tokens that the operator issues, at least ten minutes. By default they do not
+                      expire.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                    - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                   trustedKeys:
-                    description: "Secrets with `token.pub`: further keys whose tokens are believed."
+                    description: "Secrets with a `token.pub` entry: additional public keys whose tokens are trusted."
                     items:
-                      description: An object of the same namespace.
+                      description: A reference to an object in the same namespace.
                       properties:
                         name:
-                          description: Its name.
+                          description: The name of the object.
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -127,16 +135,16 @@ spec:
                     x-kubernetes-list-type: map
                 type: object
                 x-kubernetes-validations:
-                - message: "auth: mode does not change, because nodes, operator and applications would disagree about tokens meanwhile; make another group"
+                - message: "auth: mode cannot change, because nodes, operator and applications would disagree about tokens during the change; create a new group"
                   rule: "!has(self.mode) || !has(oldSelf.mode) || self.mode == oldSelf.mode"
               bootstrap:
                 default: {}
-                description: How the group begins.
+                description: Whether the group starts empty or is recovered from the object store.
                 properties:
                   dropLost:
                     description: |-
-                      With `policy: Recover`: databases that are given up if the object store does not have their pages any more. One that
-                      is not named stops the recovery.
+                      With `policy: Recover`: the databases to drop if their pages are missing from the object store. Any
+                      other database with missing pages stops the recovery.
                     items:
                       maxLength: 253
                       minLength: 1
@@ -146,7 +154,9 @@ spec:
                     x-kubernetes-list-type: atomic
                   policy:
                     default: New
-                    description: What is to become of a group that began in this object store under the same name.
+                    description: |-
+                      What to do if the object store already holds a group with this name. New leaves it untouched and
+                      reports it. Recover restores it.
                     enum:
                     - New
                     - Recover
@@ -156,47 +166,50 @@ spec:
                 - message: "bootstrap: dropLost needs policy Recover"
                   rule: "!has(self.dropLost) || self.dropLost.size() == 0 || self.policy == 'Recover'"
               cache:
-                description: What each node keeps of the object store.
+                description: Each node's cache of the object store.
                 properties:
                   diskBytes:
                     description: |-
-                      Pages that memory has no room for, on the member's disk, as far as 3Gi of that stay free; 4Gi where it is left out, 0 for none. Best twice what is in use. The pods'
-                      memory needs a hundredth of it.
+                      The page cache on the member's disk, used while 3Gi of the disk stay free. Defaults to 4Gi; 0 disables
+                      it. Twice the working set is a good size. It needs 1% of its size in memory.
                     maxLength: 32
                     pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                    - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
                       rule: isQuantity(string(self))
                   pageBytes:
-                    description: Pages of all databases; 128Mi where it is left out. The pods' memory needs room for it.
+                    description: |-
+                      The in-memory page cache for all databases. Defaults to 128Mi. The pods' memory limit must allow for
+                      it.
                     maxLength: 32
                     pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                    - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
                       rule: isQuantity(string(self))
                   wakingBytes:
                     description: |-
-                      A cold database of up to half of this is read whole, and so much in five seconds; 64Mi where it is left out. 0 where the
-                      link to the object store has 100 Mbit/s or less.
+                      The prefetch budget per five seconds. A cold database of up to half this size is read whole. Defaults
+                      to 64Mi. Set it to 0 if the link to the object store has 100 Mbit/s or less.
                     maxLength: 32
                     pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                    - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
                       rule: isQuantity(string(self))
                 type: object
                 x-kubernetes-validations:
-                - message: "cache.pageBytes: at least 1Mi (500m is half a byte; write 500M or 500Mi)"
+                - message: "cache.pageBytes: must be at least 1Mi (500m is half a byte; write 500M or 500Mi)"
                   rule: "!has(self.pageBytes) || !isQuantity(string(self.pageBytes)) || quantity(string(self.pageBytes)).compareTo(quantity('1Mi')) >= 0"
-                - message: "cache.wakingBytes: at most 2Gi"
+                - message: "cache.wakingBytes: must be at most 2Gi"
                   rule: "!has(self.wakingBytes) || !isQuantity(string(self.wakingBytes)) || quantity(string(self.wakingBytes)).compareTo(quantity('2Gi')) <= 0"
               deletionPolicy:
                 default: Retain
                 description: |-
-                  What happens to the data with the object. Retain leaves it in the object store, and the disks. Delete waits until no database is
-                  left, and then deletes all that the group has there, whatever `tombstoneRetention` says, and its members' disks.
+                  What happens to the data when this object is deleted. Retain keeps the object store's data and the
+                  volumes. Delete waits until no database is left, and then deletes the group's data in the object
+                  store, regardless of `tombstoneRetention`, and its members' volumes.
                 enum:
                 - Retain
                 - Delete
@@ -207,40 +220,42 @@ spec:
                 type: boolean
               failover:
                 default: {}
-                description: What happens when the whole group is gone.
+                description: Standby groups, and what happens when the whole group is lost.
                 properties:
                   automatic:
                     default: false
-                    description: Promote standbys without a person. Costs writes while the object store is away.
+                    description: |-
+                      Whether standbys are promoted automatically. Writes then fail during an object store outage. Not
+                      supported in this version.
                     type: boolean
                   maxStaleness:
                     default: "10s"
-                    description: How far a standby may lag to be promoted.
+                    description: The maximum lag at which a standby may be promoted.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                    - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                   promoteAfter:
                     default: "30s"
-                    description: How long the group must be gone before.
+                    description: How long the group must be unavailable before a promotion.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                    - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                   standbyGroups:
                     description: The groups that a drain moves databases to, in order of preference.
                     items:
-                      description: A ReplicationGroup.
+                      description: A reference to a ReplicationGroup.
                       properties:
                         name:
-                          description: Its name.
+                          description: The name of the group.
                           maxLength: 30
                           minLength: 1
                           type: string
                         namespace:
-                          description: Its namespace; absent for this object's own.
+                          description: The namespace of the group. Defaults to this object's namespace.
                           maxLength: 63
                           type: string
                       required:
@@ -252,10 +267,10 @@ spec:
                 type: object
               hibernated:
                 default: false
-                description: No pods; volumes and objects stay.
+                description: Stops all pods. The volumes and the data in the object store are kept.
                 type: boolean
               home:
-                description: Where writes belong.
+                description: The home location, where writes are handled.
                 properties:
                   cloud:
                     description: Name of the cloud.
@@ -269,24 +284,24 @@ spec:
                 - region
                 type: object
               image:
-                description: Image of the nodes; absent for the one that the operator brings, chosen once and then kept.
+                description: The image of the nodes. Defaults to the operator's node image, which is chosen once and then kept.
                 maxLength: 512
                 type: string
               imagePullPolicy:
                 default: IfNotPresent
-                description: When the image is pulled.
+                description: The pull policy for the image.
                 enum:
                 - IfNotPresent
                 - Always
                 - Never
                 type: string
               imagePullSecrets:
-                description: Secrets of the registry.
+                description: Secrets with credentials for the image registry.
                 items:
-                  description: An object of the same namespace.
+                  description: A reference to an object in the same namespace.
                   properties:
                     name:
-                      description: Its name.
+                      description: The name of the object.
                       maxLength: 253
                       minLength: 1
                       type: string
@@ -300,8 +315,18 @@ spec:
                 x-kubernetes-list-type: map
               limits:
                 default: {}
-                description: What the group takes.
+                description: Limits of the group.
                 properties:
+                  backgroundIoBytesPerSecond:
+                    description: |-
+                      The rate at which a node writes snapshots and preallocates its log. Defaults to 128Mi; 0 means no
+                      limit.
+                    maxLength: 32
+                    pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
+                      rule: isQuantity(string(self))
                   concurrentMoves:
                     default: 4
                     description: How many databases leave the group at a time, also during a drain.
@@ -309,71 +334,87 @@ spec:
                     maximum: 64
                     minimum: 1
                     type: integer
+                  cpuPercent:
+                    description: |-
+                      The percentage of a node's cores that one database may use while other databases are active. Defaults
+                      to 25; 0 turns the quota off.
+                    format: int32
+                    maximum: 100
+                    minimum: 0
+                    type: integer
                   databaseSize:
-                    description: Size of a database that names no limit of its own.
+                    description: The default size limit of a database.
                     maxLength: 32
                     pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                    - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
                       rule: isQuantity(string(self))
                   databases:
                     default: 10000
-                    description: Most databases.
+                    description: The maximum number of databases.
                     format: int32
                     maximum: 100000
                     minimum: 1
                     type: integer
+                  stuckThreads:
+                    description: A node is restarted when stuck statements hold more threads than this. Defaults to 8; 0 means never.
+                    format: int32
+                    maximum: 500
+                    minimum: 0
+                    type: integer
                 type: object
                 x-kubernetes-validations:
-                - message: "limits.databaseSize: at least 64Ki (500m is half a byte; write 500M or 500Mi)"
+                - message: "limits.databaseSize: must be at least 64Ki (500m is half a byte; write 500M or 500Mi)"
                   rule: "!has(self.databaseSize) || !isQuantity(string(self.databaseSize)) || quantity(string(self.databaseSize)).compareTo(quantity('64Ki')) >= 0"
+                - message: "limits.backgroundIoBytesPerSecond: must be at least 1Mi, or 0 for no limit"
+                  rule: "!has(self.backgroundIoBytesPerSecond) || !isQuantity(string(self.backgroundIoBytesPerSecond)) || quantity(string(self.backgroundIoBytesPerSecond)).compareTo(quantity('0')) == 0 || quantity(string(self.backgroundIoBytesPerSecond)).compareTo(quantity('1Mi')) >= 0"
               log:
                 default: {}
-                description: The log's archive in the object store.
+                description: Archiving of the log to the object store.
                 properties:
                   archiveInterval:
                     default: "1s"
-                    description: What may be lost if all disks are.
+                    description: How often the log is archived. This bounds the data loss if all disks fail.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                    - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                   archiveRetention:
                     default: "168h"
-                    description: How far back any point can be restored.
+                    description: How far back a point-in-time restore is possible.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                    - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                 type: object
               memberSets:
-                description: Sets of alike members.
+                description: The members of the group, in sets with identical settings.
                 items:
-                  description: Members that are alike.
+                  description: A set of identically configured members.
                   properties:
                     antiAffinity:
                       default: Preferred
-                      description: Whether two members may share a machine.
+                      description: Whether two members may run on the same Node.
                       enum:
                       - Preferred
                       - Required
                       type: string
                     location:
-                      description: Where they are to run.
+                      description: Where the members are scheduled.
                       properties:
                         cloud:
-                          description: "Label `orion-db.dev/cloud`."
+                          description: "The required value of the Node label `orion-db.dev/cloud`."
                           maxLength: 63
                           type: string
                         region:
-                          description: "Label `topology.kubernetes.io/region`."
+                          description: "The required value of the Node label `topology.kubernetes.io/region`."
                           maxLength: 63
                           type: string
                         zones:
-                          description: "Label `topology.kubernetes.io/zone`: one of these."
+                          description: "The allowed values of the Node label `topology.kubernetes.io/zone`."
                           items:
                             maxLength: 63
                             type: string
@@ -382,68 +423,71 @@ spec:
                           x-kubernetes-list-type: set
                       type: object
                     name:
-                      description: Part of the pods' names.
+                      description: The name of the set, which is part of its pods' names.
                       maxLength: 12
                       type: string
                       x-kubernetes-validations:
-                      - message: "a to z and 0 to 9, beginning with a letter, and no dash: names of Pods are made from it"
+                      - message: must begin with a letter and contain only a to z and 0 to 9 (no dash), because Pod names are derived from it
                         rule: "self.matches('^[a-z][a-z0-9]*$')"
                     pod:
                       default: {}
-                      description: What differs in their pods.
+                      description: Additional settings for the members' pods.
                       properties:
                         affinity:
-                          description: As in a pod; the group's own rules are added to it.
+                          description: The pod's affinity. The group's own rules are added to it.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         annotations:
                           additionalProperties:
                             maxLength: 4096
                             type: string
-                          description: Further annotations.
+                          description: Additional pod annotations.
                           maxProperties: 64
                           type: object
                         labels:
                           additionalProperties:
                             maxLength: 63
                             type: string
-                          description: Further labels.
+                          description: Additional pod labels.
                           maxProperties: 64
                           type: object
                         nodeSelector:
                           additionalProperties:
                             maxLength: 63
                             type: string
-                          description: Labels that the machine must have.
+                          description: Labels that the Node must have.
                           maxProperties: 64
                           type: object
                         priorityClassName:
-                          description: As in a pod.
+                          description: The pod's PriorityClass.
                           maxLength: 253
                           type: string
                         runtimeClassName:
-                          description: As in a pod.
+                          description: The pod's RuntimeClass.
                           maxLength: 253
                           type: string
                         schedulerName:
-                          description: As in a pod.
+                          description: The pod's scheduler.
                           maxLength: 253
                           type: string
                         securityContext:
                           description: |-
                             Replaces the default security context of the pod, which runs it with user, group and fsGroup 65532. On
-                            OpenShift, which assigns these itself, write `{runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}`.
+                            OpenShift, which assigns these itself, write `{runAsNonRoot: true, seccompProfile: {type:
+                            RuntimeDefault}}`.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         terminationGracePeriodSeconds:
                           default: 60
-                          description: How long a node may take to hand over and to stop, with the 5 s for which it goes on until the Services know.
+                          description: |-
+                            How long a node may take to transfer leadership and stop. This includes 5 s in which it keeps serving
+                            until the Services are updated.
                           format: int32
                           maximum: 3600
                           minimum: 10
                           type: integer
                         tolerations:
-                          description: As in a pod.
+                          description: The pod's tolerations.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
@@ -451,7 +495,7 @@ spec:
                           type: array
                           x-kubernetes-list-type: atomic
                         topologySpreadConstraints:
-                          description: As in a pod, instead of the group's own.
+                          description: The pod's topology spread constraints. They replace the group's own.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
@@ -460,20 +504,20 @@ spec:
                           x-kubernetes-list-type: atomic
                       type: object
                     replicas:
-                      description: How many.
+                      description: The number of members.
                       format: int32
                       maximum: 15
                       minimum: 0
                       type: integer
                     resources:
-                      description: Processor and memory of each.
+                      description: The CPU and memory of each member.
                       properties:
                         limits:
                           additionalProperties:
                             maxLength: 32
                             pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                             x-kubernetes-int-or-string: true
-                          description: What is never passed.
+                          description: The resource limits of the container.
                           maxProperties: 64
                           type: object
                         requests:
@@ -481,38 +525,38 @@ spec:
                             maxLength: 32
                             pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                             x-kubernetes-int-or-string: true
-                          description: What is set aside.
+                          description: The resource requests of the container.
                           maxProperties: 64
                           type: object
                       type: object
                     role:
                       default: Voter
-                      description: What they are there for.
+                      description: The Raft role of the members.
                       enum:
                       - Voter
                       - Learner
                       - ReadReplica
                       type: string
                     storage:
-                      description: Their disks.
+                      description: The persistent volume of each member.
                       properties:
                         onScaleDown:
                           default: Retain
-                          description: What becomes of the disk of a member that was removed.
+                          description: Whether the volume of a removed member is retained or deleted.
                           enum:
                           - Retain
                           - Delete
                           type: string
                         size:
-                          description: May grow later.
+                          description: The size of the volume. It can be increased later.
                           maxLength: 32
                           pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
-                          - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                          - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
                             rule: isQuantity(string(self))
                         storageClassName:
-                          description: Absent for the cluster's default.
+                          description: The StorageClass. Defaults to the cluster's default class.
                           maxLength: 253
                           type: string
                       required:
@@ -539,7 +583,7 @@ spec:
                 x-kubernetes-list-type: map
               mode:
                 default: Manual
-                description: Where voters and readers may be. All but Manual need regions.
+                description: The topology that the member sets must follow. All modes except Manual require regions.
                 enum:
                 - Manual
                 - SingleRegion
@@ -550,16 +594,16 @@ spec:
                 type: string
               networkPolicy:
                 default: true
-                description: Whether only nodes of the group reach the peers' port.
+                description: Whether to create a NetworkPolicy that restricts the peer port to the group's nodes.
                 type: boolean
               objectStore:
-                description: The lasting home of all data.
+                description: The object store that durably holds all data.
                 properties:
                   caBundleSecret:
-                    description: "Secret with `ca.crt`: authorities that are believed beside the system's."
+                    description: "A Secret with `ca.crt`: CA certificates to trust in addition to the system's."
                     properties:
                       name:
-                        description: Its name.
+                        description: The name of the object.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -567,10 +611,12 @@ spec:
                     - name
                     type: object
                   credentialsSecret:
-                    description: Secret whose keys are the store's variables, such as AWS_ACCESS_KEY_ID. Changes need no restart.
+                    description: |-
+                      A Secret whose keys are the store's credential variables, such as AWS_ACCESS_KEY_ID. Changes need no
+                      restart.
                     properties:
                       name:
-                        description: Its name.
+                        description: The name of the object.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -578,7 +624,7 @@ spec:
                     - name
                     type: object
                   endpoint:
-                    description: "URL of a server that is not the cloud's own, without the bucket. With http:// nothing is encrypted."
+                    description: "The URL of a custom endpoint, without the bucket. With http:// the traffic is not encrypted."
                     maxLength: 1024
                     type: string
                     x-kubernetes-validations:
@@ -586,14 +632,16 @@ spec:
                       rule: "self.matches('^https?://([^/ ?#@:]+|.[0-9a-fA-F:.]+])(:([1-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))?(/[^ ?#]*)?$')"
                   pathStyle:
                     default: false
-                    description: Whether the bucket stands in the path and not in the host's name, as MinIO wants it.
+                    description: Whether to use path-style addressing, as MinIO requires, instead of a bucket subdomain.
                     type: boolean
                   region:
                     description: Region of the bucket.
                     maxLength: 63
                     type: string
                   url:
-                    description: "Bucket and prefix: s3://, gs://, az://, or file:// for a folder that all nodes see."
+                    description: |-
+                      The bucket and prefix: s3://, gs:// or az://. Outside Kubernetes, file:// names a directory that all
+                      nodes share.
                     maxLength: 1024
                     type: string
                     x-kubernetes-validations:
@@ -601,13 +649,15 @@ spec:
                       rule: "self.matches('^((s3|gs|az)://[^/]+(/.*)?|file:///.+)$')"
                     - message: no part of the prefix may be empty, . or ..
                       rule: "!self.matches('^[a-z0-9]+://[^/]+.*(//|/[.][.]?(/|$))')"
-                    - message: "no password, ? or #; credentials go into credentialsSecret"
+                    - message: "must not contain a password, ? or #; put credentials into credentialsSecret"
                       rule: "!self.matches('[?#]|^[a-z0-9]+://[^/]*[@ ]')"
                   workloadIdentity:
-                    description: "A ServiceAccount that the cloud knows, instead of a Secret. On Azure the pods also need the label `azure.workload.identity/use: \"true\"`."
+                    description: |-
+                      Authenticates with a ServiceAccount's cloud identity instead of a Secret. On Azure the pods also need
+                      the label `azure.workload.identity/use: "true"`.
                     properties:
                       serviceAccountName:
-                        description: Its name, in the group's namespace; a person makes it.
+                        description: The name of a ServiceAccount that you have created in the group's namespace.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -618,57 +668,59 @@ spec:
                 - url
                 type: object
                 x-kubernetes-validations:
-                - message: "objectStore.url: cannot change; make a group at the new URL and move the databases"
+                - message: "objectStore.url: cannot change; create a group at the new URL and move the databases"
                   rule: "self.url == oldSelf.url"
                 - message: "objectStore: set exactly one of credentialsSecret and workloadIdentity (neither for file://)"
                   rule: "[has(self.credentialsSecret), has(self.workloadIdentity), self.url.startsWith('file:')].filter(x, x).size() == 1"
-                - message: "objectStore.endpoint: with a workloadIdentity on Azure it names the account; write https://<account>.blob.core.windows.net"
+                - message: "objectStore.endpoint: is required with workloadIdentity on Azure, to name the account; write https://<account>.blob.core.windows.net"
                   rule: "!self.url.startsWith('az:') || !has(self.workloadIdentity) || has(self.endpoint)"
               overlay:
                 default: {}
-                description: Pages that are committed and not yet in the object store.
+                description: Limits for committed pages that are not yet in the object store.
                 properties:
                   databaseBytes:
                     default: "64Mi"
-                    description: Most of one database; then its writes wait.
+                    description: The limit per database. When it is reached, the database's writes wait.
                     maxLength: 32
                     pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                    - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
                       rule: isQuantity(string(self))
                   nodeBytes:
                     default: "512Mi"
-                    description: Most of one node.
+                    description: The limit per node.
                     maxLength: 32
                     pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: write an amount as 10Gi, 500Mi, 500m or 1024
+                    - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
                       rule: isQuantity(string(self))
                 type: object
                 x-kubernetes-validations:
-                - message: "overlay.databaseBytes: at least 8Mi, from which on pages go to the object store"
+                - message: "overlay.databaseBytes: must be at least 8Mi, the size at which pages are written to the object store"
                   rule: "!has(self.databaseBytes) || !isQuantity(string(self.databaseBytes)) || quantity(string(self.databaseBytes)).compareTo(quantity('8Mi')) >= 0"
-                - message: "overlay.nodeBytes: at least overlay.databaseBytes; it is 512Mi where it is left out"
+                - message: "overlay.nodeBytes: must be at least overlay.databaseBytes; the default is 512Mi"
                   rule: "!has(self.databaseBytes) || !has(self.nodeBytes) || !isQuantity(string(self.databaseBytes)) || !isQuantity(string(self.nodeBytes)) || quantity(string(self.nodeBytes)).compareTo(quantity(string(self.databaseBytes))) >= 0"
               peers:
-                description: Connections between the members.
+                description: Settings for connections between the members.
                 properties:
                   timeout:
-                    description: A connection is given up when a probe takes longer; 500ms where it is left out. 3s where members are 100 ms and more apart.
+                    description: |-
+                      A connection is closed if a probe takes longer than this. Defaults to 500ms. Use 3s if members are 100
+                      ms or more apart.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: write a time as 500ms, 30s, 5m or 1h30m; a day is 24h
+                    - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                 type: object
                 x-kubernetes-validations:
-                - message: "peers.timeout: from 100ms to 5s"
+                - message: "peers.timeout: must be from 100ms to 5s"
                   rule: "!has(self.timeout) || (duration(self.timeout) >= duration('100ms') && duration(self.timeout) <= duration('5s'))"
               podDisruptionBudget:
                 default: true
-                description: Whether evictions are held to the quorum.
+                description: Whether to create a PodDisruptionBudget that protects the quorum.
                 type: boolean
               schedulable:
                 default: true
@@ -676,17 +728,19 @@ spec:
                 type: boolean
               serviceMonitor:
                 default: false
-                description: Whether Prometheus' operator is told to collect metrics.
+                description: Whether to create a ServiceMonitor for the Prometheus operator.
                 type: boolean
               services:
                 default: {}
-                description: What is common to the Services.
+                description: Settings for the group's Services.
                 properties:
                   annotations:
                     additionalProperties:
                       maxLength: 4096
                       type: string
-                    description: "The annotations of that Service. With the type ClusterIP they are also the default for `-rw` and `-ro`."
+                    description: |-
+                      The annotations of that Service. With the type ClusterIP they are also the default for `-rw` and
+                      `-ro`.
                     maxProperties: 64
                     type: object
                   readOnly:
@@ -696,12 +750,12 @@ spec:
                         additionalProperties:
                           maxLength: 4096
                           type: string
-                        description: Its annotations.
+                        description: The annotations of the Service.
                         maxProperties: 64
                         type: object
                       type:
                         default: ClusterIP
-                        description: Its type.
+                        description: The type of the Service.
                         enum:
                         - ClusterIP
                         - LoadBalancer
@@ -714,12 +768,12 @@ spec:
                         additionalProperties:
                           maxLength: 4096
                           type: string
-                        description: Its annotations.
+                        description: The annotations of the Service.
                         maxProperties: 64
                         type: object
                       type:
                         default: ClusterIP
-                        description: Its type.
+                        description: The type of the Service.
                         enum:
                         - ClusterIP
                         - LoadBalancer
@@ -736,20 +790,20 @@ spec:
               tls:
                 default:
                   issuer: Operator
-                description: Encryption between nodes, and towards clients.
+                description: TLS between the nodes and for clients.
                 properties:
                   clients:
                     default: Disabled
                     description: |-
-                      Towards clients: nodes show them the same certificate as each other, for the names of the group's Services. One of `issuer: Secret` must have
-                      these names too.
+                      Whether client connections use TLS. Nodes present the peer certificate, which then covers the names of
+                      the group's Services. With `issuer: Secret` your certificate must cover these names too.
                     enum:
                     - Required
                     - Disabled
                     type: string
                   issuer:
                     default: Operator
-                    description: Who makes certificates.
+                    description: "The issuer of the certificates: Operator, CertManager or Secret."
                     enum:
                     - Operator
                     - CertManager
@@ -757,18 +811,18 @@ spec:
                     type: string
                   issuerRef:
                     description: |-
-                      With `issuer: CertManager`: which of its issuers. One with an authority of its own (`ca`, `vault`, ...): whoever has a
-                      certificate of it for the name `orion-peer` is believed to be a node.
+                      With `issuer: CertManager`: the cert-manager issuer. Use one with a private CA (`ca`, `vault`, ...),
+                      because any holder of its certificate for the name `orion-peer` is trusted as a node.
                     properties:
                       kind:
                         default: Issuer
-                        description: Its kind.
+                        description: The kind of the issuer.
                         enum:
                         - Issuer
                         - ClusterIssuer
                         type: string
                       name:
-                        description: Its name.
+                        description: The name of the issuer.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -777,7 +831,7 @@ spec:
                     type: object
                   peers:
                     default: Required
-                    description: Between the nodes, both sides with certificates.
+                    description: Whether connections between nodes use mutual TLS.
                     enum:
                     - Required
                     - Disabled
@@ -786,7 +840,7 @@ spec:
                     description: "With `issuer: Secret`: a Secret with `ca.crt`, `tls.crt` and `tls.key`."
                     properties:
                       name:
-                        description: Its name.
+                        description: The name of the object.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -795,28 +849,32 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: "tls: CertManager needs issuerRef, Secret needs secret, and only those"
+                - message: "tls: set issuerRef if and only if issuer is CertManager, and secret if and only if issuer is Secret"
                   rule: "(self.issuer == 'CertManager') == has(self.issuerRef) && (self.issuer == 'Secret') == has(self.secret)"
-                - message: "tls: peers, issuer and issuerRef do not change, because nodes would not believe each other meanwhile; make another group"
+                - message: "tls: peers, issuer and issuerRef cannot change, because nodes would not trust each other during the change; create a new group"
                   rule: "(!has(self.peers) || !has(oldSelf.peers) || self.peers == oldSelf.peers) && (!has(self.issuer) || !has(oldSelf.issuer) || self.issuer == oldSelf.issuer) && has(self.issuerRef) == has(oldSelf.issuerRef) && (!has(self.issuerRef) || self.issuerRef == oldSelf.issuerRef)"
-                - message: "tls: clients: Required needs peers: Required, whose certificate nodes show to clients too"
+                - message: "tls: clients: Required needs peers: Required, because nodes present the peer certificate to clients too"
                   rule: "!has(self.clients) || self.clients == 'Disabled' || !has(self.peers) || self.peers == 'Required'"
-                - message: "tls: clients does not change, because applications have the URL; make another group"
+                - message: "tls: clients cannot change, because that would change the URL that applications use; create a new group"
                   rule: "!has(self.clients) || !has(oldSelf.clients) || self.clients == oldSelf.clients"
               update:
                 default: {}
-                description: How new versions come.
+                description: How updates are rolled out.
                 properties:
                   finalize:
                     default: Automatic
-                    description: Whether new formats are written once every member knows them. There is no way back after that.
+                    description: |-
+                      Whether a new format level is written as soon as every member supports it. After that, a downgrade is
+                      impossible.
                     enum:
                     - Automatic
                     - Manual
                     type: string
                   strategy:
                     default: Automatic
-                    description: Whether pods are restarted when the spec wants it, or when a person says so.
+                    description: |-
+                      Whether pods restart automatically after a change of the spec, or only when the annotation
+                      `orion-db.dev/restart` changes.
                     enum:
                     - Automatic
                     - Manual
@@ -838,43 +896,43 @@ spec:
             - message: "mode DualCloudQuorum: needs location.cloud in every member set"
               rule: "self.mode != 'DualCloudQuorum' || self.memberSets.all(m, has(m.location) && has(m.location.cloud))"
           status:
-            description: What a group is now.
+            description: The observed state of a group.
             properties:
               certificateExpires:
-                description: When the first certificate expires.
+                description: The earliest expiry of the group's certificates.
                 format: date-time
                 type: string
               conditions:
-                description: In detail.
+                description: The detailed state.
                 items:
-                  description: One thing that is so, or is not, or is not known.
+                  description: One aspect of an object's state.
                   properties:
                     lastTransitionTime:
-                      description: "When `status` changed last."
+                      description: "When `status` last changed."
                       format: date-time
                       type: string
                     message:
-                      description: Why, for people.
+                      description: A human-readable explanation.
                       maxLength: 1024
                       type: string
                     observedGeneration:
-                      description: "The `metadata.generation` that this is about."
+                      description: "The `metadata.generation` that the condition is based on."
                       format: int64
                       type: integer
                     reason:
-                      description: Why, in CamelCase, for programs.
+                      description: A machine-readable reason, in CamelCase.
                       maxLength: 64
                       minLength: 1
                       type: string
                     status:
-                      description: Whether it is so.
+                      description: "Whether the condition holds: True, False or Unknown."
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                       type: string
                     type:
-                      description: What it is about, in CamelCase.
+                      description: The type of the condition, in CamelCase.
                       maxLength: 64
                       type: string
                   required:
@@ -890,20 +948,22 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               databases:
-                description: What it holds.
+                description: The databases in the group.
                 properties:
                   total:
-                    description: All that are not dropped.
+                    description: The number of databases, excluding dropped ones.
                     format: int32
                     minimum: 0
                     type: integer
                   unmanaged:
-                    description: "Those without a Database object: made through the API, never deleted by the operator."
+                    description: |-
+                      The number of databases without a Database object. They were created through the API, and the operator
+                      never deletes them.
                     format: int32
                     minimum: 0
                     type: integer
                   unmanagedSample:
-                    description: The first hundred of their names.
+                    description: The names of the first hundred unmanaged databases.
                     items:
                       maxLength: 253
                       type: string
@@ -912,7 +972,7 @@ spec:
                     x-kubernetes-list-type: atomic
                 type: object
               formatVersion:
-                description: The format that is written.
+                description: The format level that the group writes.
                 format: int32
                 minimum: 0
                 type: integer
@@ -921,65 +981,65 @@ spec:
                 format: date-time
                 type: string
               groupId:
-                description: Written once, when the group has begun.
+                description: The id of the group. It is set once, when the group has bootstrapped.
                 maxLength: 36
                 type: string
               handledDrain:
                 description: "Whether `spec.drain` started the group's drain. The spec does not stop a drain that the CLI started."
                 type: boolean
               image:
-                description: The image in use where the spec names none.
+                description: The image that is used if the spec names none.
                 maxLength: 512
                 type: string
               leader:
-                description: Who leads.
+                description: The Raft leader.
                 properties:
                   nodeId:
-                    description: Its node.
+                    description: The leader's node id.
                     maxLength: 20
                     type: string
                   pod:
-                    description: Its pod.
+                    description: The leader's pod.
                     maxLength: 253
                     type: string
                   term:
-                    description: Raft's term.
+                    description: The current Raft term.
                     format: int64
                     type: integer
                 type: object
               members:
-                description: All members, and those that come or go.
+                description: All members, including those that are joining or leaving.
                 items:
                   description: One member.
                   properties:
                     lag:
-                      description: Whether a member has what is committed.
+                      description: Whether a member lags behind the committed log.
                       enum:
                       - None
                       - Behind
                       - Unknown
                       type: string
                     nodeId:
-                      description: Its node, which belongs to its disk.
+                      description: The member's node id, which is tied to its disk.
                       maxLength: 20
                       type: string
                     pod:
-                      description: Its pod.
+                      description: The member's pod.
                       maxLength: 253
                       type: string
                     role:
-                      description: What a member is there for.
+                      description: The Raft role of a member.
                       enum:
                       - Voter
                       - Learner
                       - ReadReplica
                       type: string
                     set:
-                      description: Its set.
+                      description: The member set that it belongs to.
                       maxLength: 12
                       type: string
                     state:
-                      description: What becomes of a member.
+                      description: The lifecycle state of a member.
                       enum:
                       - Joining
                       - CatchingUp
@@ -991,11 +1051,11 @@ spec:
                       - Hibernated
                       type: string
                     version:
-                      description: What it runs.
+                      description: The Orion version that the member runs.
                       maxLength: 64
                       type: string
                     zone:
-                      description: Zone of its machine, where Kubernetes copies that label to pods (PodTopologyLabelsAdmission).
+                      description: The zone of the member's Node, if Kubernetes copies that label to pods (PodTopologyLabelsAdmission).
                       maxLength: 63
                       type: string
                   required:
@@ -1007,20 +1067,20 @@ spec:
                 - pod
                 x-kubernetes-list-type: map
               message:
-                description: Why, in one sentence.
+                description: A one-sentence explanation of the phase.
                 maxLength: 256
                 type: string
               nextMember:
-                description: "Number of the next member: none is ever used twice, so that one address is one disk for ever."
+                description: The number of the next member. Numbers are never reused, so an address always refers to the same disk.
                 format: int32
                 minimum: 0
                 type: integer
               observedGeneration:
-                description: "The `metadata.generation` that this is about."
+                description: "The `metadata.generation` that this status is based on."
                 format: int64
                 type: integer
               phase:
-                description: A group in one word.
+                description: A one-word summary of a group's state.
                 enum:
                 - Pending
                 - Bootstrapping
@@ -1035,11 +1095,13 @@ spec:
                 - Failed
                 type: string
               ready:
-                description: "Members that are ready, of those that are wished: `3/3`."
+                description: "The number of ready and desired members, such as `3/3`."
                 maxLength: 16
                 type: string
               templateRevision:
-                description: How the operator renders this group's pods; a newer way waits for a change that restarts them anyway.
+                description: |-
+                  The revision of the operator's pod template. A newer revision takes effect when the pods restart for
+                  another reason.
                 format: int32
                 minimum: 0
                 type: integer
@@ -1053,11 +1115,11 @@ spec:
         title: ReplicationGroup
         type: object
         x-kubernetes-validations:
-        - message: "name: begin it with a letter and use no dots, because its Service has this name"
+        - message: "name: must begin with a letter and contain no dots, because the group's Service has the same name"
           rule: "has(self.status) || self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')"
-        - message: "name: at most 30 characters, not ending in -rw, -ro or -peers (names of Pods and Services are made from it)"
+        - message: "name: must have at most 30 characters and not end in -rw, -ro or -peers, because Pod and Service names are derived from it"
           rule: "self.metadata.name.size() <= 30 && !self.metadata.name.matches('-(rw|ro|peers)$')"
-        - message: "bootstrap: cannot change once the group exists; make a new group"
+        - message: "bootstrap: cannot change once the group exists; create a new group"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.groupId) || self.spec.bootstrap == oldSelf.spec.bootstrap"
     served: true
     storage: true
