@@ -3,7 +3,7 @@
 
 use crate::GroupSeen;
 use crate::place::present_group;
-use crate::steps::Planner;
+use crate::planner::Planner;
 use orion_crds::database::{Phase, condition, reason};
 
 impl Planner<'_> {

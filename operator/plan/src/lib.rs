@@ -24,6 +24,7 @@ mod moves;
 mod obstacle;
 mod place;
 mod placement;
+mod planner;
 mod policies;
 mod rotation;
 mod script;
@@ -31,7 +32,6 @@ mod secrets;
 mod seen;
 mod source;
 mod status;
-mod steps;
 mod time;
 mod unsupported;
 
@@ -61,7 +61,7 @@ use orion_api::admin::{
 use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::Database;
 use orion_crds::database::DatabaseStatus;
-use steps::Planner;
+use planner::Planner;
 
 /// All that a database's plan is made from.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@
 use crate::attempt::{AfterCancel, next_attempt};
 use crate::obstacle::{Obstacle, TargetSeen};
 use crate::place::{group_of, present_group, wants_move};
-use crate::steps::Planner;
+use crate::planner::Planner;
 use crate::{DatabaseAction, Seen, is_loaded};
 use orion_api::admin::{Database as DatabaseInfo, Operation, StartMove};
 use orion_crds::database::{Phase, condition, reason};

@@ -2,7 +2,7 @@
 //! TokensRotated.
 
 use crate::ROTATE_TOKEN;
-use crate::steps::Planner;
+use crate::planner::Planner;
 use orion_crds::database::{condition, reason};
 
 /// How far another key for a database's tokens is.

@@ -1,7 +1,7 @@
 //! Plans the loading of `spec.source`. The script runs once, before the Secret exists that lets applications
 //! write.
 
-use crate::steps::Planner;
+use crate::planner::Planner;
 use crate::{DatabaseAction, DatabaseObserved};
 use orion_api::admin::Database as DatabaseInfo;
 use orion_crds::condition::{Status, find};

@@ -3,7 +3,7 @@
 use crate::finding::{Finding, shortened, timed};
 use crate::limits::{limits_named, shown_size};
 use crate::place::{group_of, present_group};
-use crate::steps::Planner;
+use crate::planner::Planner;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use orion_api::admin::Database as DatabaseInfo;
 use orion_crds::condition::Status;

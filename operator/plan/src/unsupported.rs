@@ -2,7 +2,7 @@
 //! serves without them.
 
 use crate::Seen;
-use crate::steps::Planner;
+use crate::planner::Planner;
 use orion_crds::database::{condition, reason};
 
 impl Planner<'_> {
