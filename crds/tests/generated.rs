@@ -13,7 +13,7 @@ fn at_root(path: &str) -> PathBuf {
 }
 
 #[test]
-fn the_files_are_what_the_types_say() {
+fn the_checked_in_files_match_the_types() {
     for (name, text) in files().expect("the definitions are JSON") {
         for folder in ["config/crd", "charts/orion/crds"] {
             let path = at_root(folder).join(&name);

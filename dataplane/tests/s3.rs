@@ -201,7 +201,7 @@ async fn claim_at_last(chains: &Chains, owner: &Owner) -> Claim {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn under_all_trouble_one_claimant_wins_and_nobody_believes_otherwise() {
+async fn under_all_faults_one_claimant_wins_and_all_agree() {
     for seed in 10..14 {
         let server = S3Server::start(seed).await.expect("server");
         let chains = Chains::new(store(&server));
@@ -223,7 +223,7 @@ async fn under_all_trouble_one_claimant_wins_and_nobody_believes_otherwise() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn under_all_trouble_a_base_answers_rightly_or_with_a_typed_error() {
+async fn under_all_faults_a_base_answers_correctly_or_with_a_typed_error() {
     for seed in 20..23 {
         let server = S3Server::start(seed).await.expect("server");
         let store = store(&server);
@@ -312,7 +312,7 @@ async fn a_store_that_is_away_is_unavailable_and_wrong_keys_are_denied_until_the
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_not_the_stores_own_answer_is_an_outage() {
+async fn an_answer_that_is_not_from_the_store_is_an_outage() {
     let server = S3Server::start(9).await.expect("server");
     let (store, path) = (store(&server), "db/object".into());
     store.put_if_absent(&path, "content".into()).await.expect("put");

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_schema_has_is_refused_by_its_path() {
+    fn an_unknown_field_is_refused_by_its_path() {
         let admission = Admission::new().expect("the definitions are JSON");
         let kind = admission.kind("db").expect("a kind");
         let wrong = database(json!({"groupRef": {"name": "main", "naem": "x"}, "limits": {"size": true}}));

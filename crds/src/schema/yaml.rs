@@ -137,7 +137,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn written_yaml_parses_back_to_the_same_value() {
         let value = json!({
             "words": ["y", "No", "on", "~", "null", "1e3", "0x1f", "012", "12:30", "", " a ", "a: b", "- a", "#a", "a #b"],
             "nested": [{"a": 1, "b": {"c": [], "d": {}, "e": [[1, 2], ["x"]]}}, {"a": null}],

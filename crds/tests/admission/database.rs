@@ -19,7 +19,7 @@ fn spec(spec: Value) -> Value {
 }
 
 #[tokio::test]
-async fn databases_are_taken_or_refused_with_a_sentence() {
+async fn databases_are_accepted_or_refused_with_a_message() {
     let dump = |dump: Value| spec(json!({"source": {"sqlDump": dump}}));
     let token = |name: &str| json!({"name": name, "secretName": name});
     let cases: Vec<Case> = vec![
@@ -130,7 +130,7 @@ async fn databases_are_taken_or_refused_with_a_sentence() {
 }
 
 #[tokio::test]
-async fn what_may_not_change_does_not() {
+async fn immutable_fields_cannot_change() {
     let kind = kind().await;
     kind.create(&json!({})).await;
     let cases: Vec<Case> = vec![

@@ -40,7 +40,7 @@ fn spec(spec: Value) -> Value {
 }
 
 #[tokio::test]
-async fn groups_are_taken_or_refused_with_a_sentence() {
+async fn groups_are_accepted_or_refused_with_a_message() {
     let with_sets = |sets: Value| spec(json!({ "memberSets": sets }));
     let store = |store: Value| spec(json!({ "objectStore": store }));
     let of_mode =
@@ -294,7 +294,7 @@ async fn defaults_are_filled_in_by_the_server() {
 }
 
 #[tokio::test]
-async fn what_may_not_change_does_not() {
+async fn immutable_fields_cannot_change() {
     let kind = kind().await;
     kind.create(&json!({"metadata": {"name": "plain"}})).await;
     let of_a = |change: Value| {
@@ -367,7 +367,7 @@ async fn what_may_not_change_does_not() {
 }
 
 #[tokio::test]
-async fn the_beginning_of_a_group_is_not_changed_after_it() {
+async fn bootstrap_cannot_change_once_the_group_exists() {
     use kube::api::{Patch, PatchParams};
     let kind = kind().await;
     kind.create(&json!({})).await;

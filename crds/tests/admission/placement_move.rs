@@ -18,7 +18,7 @@ fn spec(spec: Value) -> Value {
 }
 
 #[tokio::test]
-async fn moves_are_taken_or_refused_with_a_sentence() {
+async fn moves_are_accepted_or_refused_with_a_message() {
     let unmanaged = json!({"group": "main", "databaseId": "67e55044-10b1-426f-9247-bb680e5fe0c8"});
     let cases: Vec<Case> = vec![
         (json!({}), None),

@@ -119,7 +119,7 @@ mod tests {
     use crate::Value;
 
     #[test]
-    fn what_javascript_and_python_can_hold_is_read() {
+    fn values_that_javascript_and_python_can_hold_are_read() {
         let text = |text: &str| Value::Text(text.to_owned());
         for (kind, json, expected) in [
             ("text", r#""a\ud83d""#, text("a\u{fffd}")),

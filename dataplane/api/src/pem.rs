@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_under_its_label_only() {
+    fn a_pem_block_is_read_only_under_its_own_label() {
         for length in [0, 1, 32, 48, 49, 200] {
             let der: Vec<u8> = (0..length).collect();
             let text = write(&der, "PUBLIC KEY");

@@ -122,7 +122,7 @@ fn wrong_values_are_errors() {
 }
 
 #[test]
-fn what_real_clients_send_is_understood() {
+fn requests_of_real_clients_are_parsed() {
     // @libsql/client over HTTP: a batch in a transaction.
     let javascript = r#"{"baton":null,"requests":[{"type":"batch","batch":{"steps":[
         {"stmt":{"sql":"BEGIN IMMEDIATE","want_rows":false}},

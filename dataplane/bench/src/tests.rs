@@ -255,7 +255,7 @@ fn databases_that_were_created_are_dropped() {
 }
 
 #[test]
-fn a_server_that_is_away_is_an_error() {
+fn an_unreachable_server_is_an_error() {
     let line = Line::parse_from([
         "bench",
         "insert",

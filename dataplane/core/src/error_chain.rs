@@ -41,14 +41,14 @@ mod tests {
     struct Outer(#[source] io::Error);
 
     #[test]
-    fn a_cause_that_its_error_has_told_is_not_told_again() {
+    fn a_cause_that_the_message_includes_is_not_repeated() {
         let source = Box::new(Outer(io::Error::other("inner")));
         let error = object_store::Error::Generic { store: "S3", source };
         assert_eq!(super::text(&error), "Generic S3 error: outer: inner");
     }
 
     #[test]
-    fn an_error_within_an_io_error_is_found_and_told_once() {
+    fn an_error_within_an_io_error_is_found_and_printed_once() {
         let error = Outer(io::Error::other(Outer(io::ErrorKind::StorageFull.into())));
         let kinds = super::of(&error).filter_map(|cause| cause.downcast_ref::<io::Error>());
         let kinds: Vec<_> = kinds.map(io::Error::kind).collect();

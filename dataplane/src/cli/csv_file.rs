@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_be_misread_is_refused_with_its_line() {
+    fn ambiguous_input_is_refused_with_its_line() {
         for (bytes, cause) in [
             (&b"a,b\n1,2\n3\n"[..], "line 3 has 1 fields"),
             (b"a,b\r\n1,2\r\n3\r\n", "line 3 has 1 fields"),

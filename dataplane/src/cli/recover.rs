@@ -463,7 +463,7 @@ mod tests {
     use tokio_rustls::TlsAcceptor;
 
     #[tokio::test]
-    async fn only_who_says_something_is_there() {
+    async fn only_a_peer_that_responds_counts_as_alive() {
         let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = silent.local_addr().expect("bound").to_string();
         let passes = tokio::spawn(async move { while silent.accept().await.is_ok() {} });

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_accepted_by_who_has_the_public_key_until_it_is_over() {
+    fn a_token_verifies_with_the_public_key_until_it_expires() {
         let directory = tempfile::tempdir().expect("a directory");
         let prefix = directory.path().join("k");
         make_keys(&prefix, &mut Vec::new()).expect("made");

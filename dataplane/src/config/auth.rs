@@ -76,7 +76,7 @@ impl RawAuth {
     /// Removes missing and empty key files from the list, and returns them.
     ///
     /// INVARIANT: in a running server, deleting a key file revokes the key and does not block other changes
-    /// to the configuration. Tested by `a_key_whose_file_is_gone_is_none`.
+    /// to the configuration. Tested by `a_missing_key_file_is_fatal_at_startup_and_skipped_on_reload`.
     pub(super) fn take_missing_files(&mut self) -> Vec<PathBuf> {
         let is_missing = |path: &mut PathBuf| match orion_api::text::read(path) {
             Ok(text) => text.trim().is_empty(),
@@ -88,7 +88,7 @@ impl RawAuth {
 
     /// INVARIANT: a configuration that has a list of keys or tokens enables authentication, even if the list
     /// is empty. The last key may have been removed to revoke it. Tested by
-    /// `an_empty_list_of_keys_lets_nobody_in`.
+    /// `an_empty_list_of_keys_admits_no_client`.
     pub(super) fn check(self) -> Result<Auth, Error> {
         if self.public_keys.is_none() && self.public_key_files.is_none() && self.tokens.is_none() {
             return match self.audience {

@@ -289,7 +289,7 @@ fn peers_have_the_time_that_is_configured() {
 }
 
 #[test]
-fn an_empty_list_of_keys_lets_nobody_in() {
+fn an_empty_list_of_keys_admits_no_client() {
     for text in ["", "auth: {}", "auth: {metrics_public: false}"] {
         let config = Config::parse(text).expect(text);
         assert!(matches!(config.auth, Auth::Disabled), "{text}");
@@ -307,7 +307,7 @@ fn an_empty_list_of_keys_lets_nobody_in() {
 }
 
 #[test]
-fn a_key_whose_file_is_gone_is_none() {
+fn a_missing_key_file_is_fatal_at_startup_and_skipped_on_reload() {
     let text = "auth: {public_key_files: [/no/such.pub, /dev/null]}";
     Config::parse(text).expect_err("at the start it is a mistake");
     let live = raw::Config::parse(text)

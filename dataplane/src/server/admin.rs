@@ -40,7 +40,7 @@ use uuid::Uuid;
 const PAGE: u32 = 1000;
 
 /// LIMIT: concurrent exports. Each pins the overlay of its snapshot until its client has read everything.
-/// Tested by `exports_beyond_a_few_wait_for_their_turn`.
+/// Tested by `exports_beyond_a_few_wait_for_a_permit`.
 const COPIES_AT_ONCE: usize = 8;
 
 /// How long the object store has to name the owner of a database that has moved away.
@@ -54,7 +54,7 @@ pub(super) struct NodeAdmin {
     /// Serializes the creates and drops of each name.
     ///
     /// INVARIANT: each one sees the complete effect of the one before it, even if that one's client has
-    /// disconnected. Tested by `of_creates_of_one_name_at_once_one_is_new` and
+    /// disconnected. Tested by `exactly_one_of_concurrent_creates_of_a_name_creates_the_database` and
     /// `a_create_or_drop_waits_for_the_one_whose_client_left`.
     name_locks: NameLocks,
     copies: Arc<Semaphore>,
@@ -454,7 +454,7 @@ impl Admin for NodeAdmin {
         let leaves = move |node| roles.get(&node).is_some_and(|role| *role != Role::Voter);
         if leaves(self.node.id()) {
             // INVARIANT: a request that will be refused does not move the leadership. Tested by
-            // `a_wrong_wish_moves_no_leader_and_a_dead_one_is_not_said_to_lead`.
+            // `an_invalid_request_moves_no_leader_and_a_dead_one_is_not_reported_as_leader`.
             let checked = group.check_roles(&change.roles).await;
             checked.map_err(|why| membership(&name, why))?;
             if group.hand_over_to(move |node| !leaves(node)).await {

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn half_is_for_others_where_there_are_few() {
+    fn a_low_descriptor_limit_leaves_half_for_other_uses() {
         assert_eq!(connections(None, 256).expect("room"), 103);
         assert_eq!(connections(None, 1024).expect("room"), 410);
         assert_eq!(connections(None, 1 << 20).expect("room"), Limits::default().most);
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wish_without_room_is_refused_by_its_key() {
+    fn a_connection_limit_without_enough_descriptors_is_refused_by_its_key() {
         assert_eq!(connections(Some(410), 1024).expect("room"), 410);
         let refused = connections(Some(411), 1024).expect_err("too many");
         assert!(

@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_database_does_not_say_the_node_does() {
+    fn unset_database_limits_take_the_nodes_values() {
         let mut node = database::Options::new(PathBuf::new());
         node.streams_max = 7;
         let wish = Limits {

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 const DISK_MIB: u32 = 96;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_laws_hold_whatever_happens() {
+async fn the_checkers_pass_under_random_faults() {
     let (mut rng, rounds) = seeded(crate::tier::pick(1, 2));
     let mut choices: [bool; 3] = rng.random();
     if rounds == 1 {

@@ -51,7 +51,7 @@ pub async fn until_status(client: &Client, kind: &str, name: &str, is_so: impl F
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn manifests_are_carried_out_by_whoever_leads() {
+async fn manifests_are_carried_out_by_the_current_leader() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::start(dir.path(), 3).await;
     let clients: Vec<Client> = cluster.nodes.iter().map(|node| node.client()).collect();
@@ -135,7 +135,7 @@ async fn a_groups_status_counts_only_members_that_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drop_that_is_called_off_on_its_way_is_not_done() {
+async fn a_drop_that_is_cancelled_in_progress_is_not_done() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::prepare(dir.path(), 1).await;
     cluster.nodes[0].orders = vec![("ORION_SLOW_AT", "manifests::before_act:3000".to_owned())];

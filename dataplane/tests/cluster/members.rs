@@ -304,7 +304,7 @@ async fn a_member_that_was_removed_stays_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_wished_member_leads() {
+async fn the_requested_member_leads() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3).await;
     write(&cluster, 1).await;
@@ -329,7 +329,7 @@ async fn the_wished_member_leads() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn a_wrong_wish_moves_no_leader_and_a_dead_one_is_not_said_to_lead() {
+async fn an_invalid_request_moves_no_leader_and_a_dead_one_is_not_reported_as_leader() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::start(dir.path(), 4).await;
     let name = "default".parse().expect("a name");
@@ -371,7 +371,7 @@ async fn a_wrong_wish_moves_no_leader_and_a_dead_one_is_not_said_to_lead() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hand_over_to_a_member_that_does_not_answer_stops_nobody_for_long() {
+async fn a_hand_over_to_a_silent_member_blocks_no_client_for_long() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3).await;
     write(&cluster, 1).await;
@@ -485,7 +485,7 @@ async fn a_leader_that_was_cut_off_answers_no_strong_read_of_the_past() {
 /// disks by keeping the log for it.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn a_member_that_takes_nothing_costs_no_other_its_disk() {
+async fn a_member_that_accepts_no_entries_does_not_fill_the_others_disks() {
     let dir = tempfile::tempdir().expect("a folder");
     let environment = Environment {
         disk_mib: Some(96),
@@ -506,7 +506,7 @@ async fn a_member_that_takes_nothing_costs_no_other_its_disk() {
 
 /// One set of voters replaces another. The departing voters must not pass the leadership back and forth.
 #[tokio::test(flavor = "multi_thread")]
-async fn all_who_vote_give_way_at_once() {
+async fn all_voters_are_replaced_at_once() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3).await;
     write(&cluster, 5).await;
@@ -533,7 +533,7 @@ async fn all_who_vote_give_way_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_with_a_full_disk_makes_way_for_a_majority_with_room() {
+async fn a_leader_with_a_full_disk_hands_over_to_a_majority_with_free_space() {
     let dir = tempfile::tempdir().expect("a folder");
     let environment = Environment {
         disk_mib: Some(256),
@@ -626,7 +626,7 @@ async fn a_member_that_was_restored_from_a_backup_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_that_were_restored_from_a_backup_elect_nobody() {
+async fn members_that_were_restored_from_a_backup_elect_no_leader() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::start(dir.path(), 3).await;
     write(&cluster, 1).await;

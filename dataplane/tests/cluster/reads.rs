@@ -29,7 +29,7 @@ async fn count(url: &str, options: &SqlOptions) -> Option<i64> {
 
 /// The first node makes the group, and applies late.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_follower_showed_the_leader_shows_too() {
+async fn the_leader_shows_all_that_a_follower_showed() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::prepare(dir.path(), 3).await;
     cluster.nodes[0].orders = vec![("ORION_SLOW_AT", "machine::commit:200".to_owned())];
@@ -243,7 +243,7 @@ async fn a_replaced_leader_acknowledges_no_write_that_finds_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_turn_that_a_replaced_leader_gave_is_good_for_one_transaction_only() {
+async fn a_write_lock_from_a_replaced_leader_is_good_for_one_transaction_only() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3).await;
     let local = local();
@@ -278,7 +278,7 @@ async fn a_replaced_leader_knows_how_old_its_copy_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn followers_answer_reads_themselves_and_pass_writes_on_in_one_hop() {
+async fn followers_answer_reads_themselves_and_forward_writes_in_one_hop() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3).await;
     let leads = cluster.wait_for_leader().await;

@@ -145,7 +145,7 @@ async fn a_hand_over_fails_no_write_that_opens_its_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reply_that_is_passed_on_stays_with_the_leader_until_it_is_read() {
+async fn a_forwarded_reply_stays_with_the_leader_until_it_is_read() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3).await;
     let leader = cluster.wait_for_leader().await;
@@ -176,7 +176,7 @@ async fn a_reply_that_is_passed_on_stays_with_the_leader_until_it_is_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_client_does_not_run_the_rest_of_a_lost_transaction_alone() {
+async fn the_client_does_not_autocommit_the_rest_of_a_lost_transaction() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 1).await;
     surely(

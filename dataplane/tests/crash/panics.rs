@@ -5,7 +5,7 @@ use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_makes_rusqlite_panic_is_answered_and_not_logged() {
+async fn input_that_makes_rusqlite_panic_is_answered_and_not_logged() {
     let dir = tempfile::tempdir().expect("a folder");
     let log = dir.path().join("log");
     let run_options = RunOptions {

@@ -23,7 +23,7 @@ const PART_POINTS: &[&str] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_in_parts_is_there_as_a_whole_or_not_at_all() {
+async fn a_chunked_commit_is_there_as_a_whole_or_not_at_all() {
     let (mut random, rounds) = crate::seeded(PART_POINTS.len() as u64);
     for round in 0..rounds {
         let point = PART_POINTS[round as usize % PART_POINTS.len()];
@@ -46,7 +46,7 @@ async fn a_log_that_dies_while_it_gets_shorter_loses_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn transactions_in_parts_survive_kills_at_random() {
+async fn chunked_commits_survive_kills_at_random() {
     // Short, so that reading it all again stays short.
     crate::survives_kills_at_random(Oracle::of(LARGE), 3, 2, 50..500).await;
 }

@@ -35,7 +35,7 @@ async fn metrics_are_public_unless_the_configuration_says_no() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_admin_who_only_reads_drops_nothing() {
+async fn a_read_only_admin_drops_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
     let auth = "auth: {tokens: [{token: 0123456789abcdef, access: ro, admin: true}], metrics_public: false}";
     let running = Running::start(config(dir.path(), auth)).await.expect("starts");
@@ -168,7 +168,7 @@ async fn tokens_change_while_another_part_cannot_be_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_says_which_keys_it_believes() {
+async fn a_node_reports_which_keys_it_trusts() {
     let changing = Changing::new();
     let keys = [(); 2].map(|()| SigningKey::generate().expect("a key").public().to_base64());
     let with_keys = |keys: &[String]| {
@@ -277,7 +277,7 @@ async fn the_tokens_of_one_database_are_revoked_and_no_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_that_are_none_or_too_many_are_refused_and_nothing_is_changed() {
+async fn invalid_or_too_many_keys_are_refused_and_nothing_is_changed() {
     let dir = tempfile::tempdir().expect("a folder");
     let running = Running::start(config(dir.path(), "")).await.expect("starts");
     let made = running.create("app").await;

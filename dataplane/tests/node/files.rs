@@ -229,7 +229,7 @@ async fn rows_that_are_larger_than_a_request_as_sql_are_imported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_copied_as_sql_is_said_and_arrives_page_for_page() {
+async fn content_that_cannot_be_copied_as_sql_is_reported_and_copied_by_page() {
     let dir = tempfile::tempdir().expect("a folder");
     let running = Running::start(config(dir.path(), "")).await.expect("starts");
     for (number, (content, said)) in [
@@ -400,7 +400,7 @@ async fn nothing_is_exported_beside_the_journal_of_another_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_a_file_that_cannot_be_imported_nothing_stays() {
+async fn a_failed_import_leaves_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
     let running = Running::start(config(dir.path(), "")).await.expect("starts");
     let file = dir.path().join("no.db");
@@ -451,7 +451,7 @@ async fn an_import_writes_into_no_later_database_of_its_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_an_import_that_is_interrupted_nothing_stays() {
+async fn an_interrupted_import_leaves_nothing() {
     interrupt_an_import("--default-signal=HUP", &[Signal::INT], "SIGINT").await;
     interrupt_an_import("--default-signal=HUP", &[Signal::HUP], "SIGHUP").await;
     interrupt_an_import("--ignore-signal=HUP", &[Signal::HUP, Signal::INT], "SIGINT").await;

@@ -181,7 +181,7 @@ async fn a_database_is_made_changed_left_alone_adopted_and_dropped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wish_to_delete_is_kept_from_the_moment_that_it_is_acknowledged() {
+async fn a_deletion_request_is_durable_once_it_is_acknowledged() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Running::start(config(dir.path(), "")).await.expect("it starts");
     // At once after each other: nothing of it is carried out in between, or all of it.
@@ -206,7 +206,7 @@ async fn a_wish_to_delete_is_kept_from_the_moment_that_it_is_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_end_that_cannot_be_carried_out_says_why_and_can_be_called_off() {
+async fn a_blocked_deletion_says_why_and_can_be_cancelled() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Running::start(config(dir.path(), "")).await.expect("it starts");
     let wish = database("app", json!({"deletionPolicy": "Delete"}));
@@ -237,7 +237,7 @@ async fn an_end_that_cannot_be_carried_out_says_why_and_can_be_called_off() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_wish_for_other_tokens_says_who_makes_them_here() {
+async fn a_token_rotation_request_says_how_tokens_are_made_without_the_operator() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Running::start(config(dir.path(), "")).await.expect("it starts");
     let mut wish = database("app", json!({}));
@@ -394,7 +394,7 @@ async fn the_script_of_a_deleted_object_does_not_run() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_that_holds_something_is_not_said_to_be_without_its_script() {
+async fn a_database_with_content_is_not_reported_as_missing_its_script() {
     let held = Held::start().await;
     for (name, path, why) in [
         ("early", "/held.sql", "only in an empty database"),
@@ -415,7 +415,7 @@ async fn a_database_that_holds_something_is_not_said_to_be_without_its_script() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_is_refused_with_a_sentence() {
+async fn an_invalid_manifest_is_refused_with_a_message() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Running::start(config(dir.path(), "")).await.expect("it starts");
     let with = |path: &str, value: Value| {

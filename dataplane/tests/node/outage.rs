@@ -148,7 +148,7 @@ impl Oracle {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_troubled_object_store_stops_only_writes_and_only_at_the_limit() {
+async fn a_faulty_object_store_stops_only_writes_and_only_at_the_limit() {
     let quiet = FaultRates::default();
     let troubles = [
         FaultRates {
@@ -196,7 +196,7 @@ async fn a_troubled_object_store_stops_only_writes_and_only_at_the_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_memory_has_no_room_for_is_read_from_the_disk_while_the_object_store_is_away() {
+async fn pages_that_exceed_memory_are_read_from_disk_during_a_store_outage() {
     let server = S3Server::start(47).await.expect("a server");
     let dir = tempfile::tempdir().expect("a folder");
     let settings = "page_cache_bytes: 1048576\nmaterialize:\n  age_seconds: 1\n";
@@ -333,7 +333,7 @@ async fn a_lost_base_is_not_begun_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_is_said_to_be_corrupt_until_its_objects_are_back() {
+async fn a_database_is_reported_corrupt_until_its_objects_are_back() {
     let dir = tempfile::tempdir().expect("a folder");
     let start = async || {
         Running::start(config(dir.path(), SETTINGS))
@@ -441,7 +441,7 @@ fn hangs() -> FaultRates {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store() {
+async fn a_leader_that_stops_or_leaves_hands_over_to_a_member_with_store_access() {
     for leaves in [false, true] {
         let dir = tempfile::tempdir().expect("a folder");
         let mut nodes = voters(dir.path(), 3).await;
@@ -485,7 +485,7 @@ async fn a_follower_that_gets_damaged_pages_leaves_the_read_to_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once() {
+async fn the_only_follower_without_the_store_soon_forwards_cold_reads_at_once() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = with_a_cold_database(dir.path()).await;
     let (follower, way) = &nodes[2];
@@ -519,7 +519,7 @@ async fn a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_alone_has_no_store_makes_way() {
+async fn a_leader_that_is_the_only_member_without_the_store_hands_over() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = voters(dir.path(), 2).await;
     let (first, its_endpoint) = &nodes[0];

@@ -54,7 +54,7 @@ fn assert_ended(output: &Output, code: u8, said: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_start_that_is_not_possible_says_why_by_its_number() {
+async fn a_failed_start_says_why_by_its_exit_code() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = S3Server::start(1).await.expect("a store");
     let credentials = dir.path().join("credentials");
@@ -255,7 +255,7 @@ async fn an_older_store_that_answers_late_is_not_written_to() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_that_takes_no_writes_is_said_until_it_takes_one() {
+async fn a_store_that_takes_no_writes_is_reported_until_it_takes_one() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = S3Server::start(6).await.expect("a store");
     let config = crate::outage::on_s3(dir.path(), &server, "archive:\n  enabled: false\n");
@@ -295,7 +295,7 @@ async fn says(node: &Running, wanted: &[ProblemKind]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_object_store_that_is_away_is_said_as_long_as_it_is() {
+async fn an_object_store_outage_is_reported_as_long_as_it_lasts() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = S3Server::start(2).await.expect("a store");
     let settings = "materialize:\n  flush_bytes: 65536\n  age_seconds: 1\n";
@@ -319,7 +319,7 @@ async fn an_object_store_that_is_away_is_said_as_long_as_it_is() {
 
 /// A node with peers looks for its group in a store where another group has the same name.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_that_another_group_has_in_the_object_store_is_said() {
+async fn a_name_that_another_group_has_in_the_object_store_is_reported() {
     let (dir, other) = (
         tempfile::tempdir().expect("a folder"),
         tempfile::tempdir().expect("a folder"),
@@ -343,7 +343,7 @@ async fn a_name_that_another_group_has_in_the_object_store_is_said() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_idle_node_that_is_watched_says_an_outage_and_its_end() {
+async fn an_idle_node_that_is_watched_reports_an_outage_and_its_end() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = S3Server::start(5).await.expect("a store");
     let config = crate::outage::on_s3(dir.path(), &server, "archive:\n  enabled: false\n");

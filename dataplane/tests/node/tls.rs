@@ -55,7 +55,7 @@ fn written(dir: &Path, authority: &Authority) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tools_speak_https_to_whom_they_believe() {
+async fn tools_speak_https_to_servers_that_they_trust() {
     let dir = tempfile::tempdir().expect("a folder");
     let running = Running::start(config(dir.path(), "")).await.expect("starts");
     running.create("appdb").await;

@@ -85,13 +85,13 @@ async fn scripts_hold_on_plain_sqlite() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_orion_refuses_and_adds() {
+async fn orions_refusals_and_extensions_hold() {
     let failures = on_orion("orion").await;
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_views_are_tables_that_nobody_writes() {
+async fn the_views_are_read_only_tables() {
     let home = tempfile::tempdir().expect("a directory");
     let server = Server::start(home.path(), None).await;
     let client = Client::new(&server.url, None).expect("a client");

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_created_a_database_has_it_before_that_is_recorded() {
+    fn the_creator_owns_a_database_before_that_is_recorded() {
         let id = DatabaseId::of_key(&"app".parse().expect("a name"), "2").to_string();
         for creator in [json!({}), json!({"adopt": EXISTING})] {
             let all = [
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_that_have_adopted_a_database_at_once_one_keeps_it() {
+    fn one_of_two_concurrent_adopters_keeps_the_database() {
         let heir = |uid, has| object(uid, json!({"adopt": EXISTING}), has);
         let all = [heir("1", None), heir("2", Some(ID)), heir("3", Some(ID))];
         let wait = [0, 1, 2].map(|one| is_adopted(&all[one], &actual(ID), || &all));
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn of_those_that_would_take_a_database_one_is_to() {
+    fn only_one_of_several_candidates_may_adopt_a_database() {
         let actual = actual(ID);
         let heir = |uid, adopt| object(uid, json!({"adopt": adopt}), None);
         let mut all = vec![heir("1", EXISTING), heir("2", ID), heir("3", ID)];

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_answered_is_sent_again() {
+    fn an_unanswered_load_is_sent_again() {
         let load = load(false);
         let lost = (Kind::CommitUnknown, Some(Code::CommitUnknown));
         assert_eq!(load.was_refused(lost, "lost", Version(0)), None);

@@ -134,7 +134,7 @@ impl<'a> Planner<'a> {
         match self.known_id() {
             Some(id) => actual.id == id && !self.observed.is_adopted,
             // INVARIANT: an adoption never takes a database from an object that manages it. Tested by
-            // `whatever_is_there_is_adopted_but_for_what_another_object_has`.
+            // `an_existing_database_is_adopted_unless_another_object_owns_it`.
             None => claims(&self.observed.database, actual) && !self.observed.is_adopted,
         }
     }
@@ -195,7 +195,7 @@ impl<'a> Planner<'a> {
         // format level, and a limit of zero by any group.
         //
         // INVARIANT: no other setting can block the revocation of a key. Tested by
-        // `keys_change_alone_and_first`.
+        // `token_keys_change_first_and_in_a_request_of_their_own`.
         for change in [keys, limits, policy_change(&self.observed.database, actual)] {
             if change != ChangeDatabase::default() {
                 self.actions
@@ -243,7 +243,7 @@ impl<'a> Planner<'a> {
         let had_tokens = status.is_some_and(|status| status.token_key_id.is_some());
         // INVARIANT: a database is not Ready before its Secret exists, because clients wait for Ready and
         // then read the Secret. Tested by `a_script_runs_once_and_before_the_secret_is_there` and
-        // `a_secret_that_cannot_be_made_yet_is_not_said_to_be_there`.
+        // `a_secret_that_cannot_be_made_yet_is_not_reported_as_present`.
         //
         // INVARIANT: it is also not Ready while its tokens cannot be renewed, because the group's old key
         // stays valid while a Ready database has a token of it. Tested by
@@ -308,7 +308,7 @@ impl<'a> Planner<'a> {
     /// Repeats the condition that blocked the Secret or Service, if there was one.
     ///
     /// INVARIANT: only a new attempt clears it. A database that became Ready while it waits for that attempt
-    /// would keep the group's old key valid. Tested by `what_was_in_the_way_is_so_until_it_is_tried_again`.
+    /// would keep the group's old key valid. Tested by `an_obstacle_stays_reported_until_the_next_attempt`.
     fn is_still_blocked(&mut self) -> bool {
         for type_ in [condition::SECRET_READY, condition::SERVICE_READY] {
             for reason in [reason::NAME_TAKEN, reason::REFUSED] {

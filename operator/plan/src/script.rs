@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_dump_says_of_sqlites_own_tables_is_left_out() {
+    fn statements_on_sqlites_own_tables_are_left_out_of_a_dump() {
         let table = "CREATE TABLE t(i INTEGER PRIMARY KEY AUTOINCREMENT)";
         let dump = format!(
             "BEGIN; {table}; PRAGMA writable_schema=ON; CREATE TABLE IF NOT EXISTS sqlite_sequence(name,seq); \

@@ -118,7 +118,7 @@ mod tests {
     use orion_crds::Database;
 
     #[test]
-    fn the_end_of_an_object_that_cannot_be_read_is_told_by_its_identity() {
+    fn the_deletion_of_an_unreadable_object_is_reported_by_its_identity() {
         let text = r#"{"metadata": {"name": "app", "uid": "one"}, "spec": 7}"#;
         let object: Lenient<Database> = serde_json::from_str(text).expect("its names are read");
         assert_eq!(gone(&Event::Apply(object.clone())), None);

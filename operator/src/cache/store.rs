@@ -310,7 +310,7 @@ impl Listing {
                 self.newest = self.newest.max(entry.version);
                 // INVARIANT: a list overrides all earlier entries regardless of their versions, because etcd
                 // may have been restored from a backup. Tested by
-                // `a_list_takes_the_place_of_what_was_known_before_it`.
+                // `a_list_replaces_the_earlier_state`.
                 let is_older =
                     |there: &Arc<Entry<T>>| there.number < self.began && there.version != entry.version;
                 if entries.by_name.get(&key).is_some_and(is_older) {
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_takes_the_place_of_what_was_known_before_it() {
+    fn a_list_replaces_the_earlier_state() {
         let mut watched = Watched::default();
         watched.hears(Event::Apply(entry("a", 90)));
         for event in [Event::Init, Event::InitApply(entry("a", 5)), Event::InitDone] {
@@ -442,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_new_list_does_not_have_is_gone_in_its_namespace_only() {
+    fn objects_missing_from_a_new_list_are_removed_in_its_namespace_only() {
         let mut watched = Watched::default();
         watched.wrote("a", 1);
         for (namespace, gone, left) in [("other", vec![], Some(1)), ("ns", vec![1], None)] {
@@ -474,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_verified_is_forgotten_with_the_next_version() {
+    fn a_verification_is_forgotten_with_the_next_version() {
         let store = Store::default();
         let (key, first) = entry("a", 1);
         store.put(key.clone(), first);

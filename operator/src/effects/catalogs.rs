@@ -105,7 +105,7 @@ impl Catalogs {
     /// The cached list if it is recent. Otherwise one of the callers fetches it.
     ///
     /// INVARIANT: callers that wait for a list fail together with it, instead of each timing out in turn.
-    /// Tested by `a_list_that_failed_is_not_asked_for_by_the_next`.
+    /// Tested by `a_failed_list_is_not_repeated_by_the_next_caller`.
     pub(super) async fn get(&self, group: &ObjectKey, client: &Client) -> Option<Arc<Catalog>> {
         let slot = self.slot(group);
         let mut slot = slot.lock().await;
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_list_that_failed_is_not_asked_for_by_the_next() {
+    async fn a_failed_list_is_not_repeated_by_the_next_caller() {
         let hangs_up = tokio::net::TcpListener::bind("127.0.0.1:0")
             .await
             .expect("a port");

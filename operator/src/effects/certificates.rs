@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_made_is_read_back_with_its_life_and_its_maker() {
+    fn a_generated_certificate_is_read_back_with_its_lifetime_and_issuer() {
         let (lifetimes, now) = (Lifetimes::default(), 1_800_000_000);
         let own = data(&authority("main", &lifetimes, now).expect("an authority"));
         let other = data(&authority("main", &lifetimes, now).expect("an authority"));
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_belong_together_is_not_there() {
+    fn mismatched_certificate_parts_count_as_absent() {
         let (lifetimes, now) = (Lifetimes::default(), 1_800_000_000);
         let make = || {
             let own = data(&authority("main", &lifetimes, now).expect("an authority"));

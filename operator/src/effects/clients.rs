@@ -18,7 +18,7 @@ const AGE_MAX: Duration = Duration::from_secs(1800);
 /// How the operator connects to a group's nodes.
 ///
 /// INVARIANT: a token for an HTTPS group is never sent unencrypted. Tested by
-/// `without_an_authority_nobody_is_asked`.
+/// `no_https_client_is_made_without_an_authority`.
 #[derive(Clone, Debug)]
 pub(super) enum Transport {
     /// In the clear.
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn without_an_authority_nobody_is_asked() {
+    fn no_https_client_is_made_without_an_authority() {
         let endpoint: Endpoint = Arc::new(|_| Some("http://10.0.0.1:8091".into()));
         let root = |transport: &Transport| {
             let client = Clients::default().of(&Pod::default(), &endpoint, (None, transport));

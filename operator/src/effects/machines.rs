@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_runs_or_may_yet_run_elsewhere_needs_no_machine() {
+    fn a_member_that_runs_or_may_yet_run_on_another_node_needs_no_machine() {
         let on = |machine: Option<&str>, is_ready, kind: Option<PodProblemKind>| MemberSeen {
             pod: Some(PodSeen {
                 is_ready,

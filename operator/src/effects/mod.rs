@@ -100,7 +100,7 @@ impl Shared {
     /// Called before each reconcile of the group with this name, which may have been deleted.
     ///
     /// INVARIANT: no cached state of a group outlives it, however it was deleted, or is used for a new group
-    /// with the same name. Tested by `what_was_kept_of_a_group_goes_with_it`.
+    /// with the same name. Tested by `the_cached_state_of_a_group_is_dropped_with_it`.
     pub(crate) fn note_group(&self, key: &ObjectKey, group: Option<&ReplicationGroup>) {
         let uid = group.and_then(|group| group.metadata.uid.clone());
         let mut known = self.kept.groups.lock().unwrap_or_else(PoisonError::into_inner);
@@ -218,7 +218,7 @@ mod tests {
     use serde_json::json;
 
     #[tokio::test]
-    async fn what_was_kept_of_a_group_goes_with_it() {
+    async fn the_cached_state_of_a_group_is_dropped_with_it() {
         let nowhere = kube::Config::new("http://127.0.0.1:1".parse().expect("a URL"));
         let shared = Shared::of_tests(nowhere.try_into().expect("a client"));
         let key = ObjectKey::new("ns", "main");

@@ -365,7 +365,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_server_adds_is_no_difference_and_what_others_change_is() {
+    fn server_defaults_are_no_difference_and_foreign_changes_are() {
         let wanted = json!({"spec": {"a": 1, "list": [{"x": 1}], "none": {}, "off": false}});
         assert!(holds(
             &json!({"spec": {"a": 1, "b": 2, "list": [{"x": 1, "y": 2}]}, "status": {}}),
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_wanted_any_more_goes() {
+    fn unwanted_fields_are_removed() {
         let found =
             json!({"maxUnavailable": 1, "selector": {"a": "1", "b": "2"}, "list": [1, 2], "same": {"x": 1}});
         let wanted = json!({"minAvailable": 2, "selector": {"a": "1"}, "list": [1], "same": {"x": 1}});

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_ended_says_why_by_its_number_and_its_last_line() {
+    fn a_node_that_ended_says_why_by_its_exit_code_and_its_last_line() {
         use PodProblemKind as K;
         let backs_off = || json!({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 10s"}});
         let at = "2026-01-01T00:09:00Z";

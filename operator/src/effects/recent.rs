@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_over_is_forgotten() {
+    fn expired_entries_are_forgotten() {
         let (recent, begin) = (Recent::<5>::default(), Instant::now());
         let after = |seconds| begin + Duration::from_secs(seconds);
         recent.note("a".into(), begin);

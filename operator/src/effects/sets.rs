@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_spec_does_not_name_any_more_goes_and_others_annotations_stay() {
+    fn fields_removed_from_the_spec_go_and_foreign_annotations_stay() {
         let mut found = found();
         found["metadata"]["annotations"] = json!({ (names::LEAVING): "true", "somebody.else/note": "1" });
         found["spec"]["template"]["spec"]["nodeSelector"] = json!({ "disk": "nvme" });

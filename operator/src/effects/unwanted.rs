@@ -15,7 +15,7 @@ use serde_json::Value;
 
 impl Reconciler<'_> {
     /// INVARIANT: an object is listed only if it has this Database's label, and this Database as its
-    /// controller. Tested by `what_a_database_names_no_more_goes_and_nothing_else`.
+    /// controller. Tested by `only_objects_that_a_database_no_longer_names_are_deleted`.
     pub(super) fn unwanted(&self) -> Vec<Value> {
         let database = self.database;
         let (own, namespace) = (database.name_any(), database.namespace().unwrap_or_default());

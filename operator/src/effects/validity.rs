@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_certificate_has_no_end() {
+    fn an_invalid_certificate_has_no_expiry() {
         let good = until(2031);
         let cut = good.replace("-----END", "AAAA-----END");
         for text in [

@@ -16,7 +16,7 @@ pub(super) fn must_be_marked(entry: &Entry<'_>) -> bool {
 impl Planner<'_> {
     /// INVARIANT: a disk is deleted only if this group marked it when it removed the member. A later spec, or
     /// a new group with the same name, never deletes a retained disk. Tested by
-    /// `a_disk_that_was_kept_stays_whatever_is_said_later`.
+    /// `a_retained_disk_stays_despite_later_spec_changes`.
     pub(super) fn delete_disks(&mut self) {
         let membership = self.observed.membership.known();
         for (member, seen) in &self.observed.members {

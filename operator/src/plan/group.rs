@@ -166,7 +166,7 @@ impl Planner<'_> {
             let joining: BTreeSet<NodeId> = joining(step.as_slice()).collect();
             let joins = |entry: &&Entry<'_>| entry.node.is_some_and(|(id, _)| joining.contains(&id));
             // INVARIANT: pods are labelled as voters before they vote, because the disruption budget does not
-            // protect other pods. Tested by `nobody_votes_whom_the_budget_does_not_count`.
+            // protect other pods. Tested by `no_member_votes_unless_the_budget_counts_it`.
             self.label(entries.iter().filter(joins), true);
             match step {
                 Some(step) => self.actions.push(step),
@@ -328,7 +328,7 @@ impl Planner<'_> {
     /// Deletes the objects of members that are out of Raft.
     ///
     /// INVARIANT: this is called only with a leader's membership, and affects only members that it does not
-    /// contain. Tested by `nothing_is_deleted_while_nobody_knows`.
+    /// contain. Tested by `nothing_is_deleted_while_the_groups_state_is_unknown`.
     fn take_down(&mut self, entries: &[Entry<'_>]) {
         for entry in entries.iter().filter(|entry| entry.node.is_none()) {
             // A lost member goes once another has its place.

@@ -13,7 +13,7 @@ pub(super) fn step(entries: &[Entry<'_>], membership: &Membership, voters_wanted
     // Without a leader no change is possible, and the membership is not reliable.
     membership.leader?;
     // INVARIANT: a change needs a ready majority of both the current and the new voters. Tested by
-    // `whatever_happens_it_converges`.
+    // `a_group_converges_after_any_sequence_of_events`.
     if !has_majority(entries, &voters(membership)) {
         return None;
     }

@@ -28,7 +28,7 @@ pub(super) enum Roll {
 /// settled, and there is a leader. An unready non-voter may also be restarted while others are in the same
 /// state. A pod that is not running may be deleted at any time, unless it [keeps its
 /// template](keeps_old_template), so a bad image can always be reverted. Tested by
-/// `a_bad_image_halts_the_roll_and_can_be_taken_back` and `those_that_cannot_join_get_the_mended_template`.
+/// `a_bad_image_halts_the_roll_and_can_be_taken_back` and `members_that_cannot_join_get_the_fixed_template`.
 pub(super) fn step(entries: &[Entry<'_>], membership: Option<&Membership>, is_settled: bool) -> Roll {
     // Broken and outdated: nothing is taken away. Those that leave too: the others may need its vote to let
     // it go.

@@ -69,7 +69,7 @@ async fn a_database_that_took_the_name_of_another_is_not_changed_for_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_in_the_way_is_said_of_the_service() {
+async fn a_conflicting_service_is_reported_as_a_service_problem() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     let service = json!({"metadata": {"name": "app"}, "spec": {"ports": [{"port": 80}]}});
@@ -89,7 +89,7 @@ async fn a_service_in_the_way_is_said_of_the_service() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_ready_database_learns_that_its_namespace_is_let_in_no_more() {
+async fn a_ready_database_learns_that_its_namespace_is_no_longer_allowed() {
     let mut stage = Stage::isolated().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;

@@ -50,14 +50,14 @@ async fn unschedulable_pods_are_reported_and_recover() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_image_that_does_not_exist_is_said_and_mended() {
+async fn a_missing_image_is_reported_and_recovers() {
     let (type_, reason) = (condition::READY, reason::IMAGE_UNAVAILABLE);
     a_group_is_blocked(Mishap::Image, type_, reason, "ErrImagePull").await;
 }
 
 /// There is nothing here that lets disks grow.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disk_that_may_not_grow_is_said_and_the_rest_goes_on() {
+async fn a_disk_that_may_not_grow_is_reported_and_the_rest_goes_on() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
@@ -83,7 +83,7 @@ async fn a_disk_that_may_not_grow_is_said_and_the_rest_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unreachable_bucket_of_a_new_group_is_said_and_mended() {
+async fn an_unreachable_bucket_of_a_new_group_is_reported_and_recovers() {
     let ends = Mishap::Ends(
         exit::OBJECT_STORE_UNAVAILABLE,
         "orion: the object store does not answer\n",
@@ -96,7 +96,7 @@ async fn an_unreachable_bucket_of_a_new_group_is_said_and_mended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn credentials_that_the_bucket_refuses_are_said_and_mended() {
+async fn credentials_that_the_bucket_refuses_are_reported_and_recover() {
     let ends = Mishap::Ends(exit::OBJECT_STORE_DENIED, "orion: access denied\n");
     let (type_, reason) = (condition::CREDENTIALS_VALID, reason::OBJECT_STORE_DENIED);
     a_group_is_blocked(ends, type_, reason, "access denied").await;
@@ -110,7 +110,7 @@ fn problem(kind: ProblemKind, message: &str) -> Vec<Problem> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_prefix_that_another_group_has_is_said() {
+async fn a_prefix_that_another_group_has_is_reported() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     {
@@ -139,7 +139,7 @@ async fn a_prefix_that_another_group_has_is_said() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_nodes_say_of_a_group_that_serves_is_said_and_mended() {
+async fn node_problems_of_a_serving_group_are_reported_and_recover() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
@@ -192,7 +192,7 @@ async fn put_secret(stage: &Stage, name: &str, data: Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_secret_is_said_by_its_missing_key_and_mended() {
+async fn a_wrong_secret_is_reported_by_its_missing_key_and_recovers() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     let store = json!({"url": "s3://bucket", "credentialsSecret": {"name": "s3"}});
@@ -227,7 +227,7 @@ fn certificate(year: i32) -> (String, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn certificates_that_are_of_no_use_are_said_and_mended() {
+async fn unusable_certificates_are_reported_and_recover() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage
@@ -274,7 +274,7 @@ async fn database_reports(stage: &Stage, name: &str, reason: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_that_is_taken_in_the_group_is_said_and_mended() {
+async fn a_name_that_is_taken_in_the_group_is_reported_and_recovers() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
@@ -376,7 +376,7 @@ async fn until_services_get(stage: &Stage, code: u16) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_that_the_api_server_refuses_is_said_and_mended() {
+async fn a_service_that_the_api_server_refuses_is_reported_and_recovers() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
@@ -452,7 +452,7 @@ async fn a_webhook_that_is_away_leaves_no_status_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_secret_of_keys_is_said_and_mended() {
+async fn a_damaged_key_secret_is_reported_and_recovers() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;

@@ -451,7 +451,7 @@ async fn the_tokens_of_one_database_are_revoked_and_no_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_revoked_stays_so_when_its_object_goes_and_another_one_adopts_the_database() {
+async fn revoked_tokens_stay_revoked_when_another_object_adopts_the_database() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;

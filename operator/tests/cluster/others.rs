@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_others_add_to_ports_and_selectors_is_taken_away() {
+async fn foreign_additions_to_ports_and_selectors_are_removed() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(3).await;
@@ -127,7 +127,7 @@ async fn an_operator_that_loses_every_other_race_converges() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn a_budget_that_lets_no_pod_go_is_said_and_waited_for() {
+async fn a_budget_that_lets_no_pod_go_is_reported_and_waited_for() {
     let stage = Stage::new().await;
     let is_spent = Arc::new(AtomicBool::new(true));
     let (refuses, client) = (Arc::clone(&is_spent), stage.client.clone());

@@ -176,7 +176,7 @@ async fn a_statefulset_holds_what_the_spec_says_and_nothing_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_database_names_no_more_goes_and_nothing_else() {
+async fn only_objects_that_a_database_no_longer_names_are_deleted() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
@@ -242,7 +242,7 @@ async fn an_annotation_removed_from_the_spec_is_deleted_and_foreign_ones_stay() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_script_fills_a_database_before_anybody_gets_a_token() {
+async fn a_script_fills_a_database_before_any_token_is_issued() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;
@@ -409,7 +409,7 @@ async fn a_foreign_object_is_reported_and_not_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_missing_secret_is_said_and_mended() {
+async fn a_missing_secret_is_reported_and_recovers() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     let store = json!({"url": "s3://bucket", "credentialsSecret": {"name": "s3"}});
@@ -475,7 +475,7 @@ async fn disks(stage: &Stage) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_takes_its_data_along_where_delete_says_so_whenever_the_operator_dies() {
+async fn the_delete_policy_removes_a_groups_data_whenever_the_operator_dies() {
     for (policy, left) in [("Retain", 3), ("Delete", 0)] {
         let stage = Stage::new().await;
         let operator = stage.operator(Writes::limited(0));
@@ -596,7 +596,7 @@ async fn operators_that_die_after_each_write_scale_roll_and_drop() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn databases_without_an_object_are_told_and_left_alone() {
+async fn databases_without_an_object_are_reported_and_left_alone() {
     let stage = Stage::new().await;
     let _operator = stage.operator(Writes::limited(0));
     stage.make_group(1).await;

@@ -247,7 +247,7 @@ async fn the_role_of_the_cluster_is_enough() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_may_not_create_pods_cannot_have_the_operator_create_them() {
+async fn a_user_who_may_not_create_pods_cannot_have_the_operator_create_them() {
     let ground = Ground::new().await;
     install_roles(&ground, &[]);
     make_group(&ground, &ground.namespace).await;

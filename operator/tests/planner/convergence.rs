@@ -141,7 +141,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, max_shrink_iters: 4000, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_happens_it_converges(events in prop::collection::vec(event(), 1..60)) {
+    fn a_group_converges_after_any_sequence_of_events(events in prop::collection::vec(event(), 1..60)) {
         let mut desired = DesiredSpec { voters: 3, readers: 0, size: "1Gi", disks: "Retain" };
         let mut world = World::new(desired.sets());
         for event in &events {

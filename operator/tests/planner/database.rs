@@ -182,7 +182,7 @@ fn a_database_that_stays_when_its_object_goes_needs_no_finalizer() {
 }
 
 #[test]
-fn what_was_there_and_is_gone_is_not_made_anew() {
+fn a_database_that_has_vanished_is_not_recreated() {
     for found in [Seen::Known(None), Seen::Known(Some(actual(OTHER)))] {
         let plan = plan(&observed(with_id(database(json!({})), ID), found));
         assert!(plan.actions.is_empty(), "{:?}", plan.actions);
@@ -204,7 +204,7 @@ fn adoption_takes_only_the_named_one() {
 }
 
 #[test]
-fn whatever_is_there_is_adopted_but_for_what_another_object_has() {
+fn an_existing_database_is_adopted_unless_another_object_owns_it() {
     let adopts = || database(json!({"adopt": "Existing", "deletionPolicy": "Delete"}));
     let taken = plan(&observed(adopts(), Seen::Known(Some(actual(OTHER)))));
     assert_eq!(taken.status.database_id.as_deref(), Some(OTHER));
@@ -320,7 +320,7 @@ fn a_database_whose_creation_was_not_recorded_is_dropped_with_its_object() {
 }
 
 #[test]
-fn a_name_that_is_taken_is_said_with_the_way_to_have_it() {
+fn a_taken_name_is_reported_with_how_to_adopt_it() {
     let mut found = observed(database(json!({})), Seen::Known(Some(actual(OTHER))));
     let first = plan(&found);
     let tries = |action: &DatabaseAction| matches!(action, DatabaseAction::Create(_));
@@ -351,7 +351,7 @@ fn limits_are_changed_where_the_spec_names_them() {
 }
 
 #[test]
-fn a_limit_that_leaves_the_spec_ends_and_one_of_somebody_else_stays() {
+fn a_limit_removed_from_the_spec_is_cleared_and_a_foreign_one_stays() {
     let mut named = with_id(database(json!({"limits": {"size": "1Mi"}})), ID);
     let mut there = actual(ID);
     there.limits = Limits {
@@ -507,7 +507,7 @@ fn the_key_in_the_status_is_the_one_that_signed_the_secrets() {
 }
 
 #[test]
-fn what_was_in_the_way_is_so_until_it_is_tried_again() {
+fn an_obstacle_stays_reported_until_the_next_attempt() {
     let foreign = ObjectsSeen {
         foreign: vec!["Service app".into()],
         is_service_at_fault: true,
@@ -535,7 +535,7 @@ fn what_was_in_the_way_is_so_until_it_is_tried_again() {
 }
 
 #[test]
-fn who_has_adopted_a_database_beside_another_object_leaves_it_to_that() {
+fn the_loser_of_a_concurrent_adoption_gives_up_the_database() {
     let spec = json!({"adopt": "Existing", "limits": {"connections": 3}});
     let mut seen = observed(with_id(database(spec), ID), Seen::Known(Some(actual(ID))));
     assert!(!plan(&seen).actions.is_empty());
@@ -547,7 +547,7 @@ fn who_has_adopted_a_database_beside_another_object_leaves_it_to_that() {
 }
 
 #[test]
-fn a_secret_that_cannot_be_made_yet_is_not_said_to_be_there() {
+fn a_secret_that_cannot_be_made_yet_is_not_reported_as_present() {
     let mut seen = observed(with_id(database(json!({})), ID), Seen::Known(Some(actual(ID))));
     seen.database.status.get_or_insert_default().token_key_id = Some("lost".into());
     seen.objects = Some(ObjectsSeen {
@@ -762,7 +762,7 @@ fn a_rotation_request_is_reported_on_its_database() {
 }
 
 #[test]
-fn a_database_counts_the_keys_that_it_is_to_and_keeps_them_otherwise() {
+fn token_keys_change_only_when_other_keys_are_requested() {
     let keys = |own: &[&str]| TokenKeys {
         own: own.iter().map(ToString::to_string).collect(),
         with_group: false,
@@ -790,7 +790,7 @@ fn a_database_counts_the_keys_that_it_is_to_and_keeps_them_otherwise() {
 }
 
 #[test]
-fn keys_change_alone_and_first() {
+fn token_keys_change_first_and_in_a_request_of_their_own() {
     let limited = with_id(database(json!({"limits": {"connections": 5}})), ID);
     let mut seen = observed(limited, Seen::Known(Some(actual(ID))));
     seen.token_keys = Some(TokenKeys {
@@ -806,7 +806,7 @@ fn keys_change_alone_and_first() {
 }
 
 #[test]
-fn names_from_elsewhere_carry_their_namespace() {
+fn names_from_other_namespaces_carry_their_namespace() {
     let own = database(json!({"groupRef": {"name": "main", "namespace": "prod"}}));
     assert_eq!(name_in_group(&own), "app");
     let elsewhere = database(json!({"groupRef": {"name": "main", "namespace": "shared"}, "name": "x"}));
@@ -867,7 +867,7 @@ fn a_script_runs_once_and_before_the_secret_is_there() {
 }
 
 #[test]
-fn a_source_that_cannot_be_had_is_said_and_nothing_is_made() {
+fn an_unavailable_source_is_reported_and_nothing_is_created() {
     let script = json!({"configMap": {"name": "seed", "key": "schema.sql"}});
     for (source, seen) in [
         (

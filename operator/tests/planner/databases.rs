@@ -248,7 +248,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_happens_to_a_database_it_converges(events in prop::collection::vec(event(), 1..40)) {
+    fn a_database_converges_after_any_sequence_of_events(events in prop::collection::vec(event(), 1..40)) {
         let mut world = World::new();
         for event in events {
             happen(&mut world, event);

@@ -156,7 +156,7 @@ fn the_template_of_a_released_revision_never_changes() {
 /// Nothing may choose it that chooses members: a Service would send it requests, a StatefulSet would take it
 /// for its own.
 #[test]
-fn a_recovery_is_a_members_pod_that_nobody_takes_for_one() {
+fn a_recovery_pod_is_not_selected_as_a_member() {
     let mut group = small();
     group.spec.bootstrap =
         serde_json::from_value(json!({"policy": "Recover", "dropLost": ["old"]})).expect("a policy");
@@ -393,7 +393,7 @@ fn each_load_balancer_is_asked_for_by_itself() {
 }
 
 #[test]
-fn only_what_needs_a_restart_changes_the_template() {
+fn only_settings_that_need_a_restart_change_the_template() {
     let name = member("a", 0);
     let hash = |group: &ReplicationGroup| template_hash(&context(group), template(group, &name));
     let before = hash(&small());

@@ -188,7 +188,7 @@ fn the_status_and_the_events_follow_the_record_of_the_source() {
 }
 
 #[test]
-fn a_move_waits_for_what_may_change_and_fails_at_its_timeout() {
+fn a_move_waits_on_transient_obstacles_and_fails_at_its_timeout() {
     let refused = |reason| Some(Obstacle::refused(&[Refusal::new(reason, "the group says no")]));
     for (target, refusal, expected) in [
         (TargetSeen::Missing, None, reason::GROUP_MISSING),

@@ -45,7 +45,7 @@ fn a_bootstrap_is_reported_once() {
 }
 
 #[test]
-fn a_roll_is_told_from_its_begin_to_its_end() {
+fn a_roll_is_reported_from_start_to_end() {
     let mut world = begun(3);
     world.published.clear();
     world.group.spec.image = Some("orion:2".into());
@@ -61,7 +61,7 @@ fn a_roll_is_told_from_its_begin_to_its_end() {
 }
 
 #[test]
-fn a_bad_image_is_told_as_a_halted_roll_that_ends_when_it_is_taken_back() {
+fn a_bad_image_is_reported_as_a_halted_roll_that_ends_when_it_is_reverted() {
     let mut world = begun(3);
     world.published.clear();
     world.group.spec.image = Some(BROKEN.into());
@@ -91,7 +91,7 @@ fn a_bad_image_is_told_as_a_halted_roll_that_ends_when_it_is_taken_back() {
 }
 
 #[test]
-fn a_lost_member_is_told_with_its_successor() {
+fn a_lost_member_is_reported_with_its_successor() {
     let mut world = begun(3);
     world.published.clear();
     world.annotate(names::REPLACE, "g-a-1-0");
@@ -151,7 +151,7 @@ fn each_condition_is_reported_when_it_fails_and_when_it_recovers() {
 }
 
 #[test]
-fn a_database_whose_group_does_not_serve_is_not_told_of() {
+fn a_database_whose_group_does_not_serve_gets_no_event() {
     let status = |status, reason: &str, id: Option<&str>| DatabaseStatus {
         conditions: vec![reported(condition::READY, status, reason)],
         database_id: id.map(str::to_owned),

@@ -60,7 +60,7 @@ fn with_followers(world: &World, many: usize, is_ready: bool, is_reachable: bool
 }
 
 #[test]
-fn a_quorum_is_of_those_whom_the_leader_reaches() {
+fn a_quorum_counts_the_members_that_the_leader_reaches() {
     let mut world = settled(3);
     world.group.status.as_mut().expect("a status").phase = Some(Phase::Scaling);
     for (many, is_ready, is_reachable, phase, reported) in [
@@ -362,7 +362,7 @@ fn the_data_of_a_group_goes_with_it_only_where_delete_says_so() {
 }
 
 #[test]
-fn what_members_do_not_need_does_not_hold_them_up() {
+fn objects_that_members_do_not_need_do_not_block_them() {
     let mut world = settled(3);
     world.refused = Some("ServiceMonitor is not installed".into());
     assert_eq!(reason_of(&world, "Ready"), reason::REFUSED);
@@ -385,7 +385,7 @@ fn ending() -> World {
 }
 
 #[test]
-fn what_keeps_a_group_from_its_end_can_be_mended() {
+fn an_obstacle_to_a_groups_deletion_can_be_fixed() {
     let mut world = ending();
     world.refuses = vec!["EndGroup"];
     world.reconcile(usize::MAX);
@@ -423,7 +423,7 @@ fn a_group_goes_at_once_with_its_namespace() {
 }
 
 #[test]
-fn three_five_three_one_three() {
+fn a_group_scales_from_three_to_five_three_one_and_three_voters() {
     let mut world = settled(3);
     for replicas in [5, 3, 1, 3] {
         world.change(json!([voters("a", replicas)]));
@@ -467,7 +467,7 @@ fn the_leader_is_the_last_to_go() {
 }
 
 #[test]
-fn what_cannot_be_reached_goes_first() {
+fn an_unreachable_member_is_removed_first() {
     let mut world = settled(5);
     let broken = world
         .raft
@@ -616,7 +616,7 @@ fn a_lost_disk_is_replaced_by_another_member() {
 /// Who waits for Ready, and then drains a machine, must meet no pod that the old member's StatefulSet has
 /// made meanwhile.
 #[test]
-fn a_group_is_ready_only_when_who_left_can_get_no_pod() {
+fn a_group_is_ready_only_when_a_removed_member_can_get_no_pod() {
     let mut world = settled(3);
     let lost = member("a", 1);
     world.annotate(names::REPLACE, "g-a-1-0");
@@ -718,7 +718,7 @@ fn a_member_that_is_only_not_ready_is_not_replaced() {
 }
 
 #[test]
-fn nobody_is_replaced_without_a_majority() {
+fn no_member_is_replaced_without_a_majority() {
     let mut world = settled(3);
     world.done.clear();
     for lost in [0, 1] {
@@ -820,7 +820,7 @@ fn a_set_that_shrinks_keeps_apart_from_the_voters_of_others() {
 }
 
 #[test]
-fn a_disk_that_was_kept_stays_whatever_is_said_later() {
+fn a_retained_disk_stays_despite_later_spec_changes() {
     let mut world = settled(3);
     world.change(with_disks(1, "Retain"));
     world.settle(40);
@@ -899,7 +899,7 @@ fn members_that_are_refused_use_up_no_numbers() {
 }
 
 #[test]
-fn nobody_stops_voting_before_it_is_written_down_who_leaves() {
+fn no_member_stops_voting_before_the_leavers_are_recorded() {
     let mut world = settled(3);
     world.refuses = vec!["UpdateMember"];
     world.change(json!([voters("a", 1)]));
@@ -914,7 +914,7 @@ fn nobody_stops_voting_before_it_is_written_down_who_leaves() {
 }
 
 #[test]
-fn a_budget_counts_who_votes_and_not_whose_pod_says_so() {
+fn a_budget_counts_actual_voters_and_not_pod_labels() {
     let mut world = World::new(json!([voters("a", 3)]));
     assert_eq!(voters_now(&world.observed(), &[]), 0, "nobody votes yet");
     world.settle(40);
@@ -925,7 +925,7 @@ fn a_budget_counts_who_votes_and_not_whose_pod_says_so() {
 }
 
 #[test]
-fn nobody_votes_whom_the_budget_does_not_count() {
+fn no_member_votes_unless_the_budget_counts_it() {
     for (sets, counted) in [(json!([voters("a", 5)]), 5), (json!([voters("b", 3)]), 6)] {
         let mut world = settled(3);
         world.change(sets);
@@ -950,7 +950,7 @@ fn nobody_votes_whom_the_budget_does_not_count() {
 }
 
 #[test]
-fn what_somebody_else_changed_is_put_right_without_a_restart() {
+fn foreign_changes_are_reverted_without_a_restart() {
     let mut world = settled(3);
     let changed = world.sets.get_mut(&member("a", 1)).expect("it is there");
     changed.is_changed = true;
@@ -964,7 +964,7 @@ fn what_somebody_else_changed_is_put_right_without_a_restart() {
 }
 
 #[test]
-fn nothing_is_deleted_while_nobody_knows() {
+fn nothing_is_deleted_while_the_groups_state_is_unknown() {
     let mut world = settled(3);
     world.is_blind = true;
     world.change(json!([voters("a", 1)]));
@@ -1006,7 +1006,7 @@ fn a_disk_grows_and_its_statefulset_comes_anew_without_a_restart() {
 }
 
 #[test]
-fn an_image_that_comes_while_statefulsets_are_remade_is_not_said_to_run() {
+fn an_image_set_while_statefulsets_are_recreated_is_not_reported_as_running() {
     let mut world = settled(3);
     world.change(json!([{"name": "a", "replicas": 3, "storage": {"size": "2Gi"}}]));
     world.reconcile(usize::MAX);
@@ -1052,7 +1052,7 @@ fn a_fenced_pod_is_stopped_and_no_roll_takes_another() {
 }
 
 #[test]
-fn the_asked_pod_leads() {
+fn the_requested_pod_leads() {
     let mut world = settled(3);
     world.annotate(names::LEAD, "g-a-2-0");
     world.settle(40);
@@ -1128,7 +1128,7 @@ fn numbers_are_never_used_again() {
 
 /// Found by `convergence`.
 #[test]
-fn a_voter_that_is_too_many_comes_back_until_the_others_can_do_without_it() {
+fn a_surplus_voter_comes_back_until_the_others_can_do_without_it() {
     let mut world = settled(3);
     world.change(json!([voters("a", 1)]));
     for lost in [1, 2] {
@@ -1142,7 +1142,7 @@ fn a_voter_that_is_too_many_comes_back_until_the_others_can_do_without_it() {
 
 /// Found by `convergence`.
 #[test]
-fn a_broken_voter_that_is_too_many_gets_the_mended_template() {
+fn a_broken_surplus_voter_gets_the_fixed_template() {
     let mut world = settled(3);
     world.group.spec.image = Some(BROKEN.into());
     for lost in [1, 2] {
@@ -1159,7 +1159,7 @@ fn a_broken_voter_that_is_too_many_gets_the_mended_template() {
 }
 
 #[test]
-fn those_that_cannot_join_get_the_mended_template() {
+fn members_that_cannot_join_get_the_fixed_template() {
     let mut world = settled(3);
     world.group.spec.image = Some(STRANGE.into());
     world.change(json!([voters("a", 5)]));
@@ -1203,7 +1203,7 @@ fn disks_that_are_being_deleted_are_replaced_before_they_go() {
 
 /// It may be out of Raft, and those that answer do not know it yet.
 #[test]
-fn who_leaves_stays_marked_while_nobody_leads() {
+fn a_leaving_member_stays_marked_while_there_is_no_leader() {
     let mut world = settled(3);
     let marked = member("a", 1);
     world.sets.get_mut(&marked).expect("it is there").is_leaving = true;

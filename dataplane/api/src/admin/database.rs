@@ -335,7 +335,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wishes_with_unknown_fields_or_bad_names_are_refused() {
+    fn requests_with_unknown_fields_or_bad_names_are_refused() {
         let parse = |text| serde_json::from_str::<CreateDatabase>(text);
         assert_eq!(parse(r#"{"name":"a"}"#).expect("valid").name.as_str(), "a");
         assert!(parse(r#"{"name":"A b"}"#).is_err());
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn a_database_goes_both_ways() {
+    fn a_database_round_trips_through_json() {
         let text = r#"{"id":"67e55044-10b1-426f-9247-bb680e5fe0c8","name":"appdb","state":"active","group":"default","epoch":1,"version":7,"size_bytes":8192,"created_at_ms":5,"limits":{"streams":128},"endpoint":"http://h/appdb/"}"#;
         let database: Database = serde_json::from_str(text).expect("valid");
         assert_eq!(database.state.as_str(), "active");

@@ -2,7 +2,7 @@
 //!
 //! INVARIANT: only URLs under an allowed prefix are fetched. A server can reach hosts that its users cannot,
 //! and must not expose their content (server-side request forgery). Tested by
-//! `only_what_lies_below_an_allowed_url_is_read`.
+//! `only_urls_below_an_allowed_url_are_read`.
 
 use super::{Client, Error};
 use bytes::Bytes;
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_lies_below_an_allowed_url_is_read() {
+    fn only_urls_below_an_allowed_url_are_read() {
         let is_below = |wanted: &str| {
             let allowed = ["https://dumps.example.com/public/", "http://minio.data:9000"];
             let wanted = Url::parse(wanted).expect("a URL");
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_server_says_beside_the_script_is_not_repeated() {
+    async fn download_errors_do_not_quote_the_response_body() {
         let routes = axum::Router::new()
             .route("/a.sql", axum::routing::get(async || "CREATE TABLE t(v)"))
             .route(

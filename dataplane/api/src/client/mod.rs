@@ -312,7 +312,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_server_that_says_nothing_is_given_up_in_time() {
+    async fn a_silent_server_times_out() {
         // The kernel accepts connections, but no response ever comes, as with a dead host.
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("it has an address");
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_list_whose_pages_are_too_much_together_is_given_up() {
+    async fn a_list_whose_pages_are_too_large_in_total_is_abandoned() {
         use std::io::{BufRead, BufReader, Write};
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("it has an address");

@@ -128,7 +128,7 @@ mod tests {
     use super::is_as_safe;
 
     #[test]
-    fn a_stream_that_began_with_https_does_not_go_on_without() {
+    fn a_stream_that_began_with_https_does_not_continue_over_http() {
         assert!(is_as_safe("https://node-1/app/", "https://service"));
         assert!(!is_as_safe("http://node-1/app/", "https://service"));
         assert!(is_as_safe("http://node-1/app/", "http://service"));

@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_ends_at_its_start_is_reported_with_its_last_words() {
+    fn a_server_that_exits_at_startup_is_reported_with_its_last_output() {
         let directory = tempfile::tempdir().expect("a directory");
         let error = Child::start(directory.path(), Some(Path::new("/bin/false")), "", &[])
             .err()

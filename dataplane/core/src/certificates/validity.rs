@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_certificate_is_found() {
+    fn the_expiry_of_a_certificate_is_found() {
         for (year, month, day, seconds) in [
             (2024, 2, 29, 1_709_164_800),
             (2026, 11, 22, 1_795_305_600),
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_is_no_certificate_has_no_end() {
+    fn an_invalid_certificate_has_no_expiry() {
         let good = certificate(2030, 1, 1);
         let good = good.der();
         for cut in 0..good.len() {

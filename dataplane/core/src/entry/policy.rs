@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_policy_comes_back() {
+    fn each_policy_round_trips() {
         for reads in READ_POLICIES {
             for retention in [None, Some(Duration::ZERO), Some(Duration::from_secs(5))] {
                 let policy = Policy::default().with_retention(retention).with_reads(reads);

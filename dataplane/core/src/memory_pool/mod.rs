@@ -11,11 +11,11 @@
 //!
 //! INVARIANT: the other reservations together hold at most `limit - reserve`. If no request is larger than
 //! the reserve, the elder takes at most `reserve` more. So the elder never waits, and every waiter is served
-//! as long as elders finish. Tested by `halves_that_wait_for_each_other_all_get_their_turn`.
+//! as long as elders finish. Tested by `partial_reservations_do_not_deadlock`.
 //!
 //! INVARIANT: a database that holds half of the pool gets more only as the elder, and other databases
 //! overtake it in the queue. Its slow clients delay only its own requests. Tested by
-//! `one_database_leaves_room_for_others`.
+//! `one_database_leaves_pool_memory_for_others`.
 //!
 //! Memory that is already allocated ([`Reservation::cover`]) may exceed the limit. No request then gets more
 //! until that memory is released.

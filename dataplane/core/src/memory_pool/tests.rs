@@ -8,7 +8,7 @@ const LONG: Duration = Duration::from_secs(30);
 const MIB: u64 = 1 << 20;
 
 #[tokio::test]
-async fn small_requests_wait_for_nobody() {
+async fn small_requests_never_wait() {
     let pool = MemoryPool::new(MIB, 0, LONG);
     let mut large = Reservation::of(&pool);
     large.take(MIB + GRAIN).await.expect("room");
@@ -21,7 +21,7 @@ async fn small_requests_wait_for_nobody() {
 }
 
 #[tokio::test]
-async fn everything_comes_back() {
+async fn all_reserved_memory_returns_to_the_pool() {
     let pool = MemoryPool::new(MIB, 0, LONG);
     let mut reservation = Reservation::of(&pool);
     reservation.take(MIB / 2).await.expect("room");
@@ -39,7 +39,7 @@ async fn everything_comes_back() {
 }
 
 #[tokio::test]
-async fn the_line_is_served_in_its_order() {
+async fn waiters_are_served_in_order() {
     let pool = MemoryPool::new(4 * MIB, 0, LONG);
     let mut first = Reservation::of(&pool);
     first.take(4 * MIB).await.expect("room");
@@ -70,7 +70,7 @@ async fn the_line_is_served_in_its_order() {
 }
 
 #[tokio::test]
-async fn who_waits_too_long_or_leaves_is_out_of_the_line() {
+async fn a_waiter_that_times_out_or_is_cancelled_leaves_the_queue() {
     let pool = MemoryPool::new(MIB, 0, Duration::from_millis(1));
     let mut large = Reservation::of(&pool);
     large.take(MIB).await.expect("room");
@@ -91,7 +91,7 @@ async fn who_waits_too_long_or_leaves_is_out_of_the_line() {
 
 /// Far more 2 MiB bodies than fit in the pool arrive in interleaved pieces.
 #[tokio::test]
-async fn halves_that_wait_for_each_other_all_get_their_turn() {
+async fn partial_reservations_do_not_deadlock() {
     let pool = MemoryPool::new(8 * MIB, 2 * MIB, LONG);
     let bodies = (0..40).map(|_| {
         let pool = Arc::clone(&pool);
@@ -110,7 +110,7 @@ async fn halves_that_wait_for_each_other_all_get_their_turn() {
 }
 
 #[tokio::test]
-async fn one_database_leaves_room_for_others() {
+async fn one_database_leaves_pool_memory_for_others() {
     let pool = MemoryPool::new(8 * MIB, 0, LONG);
     let of_a_database = || Reservation::for_database(&pool, Some(orion_api::DatabaseId::random()));
     let mut half = of_a_database();

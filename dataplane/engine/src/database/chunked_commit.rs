@@ -5,9 +5,9 @@
 //!
 //! INVARIANT: chunks are proposed in order, and the commit only after all of them are applied. A commit that
 //! overtook a chunk (`deferred.rs` in `orion-group`) would be rejected together with its chunks. Tested by
-//! `a_convoy_ends_when_all_parts_are_applied`.
+//! `a_chunked_commit_ends_when_all_chunks_are_applied`.
 //! INVARIANT: after a chunk is rejected, the commit is never proposed, so no part of the transaction becomes
-//! visible. Tested by `a_convoy_ends_with_the_first_part_that_is_refused`.
+//! visible. Tested by `a_chunked_commit_ends_at_the_first_refused_chunk`.
 
 use super::Error;
 use super::queue::{Queue, not_proposed, outcome_to_result};
@@ -138,7 +138,7 @@ impl Abandonment {
     ///
     /// INVARIANT: this also happens if only the final commit failed. On a full disk, the chunks would
     /// otherwise enlarge the snapshot that is meant to free space. Tested by
-    /// `the_parts_of_a_commit_that_is_refused_are_dropped`.
+    /// `the_chunks_of_a_refused_commit_are_dropped`.
     pub(super) fn propose(self, group: &Group) {
         let _ = group.propose(Proposal::new(Kind::Pages(*self.0)), drop);
     }

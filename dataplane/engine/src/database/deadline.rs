@@ -51,7 +51,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     #[tokio::test]
-    async fn a_standstill_is_not_held_against_the_answer() {
+    async fn a_process_stall_does_not_count_against_the_deadline() {
         let time = Duration::from_millis(400);
         let (answer, waits) = oneshot::channel();
         tokio::spawn(async move {
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_has_its_time_from_the_last_part_that_arrived() {
+    fn the_commit_deadline_restarts_with_each_chunk() {
         for last_arrival in [0, 1, 5, 20] {
             let mut deadline = OfCommit::new(0);
             let passed = (1..100).find(|check| deadline.has_passed(last_arrival.min(*check)));
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_time_ends() {
+    async fn the_deadline_expires() {
         let began = Instant::now();
         let time = Duration::from_millis(40);
         assert_eq!(within(time, std::future::pending::<()>()).await, None);

@@ -15,7 +15,7 @@
 //! INVARIANT: after a proposal fails, nothing is proposed until all proposals in flight have completed. Then
 //! all layers above the published snapshot are dropped, and `generation` tells connections to clear their
 //! caches.
-//! Both are tested by `a_failing_disk_answers_everybody_and_loses_nothing_that_was_acknowledged`.
+//! Both are tested by `a_failing_disk_answers_all_requests_and_loses_no_acknowledged_write`.
 
 use super::Error;
 use super::answer::Answers;

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_long_texts_only_the_beginning_is_looked_at() {
+    fn only_the_prefix_of_a_long_text_is_examined() {
         let (hints, database, long) = (Hints::new(), DatabaseId::random(), " ".repeat(HASHED_BYTES_MAX));
         let texts = |first: &str, last: &str| {
             let work = crate::node::tests::Script::new(&[first, &long, last]);

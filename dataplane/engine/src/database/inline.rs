@@ -90,7 +90,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     #[test]
-    fn stalls_add_up_and_are_forgiven_in_time() {
+    fn stalls_add_up_and_decay_over_time() {
         let (stalls, began) = (Stalls::new(), Instant::now());
         let tolerates_after = |time: Duration| stalls.are_tolerated(began + time);
         for _ in 0..1000 {

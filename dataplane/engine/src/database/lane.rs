@@ -166,7 +166,7 @@ impl Lane {
     /// a task may queue others.
     ///
     /// INVARIANT: no request waits for a thread that may be stuck for days. Tested by
-    /// `who_would_wait_behind_stuck_statements_is_refused`.
+    /// `a_request_that_would_wait_behind_stuck_statements_is_refused`.
     pub(super) fn dismiss_if_blocked(&self) {
         let mut state = self.state.lock();
         if state.stuck < self.running_max {
@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_dismissed_only_when_all_that_run_are_stuck() {
+    fn waiters_are_dismissed_only_when_all_running_tasks_are_stuck() {
         let lane = Lane::new(2, 10);
         let join = || {
             let (waiter, dismissal) = oneshot::channel();

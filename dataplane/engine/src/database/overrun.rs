@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_goes_on_computing_after_its_time_is_stuck() {
+    fn only_a_statement_that_keeps_computing_past_its_deadline_is_stuck() {
         let busy = |second: u32| (second, u64::from(second) * 1000);
         assert_eq!(stuck_at((0..100).map(busy)), Some(38));
         let waits = |second: u32| (second, u64::from(second.min(35)) * 1000);

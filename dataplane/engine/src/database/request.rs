@@ -58,7 +58,7 @@ pub(super) enum Phase {
 /// Decides atomically whether a request is kept or cancelled.
 ///
 /// INVARIANT: a request is cancelled only while it is in no entry. The driver proposes between requests, and
-/// first undoes a cancelled one. Tested by `what_runs_for_a_client_that_left_is_ended_and_undone`.
+/// first undoes a cancelled one. Tested by `a_request_whose_client_left_is_interrupted_and_rolled_back`.
 #[derive(Clone, Default)]
 pub(super) struct Ticket(Arc<Shared>);
 
@@ -98,7 +98,7 @@ impl Drop for Claim {
 ///
 /// INVARIANT: SQL texts, arguments and results are freed when their client leaves. Only the client accounts
 /// for that memory, and an entry may take minutes to complete. Tested by
-/// `what_has_run_for_a_client_that_left_is_not_kept`.
+/// `finished_work_of_a_client_that_left_is_discarded`.
 pub(super) fn lodge(
     request: Box<dyn Erased>,
     reply: impl FnOnce(Box<dyn Erased>, Result<Position, Error>) + Send + 'static,

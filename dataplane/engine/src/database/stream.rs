@@ -168,7 +168,7 @@ impl Stream {
         let session = self.take()?;
         // INVARIANT: a transaction that must be told of its rollback needs no confirmation either, because
         // failing the whole request would end the stream (see `watch`). Tested by
-        // `a_transaction_gives_up_its_turn_with_the_leader`.
+        // `a_transaction_loses_the_write_lock_when_leadership_is_lost`.
         let goes_on =
             |connection: &Connection| connection.has_begun_to_read() || connection.has_lost_transaction();
         let goes_on = session
@@ -420,7 +420,7 @@ impl Stream {
     /// would also make clients continue without their stream, and autocommit the rest of the transaction.
     /// Tested by `a_stream_keeps_its_pragmas_when_its_transaction_is_over`.
     /// INVARIANT: writes do not wait behind a transaction that can no longer commit, because they belong to
-    /// the next leader. Tested by `a_transaction_gives_up_its_turn_with_the_leader`.
+    /// the next leader. Tested by `a_transaction_loses_the_write_lock_when_leadership_is_lost`.
     fn watch(&self, transaction: Option<Watched>) {
         let Some(transaction) = transaction else {
             return;
@@ -496,7 +496,7 @@ impl Drop for Stream {
             Some(session) => roll_back(&self.database, session),
             // INVARIANT: a unit's commits do not wait for a later statement that is stuck. They would appear
             // days after the client had checked for them. Tested by
-            // `what_a_stream_committed_does_not_wait_for_its_stuck_statement`.
+            // `a_streams_commit_does_not_wait_for_its_stuck_statement`.
             None if !is_answered => self.database.queue.wake(),
             None => {}
         }
@@ -511,7 +511,7 @@ fn has_statements(work: &impl Work) -> bool {
 
 /// Whether a failure to get the write lock fails only the statement, so that the stream continues. A client
 /// retries inside the transaction that it assumes is open, but would restart a transaction that the same unit
-/// began. Tested by `a_transaction_that_finds_no_room_goes_on`.
+/// began. Tested by `a_transaction_stays_open_when_the_overlay_is_full`.
 fn is_of_statement(error: &Error, was_open: bool) -> bool {
     error.code == Code::TransactionBusy || (error.code == Code::Overloaded && was_open)
 }

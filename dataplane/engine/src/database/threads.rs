@@ -340,8 +340,8 @@ impl SqlThreads {
 
 impl Shared {
     /// INVARIANT: a task that is queued behind long ones waits for [`WATCHDOG_DELAY`], not for the next check
-    /// for heavy tasks. Tested by `a_task_behind_long_ones_does_not_wait_for_the_next_look` and
-    /// `a_task_that_needs_a_new_thread_does_not_wait_for_the_next_look`.
+    /// for heavy tasks. Tested by `a_task_behind_long_ones_does_not_wait_for_the_next_watchdog_check` and
+    /// `a_task_that_needs_a_new_thread_does_not_wait_for_the_next_watchdog_check`.
     fn make_ready(&self, lane: Arc<Lane>) {
         let state = &mut *self.state.lock();
         state.ready.push_back(lane);

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_those_that_grow_together_the_oldest_goes_on() {
+    fn the_oldest_charge_may_grow_past_the_shared_limit() {
         let all = Arc::default();
         let [mut first, mut second, mut third] = [(); 3].map(|()| Charge::new(&all));
         assert!(first.try_grow_to(50, 100) && second.try_grow_to(50, 100));
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn many_small_ones_have_a_limit_too() {
+    fn many_small_charges_have_a_limit_too() {
         let all = Arc::default();
         let mut charges = [(); 100].map(|()| Charge::new(&all));
         for charge in &mut charges {

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_leaves_changes_nothing_for_the_others() {
+    fn a_waiter_that_leaves_does_not_affect_the_others() {
         let mut line = WaitQueue::default();
         let places = ["a", "b", "c"].map(|who| line.join(who));
         assert_eq!(line.leave(places[1]), Some("b"));

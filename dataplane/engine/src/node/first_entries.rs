@@ -52,7 +52,7 @@ pub(super) async fn keep_format_level(group: Arc<Group>, raises: bool, stop: Can
 /// Runs `work` now, and again whenever the membership or this node's leadership changes.
 ///
 /// INVARIANT: failed work is retried even if nothing changes. Tested by
-/// `what_a_leader_could_not_write_is_tried_again`.
+/// `entries_that_a_leader_could_not_write_are_retried`.
 async fn after_each_change<W: Future<Output = Result<(), Error>>>(
     group: &Group,
     mut work: impl FnMut() -> W,
@@ -98,7 +98,7 @@ mod tests {
     use crate::node::tests::{options, until_first_entries_are_written};
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn what_a_leader_could_not_write_is_tried_again() {
+    async fn entries_that_a_leader_could_not_write_are_retried() {
         let dir = tempfile::tempdir().expect("a folder");
         let node = Node::start(options(dir.path())).await.expect("starts");
         until_first_entries_are_written(&node).await;

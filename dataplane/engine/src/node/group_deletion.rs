@@ -4,7 +4,7 @@
 //! They record that the name is free, and other groups in the same object store rely on them.
 //!
 //! INVARIANT: only a group without databases can end, and an ended group accepts none. The log decides, so
-//! all members agree. Tested by `a_group_ends_without_databases_and_gets_none_after_that`.
+//! all members agree. Tested by `a_group_is_deleted_only_when_empty_and_then_takes_no_database`.
 //! CRASH: after the entry, any leader continues the deletion when the request is repeated. The founding
 //! record is deleted last.
 
@@ -67,7 +67,7 @@ impl Hosted {
             };
         }
         // INVARIANT: after the deletion, a new group may take the name, and its data is never deleted. Tested
-        // by `an_end_that_is_asked_for_again_leaves_a_successor_alone`.
+        // by `a_repeated_deletion_does_not_affect_a_successor`.
         if self.is_empty() || !self.store_knows_group().await? {
             self.is_empty.store(true, Ordering::Relaxed);
             return Ok(());
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_group_ends_without_databases_and_gets_none_after_that() {
+    async fn a_group_is_deleted_only_when_empty_and_then_takes_no_database() {
         let dir = tempfile::tempdir().expect("a folder");
         let node = started(options(dir.path())).await;
         for name in ["app", "other"] {
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn an_end_that_is_asked_for_again_leaves_a_successor_alone() {
+    async fn a_repeated_deletion_does_not_affect_a_successor() {
         let dir = tempfile::tempdir().expect("a folder");
         let ended = started(options(dir.path())).await;
         end(&ended).await;

@@ -282,7 +282,7 @@ fn once<W: Future<Output = ()>>(
 /// Wraps `work` that is essential for writing to the object store.
 ///
 /// INVARIANT: if the work panics, the node stops instead of appearing healthy. Tested by
-/// `a_panic_of_upkeep_stops_the_node`.
+/// `a_panic_in_maintenance_stops_the_node`.
 pub(super) fn vital<W: Future<Output = ()>>(
     group: &Arc<Group>,
     what: &'static str,

@@ -74,7 +74,7 @@ impl LineageCheck {
     /// Reads the group's founder and the end of its archive from the store.
     ///
     /// INVARIANT: a responsive store gets enough time to list a long archive. Tested by
-    /// `a_long_archive_is_looked_at_to_its_end`.
+    /// `a_long_archive_is_checked_to_its_end`.
     pub(super) async fn query(start: &Start<'_>, incarnation: Incarnation) -> LineageCheck {
         let (group, is_silent) = (start.group, CancellationToken::new());
         let founder = async {
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_long_archive_is_looked_at_to_its_end() {
+    async fn a_long_archive_is_checked_to_its_end() {
         let objects = Arc::new(ThrottledStore::new(InMemory::new(), ThrottleConfig::default()));
         let store = Store::wrap(objects.clone());
         let (group, incarnation): (GroupName, _) = ("default".parse().expect("a name"), Incarnation(1));

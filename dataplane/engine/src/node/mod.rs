@@ -309,7 +309,7 @@ impl Node {
         let serves = group.serves() || (follows && group.leader().is_some() && group.retired().is_none());
         // INVARIANT: once this member is ready, a rolling restart can rely on its log and its vote. Tested by
         // `a_node_with_a_new_disk_is_ready_only_when_it_votes` and
-        // `a_member_is_ready_only_with_what_it_has_missed`.
+        // `a_member_is_ready_only_after_it_has_caught_up`.
         let is_up = group.is_in_touch() && group.keeps_up() && !group.is_behind() && group.has_its_role();
         serves && is_up && group.catalog.secret().is_known() && !self.disk().is_poisoned()
     }

@@ -41,8 +41,8 @@ impl Unsettled {
 impl Node {
     /// Probes an idle object store, so that a later report shows the start or end of an outage. The probe
     /// reads a small object, or writes one if writes were failing. While the store is healthy, only the
-    /// leader probes. Tested by `an_idle_node_that_is_watched_says_an_outage_and_its_end` and
-    /// `a_store_that_takes_no_writes_is_said_until_it_takes_one`.
+    /// leader probes. Tested by `an_idle_node_that_is_watched_reports_an_outage_and_its_end` and
+    /// `a_store_that_takes_no_writes_is_reported_until_it_takes_one`.
     pub fn probe_store(&self, hosted: &Hosted) {
         let metrics = self.store().metrics();
         let is_of_interest = hosted.group.serves() || metrics.problem().is_some();
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_start_waits_for_is_trouble_only_when_it_lasts() {
+    fn a_wait_at_startup_is_a_problem_only_when_it_lasts() {
         let (unsettled, now) = (Unsettled::default(), Instant::now());
         let why = problem(ProblemKind::NotInGroup, "nobody leads");
         unsettled.note(why.clone());

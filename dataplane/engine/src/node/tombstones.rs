@@ -4,7 +4,7 @@
 //! INVARIANT: an id is never reused, because cached pages and tokens refer to it. A retried create has the id
 //! of its first attempt, so the id is recorded in the object store before the catalog forgets it. Tested by
 //! `a_create_that_is_repeated_never_brings_its_id_back`. Other groups use the name's chain. Tested by
-//! `an_id_that_one_group_has_dropped_is_spent_in_all`.
+//! `an_id_that_one_group_has_dropped_is_unusable_in_all`.
 //! CRASH: between the two steps both have the id, and the next pass continues.
 
 use super::Hosted;
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn nothing_is_forgotten_that_a_member_would_keep() {
+    async fn no_tombstone_is_forgotten_while_a_member_would_keep_it() {
         let dir = tempfile::tempdir().expect("a folder");
         let mut options = options(dir.path());
         options.format_level = FORGET_FORMAT - 1;

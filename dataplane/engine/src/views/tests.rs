@@ -67,7 +67,7 @@ async fn statements_are_counted_by_shape_and_errors_by_code_without_their_texts(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn idempotency_metrics_tell_what_is_kept_and_used_again() {
+async fn idempotency_metrics_count_stored_and_replayed_replies() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
     node.wait_for_secrets().await;
@@ -95,11 +95,11 @@ async fn idempotency_metrics_tell_what_is_kept_and_used_again() {
     node.stop().await;
 }
 
-/// A measurement, not a check: `cargo test --release -- --ignored what_counting_costs --nocapture`.
+/// A measurement, not a check: `cargo test --release -- --ignored cost_of_statement_statistics --nocapture`.
 #[test]
 #[ignore = "a measurement"]
 #[allow(clippy::print_stdout, reason = "it is what the measurement is for")]
-fn what_counting_costs() {
+fn cost_of_statement_statistics() {
     use orion_sqlite::sql::{Connection, Observer, Options, Role, Statistics};
     let memory = orion_sqlite::vfs::memory::Memory::new();
     for counts in [false, true, false, true] {

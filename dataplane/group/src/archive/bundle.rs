@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_come_back_as_they_went_and_damage_is_found() {
+    fn objects_round_trip_and_damage_is_found() {
         let (path, objects) = (
             Path::from("a/1-9"),
             vec![object(1, 2), object(3, 5), object(8, 1)],

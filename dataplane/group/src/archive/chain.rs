@@ -2,7 +2,7 @@
 //!
 //! INVARIANT: an object counts as damaged only after two reads have failed. A single response may be
 //! corrupted in transit, and a damaged object ends the chain permanently. Tested by
-//! `what_is_garbled_on_its_way_is_asked_for_again`.
+//! `an_object_garbled_in_transit_is_fetched_again`.
 
 use super::object::{self, ArchiveId, OBJECT_BYTES, Object};
 use super::{Error, bundle};
@@ -358,7 +358,7 @@ mod tests {
         }
 
         #[test]
-        fn what_was_merged_is_few(hours in hours()) {
+        fn merging_leaves_few_objects(hours in hours()) {
             let (mut stored, mut end, mut bytes) = (Stored::default(), 0, 0);
             for hour in &hours {
                 for (entries, size) in &hour.objects {

@@ -568,7 +568,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_seal_says_whose_it_is() {
+    fn a_seal_names_its_owner() {
         let operation = Uuid::new_v4();
         let seal = encode_seal(&archive_id(), 9, operation);
         let read = decode(&archive_id(), 9, &seal).expect("own seal");

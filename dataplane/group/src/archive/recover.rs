@@ -25,10 +25,10 @@
 //! INVARIANT: any two attempts write the same data, whether they run concurrently or far apart. The plan
 //! fixes the entries and the checkpoints, the owner chain fixes the resulting bases, and only one `recovered`
 //! record wins. (Their base writers fence each other, so one attempt may fail.) Tested by
-//! `what_was_planned_is_recovered_whatever_came_later`.
+//! `the_planned_state_is_recovered_despite_later_writes`.
 //! INVARIANT: step 1 is refused while a database has lost its pages, unless the user has agreed to drop it. A
 //! dropped database becomes a tombstone, and its objects stay for the retention period of dropped databases.
-//! Tested by `a_database_that_lost_its_base_is_given_up_only_by_wish`.
+//! Tested by `a_database_that_lost_its_base_is_given_up_only_on_request`.
 //! CRASH: no incarnation can start before step 6. Run the recovery again.
 
 use super::chain::Chain;
@@ -115,7 +115,7 @@ impl Recovery {
     /// Replays the archive of an incarnation without changing anything.
     ///
     /// INVARIANT: a misconfigured object store is not mistaken for a group that has lost all its data. Tested
-    /// by `a_look_into_another_store_fails`.
+    /// by `inspecting_another_store_fails`.
     pub async fn inspect(&self, incarnation: Incarnation) -> Result<Replayed, Error> {
         if incarnation == owner::GroupHistory::First.incarnation()
             && self.chains.founder(&self.group, incarnation).await?.is_none()
@@ -171,7 +171,7 @@ impl Recovery {
     /// Recovers the newest incarnation. The caller must know that it is lost.
     ///
     /// INVARIANT: if `self.lost` names an incarnation, a newer one is never ended. Tested by
-    /// `a_wish_to_recover_is_carried_out_once`.
+    /// `a_recovery_request_is_carried_out_once`.
     pub async fn run(&self) -> Result<Outcome, Error> {
         let mut known = 0;
         let taking = match self.history().await? {
@@ -375,7 +375,7 @@ impl Recovery {
     /// has only deltas.
     ///
     /// INVARIANT: a base that lost a table does not prevent the recovery of other databases. Tested by
-    /// `a_database_that_lost_a_page_under_a_change_is_given_up_only_by_wish`.
+    /// `a_database_that_lost_a_page_under_a_change_is_given_up_only_on_request`.
     async fn read_what_is_needed(&self, snapshot: &Arc<Snapshot>, from: Checkpoint) -> Result<(), Error> {
         self.bases().header(&from).await?;
         let snapshot = self.at_checkpoint(snapshot, Some(from)).await?;
@@ -465,7 +465,7 @@ impl Recovery {
     /// Whether the next epoch is still unclaimed and its starting checkpoint is intact.
     ///
     /// INVARIANT: such a database is never dropped. Tested by
-    /// `damage_in_what_an_attempt_left_gives_no_database_up`.
+    /// `damage_in_an_earlier_attempts_objects_gives_up_no_database`.
     async fn can_begin_anew(&self, database: &Database, from: Option<Checkpoint>) -> Result<bool, Error> {
         let owner = self.chains.current(database.id).await?;
         if owner.is_none_or(|owner| owner.epoch != database.epoch) {

@@ -323,7 +323,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_garbled_on_its_way_is_asked_for_again() {
+    async fn an_object_garbled_in_transit_is_fetched_again() {
         let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
         let chain = archived(&store, dir.path()).await;
         for path in store.list(&chain.archive_id.path()).await.expect("listed") {
@@ -391,7 +391,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_replay_leaves_out_what_it_is_told_to() {
+    async fn a_replay_skips_what_it_is_told_to_skip() {
         let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
         let chain = archived(&store, dir.path()).await;
         for (upto, complete_until_ms) in [(1, 0), (4, 4), (5, 5), (7, 6), (11, 10), (12, 12)] {

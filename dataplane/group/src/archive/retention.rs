@@ -84,7 +84,7 @@ mod tests {
         }
 
         #[test]
-        fn nothing_that_is_not_needed_stays(all in marks(), retention in 0u64..600) {
+        fn no_unneeded_object_stays(all in marks(), retention in 0u64..600) {
             let now = all.last().map_or(1000, |mark| mark.taken_at_ms);
             let cut = cut(&all, now, Duration::from_millis(retention));
             let newest_kept = all.len().saturating_sub(KEPT);

@@ -276,7 +276,7 @@ mod tests {
     use orion_testkit::garbled::Garbled;
 
     #[tokio::test]
-    async fn a_snapshot_comes_back_as_it_went_and_damage_is_found() {
+    async fn a_snapshot_round_trips_and_damage_is_found() {
         let (store, dir) = (Store::memory(), tempfile::tempdir().expect("a folder"));
         let (from, to) = (dir.path().join("from"), dir.path().join("to"));
         let content: Vec<u8> = (0..PART_BYTES + 12345).map(|at| (at / 7) as u8).collect();

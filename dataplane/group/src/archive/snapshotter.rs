@@ -83,7 +83,7 @@ impl Snapshotter {
             let taken_at_ms = now_ms();
             // INVARIANT: the snapshot has every write acknowledged before `taken_at_ms`. A partitioned leader
             // cannot guarantee that. Tested by
-            // `a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot`.
+            // `an_unconfirmed_leader_opens_no_base_and_archives_no_snapshot`.
             self.group.catch_up(false).await?;
             self.make_as_of(taken_at_ms).await?;
             self.made.notify_one();

@@ -236,8 +236,8 @@ impl Archiver {
     /// INVARIANT: the window opens before any request to the store, and a new leader does not reset it.
     /// Otherwise a leader that was elected or started during a store outage would report no window. Tested by
     /// `a_leader_that_never_reached_the_store_reports_its_loss_window`,
-    /// `a_store_that_is_not_trusted_yet_lacks_what_is_written` and
-    /// `a_new_leader_reports_what_lacked_before_it_led`.
+    /// `writes_count_as_unarchived_while_the_store_is_not_trusted_yet` and
+    /// `a_new_leader_reports_archive_lag_from_before_its_term`.
     fn keep_window(&mut self, leads: bool) {
         let (known, applied) = (self.group.archived_below(), self.group.applied_index().0);
         self.doubt.note(known, applied);
@@ -333,7 +333,7 @@ impl Archiver {
     ///
     /// INVARIANT: the loop stops at the index that was applied when it began, however fast the log grows.
     /// Otherwise snapshots and progress markers would starve. Tested by
-    /// `a_look_under_load_writes_one_object`.
+    /// `an_archiver_pass_under_load_writes_one_object`.
     async fn step(&mut self) -> Result<(), Error> {
         let mut lead = match self.lead.take() {
             Some(lead) => lead,
@@ -430,7 +430,7 @@ impl Archiver {
     /// archived.
     ///
     /// INVARIANT: the store overrides that claim, because it may be a copy that lacks the newest objects.
-    /// Tested by `what_a_copy_of_the_store_lacks_is_archived_again`.
+    /// Tested by `entries_that_a_copy_of_the_store_lacks_are_archived_again`.
     async fn resumption(&self, known: u64) -> Result<u64, Error> {
         if let Some(end) = self.end().await? {
             return Ok(end);

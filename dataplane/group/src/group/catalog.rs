@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use tokio::sync::{Notify, watch};
 
 /// LIMIT: the entries in a group's page version indexes, about 30 bytes each. Without a limit, every page
-/// ever written would cost memory. Tested by `notes_of_materialized_pages_are_bounded_over_all_databases`.
+/// ever written would cost memory. Tested by `the_page_version_index_is_bounded_over_all_databases`.
 const VERSION_INDEX_MAX: u64 = 500_000;
 
 /// All databases of the group, tombstones included.

@@ -3,7 +3,7 @@
 //!
 //! INVARIANT: a change holds the lock until its entry has an outcome, even if its client disconnects.
 //! Otherwise the next change could see the old state, report that there is nothing to do, and then be
-//! overwritten. Tested by `a_change_that_is_taken_back_waits_for_the_one_whose_client_left`.
+//! overwritten. Tested by `a_reverting_change_waits_for_the_one_whose_client_left`.
 
 use super::Error;
 use orion_api::DatabaseName;

@@ -53,7 +53,8 @@ impl Calls {
     /// The index that this member's log must reach to count as caught up.
     ///
     /// INVARIANT: a voter must also keep up with recent commits. Otherwise restarting another voter would
-    /// stop all writes until this one has caught up. Tested by `a_voter_is_to_keep_up`.
+    /// stop all writes until this one has caught up. Tested by
+    /// `a_voter_is_allowed_less_lag_than_other_members`.
     fn owed(&self, votes: bool) -> Option<u64> {
         let last = (*self.0.lock())?;
         last.missed.max(last.due.filter(|_| votes))
@@ -104,7 +105,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_voter_is_to_keep_up() {
+    async fn a_voter_is_allowed_less_lag_than_other_members() {
         let calls = Calls::default();
         // An entry a second.
         for committed in 100..=117 {

@@ -226,7 +226,7 @@ impl Database {
     ///
     /// INVARIANT: no request is served from that snapshot, because it would report a database without tables.
     /// The state changes before the snapshot is published. Tested by
-    /// `what_a_drop_overtakes_does_not_see_an_empty_database`.
+    /// `a_request_that_races_a_drop_does_not_see_an_empty_database`.
     pub fn has_been(&self, snapshot: &Snapshot) -> bool {
         snapshot.version > Version(0) || !self.is_dropped()
     }

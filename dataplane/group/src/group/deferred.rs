@@ -9,7 +9,7 @@
 //! refuses it, and it is queued too.
 //!
 //! INVARIANT: a proposal is retried only if it certainly had no effect: Raft rejected it, or the state
-//! machine refused it. Tested by `what_raft_does_not_take_for_a_moment_is_applied_once_and_in_order`.
+//! machine refused it. Tested by `deferred_proposals_are_applied_once_and_in_order`.
 //! INVARIANT: queued proposals are retried in their original order, and new proposals queue behind them.
 //! LIMIT: both the waiting time and the length of the queue are bounded.
 
@@ -311,7 +311,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_raft_does_not_take_for_a_moment_is_applied_once_and_in_order(
+        fn deferred_proposals_are_applied_once_and_in_order(
             steps in prop::collection::vec(0..8_u8, 1..200),
             meanwhile in prop::collection::vec(0..6_u8, 0..200),
         ) {
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_takes_was_certainly_not_applied() {
+    fn a_proposal_that_raft_never_accepts_is_certainly_not_applied() {
         let (deferred, leader) = (Arc::new(Deferred::default()), Leader::default());
         let send = |proposal: Proposal, on_result| leader.send(&proposal, on_result);
         let outcomes = Arc::new(Mutex::new(Vec::new()));

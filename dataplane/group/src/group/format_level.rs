@@ -9,7 +9,7 @@
 //! INVARIANT: an entry of a level is proposed only after every member has declared that it reads that level.
 //! A node that cannot read it is not admitted afterwards. Tested by
 //! `the_level_is_raised_when_all_members_read_it`, `a_release_that_is_too_old_is_refused`,
-//! `nobody_too_old_joins_while_the_level_is_raised_for_a_client_that_left`.
+//! `no_old_release_joins_during_a_level_raise_whose_client_left`.
 
 use super::{Error, Group};
 use orion_core::entry::{Kind, SetFormatLevel};

@@ -136,7 +136,7 @@ impl Groups {
 
     /// The overlay bytes of the led groups that count against the node's limit `most`. Excludes corrupt
     /// databases and the excess of a database over its own limit, so that those do not block other databases.
-    /// Tested by `a_large_transaction_leaves_room_to_other_databases`.
+    /// Tested by `a_large_transaction_leaves_capacity_for_other_databases`.
     ///
     /// LIMIT: at most half of `most` is excluded, so that memory stays bounded even if a whole bucket is
     /// lost.

@@ -42,7 +42,7 @@ impl Group {
     ///
     /// INVARIANT: the hand-over runs to completion even if the caller stops waiting. If it stopped halfway,
     /// this node would stay leader without serving, and no other would be elected. Tested by
-    /// `a_hand_over_that_nobody_waits_for_goes_to_its_end`.
+    /// `a_hand_over_completes_after_its_caller_leaves`.
     pub async fn hand_over_to(
         self: &Arc<Group>,
         may: impl Fn(NodeId) -> bool + Send + Sync + 'static,
@@ -68,7 +68,7 @@ impl Group {
 
     /// Hands over leadership if the disk is full. Such a leader refuses all writes but still sends
     /// heartbeats, so no election would replace it. Tested by
-    /// `a_leader_with_a_full_disk_makes_way_for_a_majority_with_room`.
+    /// `a_leader_with_a_full_disk_hands_over_to_a_majority_with_free_space`.
     ///
     /// A majority must have free space, because votes are written to disk. A failed election could leave the
     /// group without the leader that still serves strong reads.
@@ -135,7 +135,8 @@ impl Group {
     }
 
     /// Waits for a candidate's first response. A new leader knows nothing about the voters outside the
-    /// majority that elected it. Tested by `a_new_leader_hands_over_to_who_has_not_answered_it_yet`.
+    /// majority that elected it. Tested by
+    /// `a_new_leader_hands_over_to_a_member_that_has_not_answered_it_yet`.
     async fn wait_for_a_first_answer(&self, may: &(impl Fn(NodeId) -> bool + Sync)) {
         let is_known = |metrics: &Metrics| {
             let (Some(answers), Some(progress)) = (&metrics.heartbeat, &metrics.replication) else {

@@ -226,7 +226,7 @@ impl Group {
         let leadership = tasks.scope(watch).await;
         let is_known = raft.is_initialized().await.map_err(|error| stopped(&error))?;
         // INVARIANT: a joining node that has a vote but no membership yet does not count as the only voter.
-        // Tested by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
+        // Tested by `a_member_behind_the_archive_starts_and_votes_only_for_nodes_that_have_it`.
         let others = !raft.voter_ids().eq([node.0]);
         let is_behind = lags_behind(state.last_log_id.map(|id| id.index), committed_below);
         let votes_from = Instant::now()
@@ -319,7 +319,7 @@ impl Group {
     /// INVARIANT: a node whose log lacks entries that are known to be committed never becomes leader. Raft
     /// ensures that unless a majority of disks was restored from a backup, which would fork the log. Tested
     /// by `a_data_directory_from_a_backup_does_not_start` and
-    /// `members_that_were_restored_from_a_backup_elect_nobody`.
+    /// `members_that_were_restored_from_a_backup_elect_no_leader`.
     fn campaign_later(self: &Arc<Group>) {
         let group = Arc::downgrade(self);
         let from = self.votes_from;
@@ -452,7 +452,7 @@ impl Group {
     ///
     /// INVARIANT: a proposal that Raft did not accept is refused with the correct reason, because a client
     /// that sees overload retries on this node. Tested by
-    /// `what_is_sent_to_a_raft_that_ends_is_refused_as_by_no_leader`.
+    /// `a_request_to_a_stopping_raft_is_refused_as_having_no_leader`.
     /// LIMIT: [`Group::raft_has_ended`] does not detect a Raft task that panicked.
     pub(super) fn send(
         &self,
@@ -567,7 +567,7 @@ impl Group {
     /// Like [`Group::wait_applied`], for long waits that clients can start by the thousand.
     ///
     /// INVARIANT: a long wait falls back to polling, so that each commit does not wake all waiters. Tested by
-    /// `who_waits_for_long_is_not_woken_by_each_commit`.
+    /// `a_long_waiter_is_not_woken_by_each_commit`.
     pub async fn wait_applied_for_client(&self, condition: impl Fn() -> bool) {
         let (began, checks) = (Instant::now(), AtomicU32::new(0));
         let is_over = || condition() || checks.fetch_add(1, Ordering::Relaxed) >= QUICK_CHECKS;

@@ -5,7 +5,7 @@
 //!
 //! INVARIANT: if all disks hang, the leader stays. No voter could persist a vote, and the leader still serves
 //! strong reads. So it first tests the other disks with a probe entry. Tested by
-//! `a_leader_whose_disk_hangs_makes_way` and `where_all_disks_hang_the_leader_stays`.
+//! `a_leader_whose_disk_hangs_hands_over_leadership` and `where_all_disks_hang_the_leader_stays`.
 //! LIMIT: if a second disk starts to hang during the hand-over, the group has no leader until one of the two
 //! responds.
 //! LIMIT: until its disk responds, the old leader forwards requests to its successor, even if that node is no

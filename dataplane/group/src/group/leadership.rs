@@ -24,7 +24,7 @@ pub(super) const ANSWER: Duration = Duration::from_secs(1);
 ///
 /// INVARIANT: the roster changes rarely. Each of openraft's own channels changes with every append on a
 /// follower, and would wake another thread each time. Tested by
-/// `entries_wake_nobody_who_waits_for_other_members`.
+/// `entries_do_not_wake_waiters_for_membership_changes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Roster {
     pub(super) leader: Option<u64>,

@@ -118,7 +118,7 @@ impl Member for Group {
         }
         // INVARIANT: no vote goes to a candidate that lacks archived entries. A disk from a backup has lost
         // entries that it acknowledged, and could form a majority with a member that never had them. Tested
-        // by `who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it`.
+        // by `a_member_behind_the_archive_starts_and_votes_only_for_nodes_that_have_it`.
         if lags_behind(request.last_log_id.map(|id| id.index), self.committed_below) {
             return Err(MemberStopped(
                 "the candidate lacks entries that the archive has".into(),

@@ -7,7 +7,8 @@
 //!
 //! INVARIANT: the voters change only if a majority of the new voters responds and can write. Otherwise the
 //! change could not commit, and neither could any later entry. Tested by
-//! `a_change_that_would_leave_no_quorum_is_refused` and `no_group_is_left_to_a_disk_that_takes_nothing`.
+//! `a_change_that_would_leave_no_quorum_is_refused` and
+//! `a_removal_is_refused_if_the_majority_would_need_a_stalled_disk`.
 //!
 //! INVARIANT: a node id that has left never rejoins, because it could then vote twice in one term. Tested by
 //! `a_member_that_was_removed_stays_out`.
@@ -87,7 +88,7 @@ fn cannot_vote(metrics: &Metrics, member: u64) -> Option<String> {
 }
 
 /// INVARIANT: no node becomes a voter while another voter has its address. Only one of the two could respond,
-/// but the quorum would count both. Tested by `who_has_the_address_of_a_voter_votes_only_in_its_place`.
+/// but the quorum would count both. Tested by `a_node_with_a_voters_address_votes_only_as_its_replacement`.
 fn check_addresses(metrics: &Metrics, now: &BTreeSet<u64>, wanted: &BTreeSet<u64>) -> Result<(), Error> {
     let membership = metrics.membership_config.membership();
     let address = |id: &u64| membership.get_node(id).map(|place| &place.address);
@@ -110,7 +111,7 @@ impl Group {
         }
         // INVARIANT: this preparation does not hold the membership lock, which a hand-over needs. On a full
         // disk it runs until its timeout. Tested by
-        // `a_newcomer_that_waits_for_a_snapshot_holds_up_no_hand_over`.
+        // `a_new_member_that_waits_for_a_snapshot_blocks_no_hand_over`.
         let before = self.metrics();
         let had = self.admit(&join, &before)?;
         if had.is_none_or(|place| place.address != join.address) {
@@ -177,7 +178,7 @@ impl Group {
             )));
         }
         // INVARIANT: all members have one object store. Tested by
-        // `a_node_with_another_groups_store_is_not_taken_in`.
+        // `a_node_with_another_groups_store_cannot_join`.
         if let Some(founder) = join
             .founder
             .map(NodeId)
@@ -192,7 +193,7 @@ impl Group {
 
     /// INVARIANT: a node takes over a member's address only if it is the one that responds there, because its
     /// configuration may be a copy. Tested by
-    /// `a_newcomer_with_the_address_of_a_member_is_not_taken_in_unless_it_answers_there`.
+    /// `a_joiner_with_a_members_address_is_refused_unless_it_answers_there`.
     async fn check_address(&self, join: &Join, metrics: &Metrics) -> Result<(), Error> {
         let mut members = metrics.membership_config.membership().nodes();
         let had = members.find(|(_, place)| place.address == join.address);
@@ -246,7 +247,7 @@ impl Group {
     ///
     /// INVARIANT: a change is abandoned if its client leaves before it gets the lock. Otherwise attempts
     /// would pile up without a quorum, and all would run when the quorum returns, however old they are.
-    /// Tested by `a_change_of_members_whose_client_left_before_its_turn_is_not_made`.
+    /// Tested by `a_queued_membership_change_whose_client_left_is_not_made`.
     async fn with_change_lock<F: Future<Output = Result<(), Error>> + Send>(
         self: &Arc<Group>,
         change: impl FnOnce(Arc<Group>, Metrics) -> F + Send + 'static,
@@ -314,7 +315,7 @@ impl Group {
     ///
     /// INVARIANT: the change runs to completion even if the caller stops waiting. If it stopped halfway,
     /// every commit would need both the old and the new voters. Tested by
-    /// `a_change_of_members_that_nobody_waits_for_goes_to_its_end`.
+    /// `a_membership_change_completes_after_its_caller_leaves`.
     pub async fn set_roles(self: &Arc<Group>, roles: &BTreeMap<NodeId, Role>) -> Result<(), Error> {
         let roles = roles.clone();
         self.with_change_lock(async move |group, metrics| group.set_all_roles(&roles, &metrics).await)

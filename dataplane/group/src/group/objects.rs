@@ -82,7 +82,7 @@ impl Objects {
     /// Writes or deletes an object. Returns false if it has changed since the version in `set`.
     ///
     /// INVARIANT: a change replaces only the version that it was based on, so that concurrent changes cannot
-    /// silently overwrite each other. Tested by `a_change_takes_the_place_of_what_it_was_made_from`.
+    /// silently overwrite each other. Tested by `a_change_replaces_only_the_version_it_was_made_from`.
     pub(super) fn set(&self, set: &SetObject, index: u64) -> bool {
         let key = ObjectKey {
             kind: set.kind.clone(),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_takes_the_place_of_what_it_was_made_from() {
+    fn a_change_replaces_only_the_version_it_was_made_from() {
         let objects = Objects::default();
         let key = ObjectKey {
             kind: "databases".into(),

@@ -18,7 +18,7 @@ impl Parts {
     ///
     /// INVARIANT: an abort never drops the chunks of another transaction. It may arrive late (`deferred.rs`),
     /// after the next transaction has begun. Tested by
-    /// `an_end_that_arrives_late_costs_the_next_transaction_no_parts`.
+    /// `an_end_that_arrives_late_costs_the_next_transaction_no_chunks`.
     pub(super) fn add(&mut self, part: entry::Pages) -> bool {
         if part.part == 0 && part.pages.is_empty() {
             if part.transaction == self.transaction {

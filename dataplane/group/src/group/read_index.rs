@@ -7,7 +7,7 @@
 //! returned to any client before. A write is acknowledged when the leader has applied it. But a follower may
 //! apply a committed entry before the leader does, and return it to a client. So a leader with a lease also
 //! counts the commit index that it has sent to followers. Tested by
-//! `what_a_follower_showed_the_leader_shows_too`.
+//! `the_leader_shows_all_that_a_follower_showed`.
 
 use super::{Error, Group};
 use orion_api::LogIndex;
@@ -141,7 +141,7 @@ impl Group {
     ///
     /// INVARIANT: the replica is reconfirmed long before it reaches the bound. A client that allows a minute
     /// expects reads to work for a minute without a leader. Tested by
-    /// `a_copy_that_is_read_within_a_bound_stays_young`.
+    /// `a_replica_that_serves_bounded_staleness_reads_stays_fresh`.
     pub fn is_within(self: &Arc<Group>, bound: Duration) -> bool {
         let Some(age) = self.staleness().filter(|age| *age <= bound) else {
             return false;

@@ -86,7 +86,7 @@ impl Purges {
     ///
     /// INVARIANT: the index does not advance until the previous purge is done, except for what `must_go`
     /// regardless of lagging members. Otherwise a member that stays a few snapshots behind would never reach
-    /// it, and the log would grow forever. Tested by `a_member_that_keeps_its_distance_does_not_stop_purges`.
+    /// it, and the log would grow forever. Tested by `a_member_with_a_constant_lag_does_not_stop_purges`.
     /// INVARIANT: it also does not advance while a member receives a snapshot. Otherwise that member would
     /// need the next snapshot at once, and so on forever. Tested by
     /// `the_log_behind_a_snapshot_stays_while_that_is_sent`.
@@ -189,7 +189,7 @@ impl Group {
     /// full.
     ///
     /// INVARIANT: only this function purges a leader's log, so that no other code can cause a gap in the
-    /// archive. Tested by `a_newcomer_makes_no_gap_in_the_archive`.
+    /// archive. Tested by `a_new_member_makes_no_gap_in_the_archive`.
     ///
     /// LIMIT: at most `archive_log_bytes_max` of log is kept for the archive.
     pub(super) async fn purge(&self, upto: u64, pace: impl FnOnce(u64) -> u64) {
@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_that_keeps_its_distance_does_not_stop_purges() {
+    fn a_member_with_a_constant_lag_does_not_stop_purges() {
         const KEPT: u64 = 13;
         const LAG_MAX: u64 = 50;
         // An entry a tick. The last one stands still.

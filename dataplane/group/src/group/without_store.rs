@@ -5,8 +5,8 @@
 //!
 //! INVARIANT: if the store is down for all members, the leader stays, because it has the pages in its cache.
 //! So the successor must succeed where the leader fails, in several consecutive checks. Tested by
-//! `nobody_is_better_off_where_the_store_is_the_same_for_all` and
-//! `a_leader_that_alone_has_no_store_makes_way`.
+//! `no_member_is_a_better_leader_when_all_have_the_same_store_access` and
+//! `a_leader_that_is_the_only_member_without_the_store_hands_over`.
 
 use super::Group;
 use super::membership::voters;
@@ -74,7 +74,7 @@ impl Group {
 
     /// Returns the candidates allowed by `may` that can reach the store, if there is a choice. A successor
     /// without the store could serve no cold database until it handed over in turn. Tested by
-    /// `a_leader_that_stops_or_leaves_hands_over_to_who_has_the_store`.
+    /// `a_leader_that_stops_or_leaves_hands_over_to_a_member_with_store_access`.
     pub(super) async fn successors_with_store(&self, may: impl Fn(NodeId) -> bool) -> CachedBytes {
         let mut others = self.reachable_with_space();
         others.retain(|node| may(*node));

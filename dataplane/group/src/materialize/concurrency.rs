@@ -6,7 +6,7 @@
 //! INVARIANT: the limit for small materializations grows only while they are fast, and shrinks when they are
 //! slow (additive increase, multiplicative decrease: Chiu and Jain, 1989). Otherwise an overloaded store
 //! would make all of them time out together, repeatedly. Tested by
-//! `small_ones_get_more_places_while_they_are_quick` and
+//! `small_materializations_get_more_concurrency_while_they_are_quick` and
 //! `idle_databases_send_no_request_to_the_object_store`.
 
 use super::Options;
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn small_ones_get_more_places_while_they_are_quick() {
+    fn small_materializations_get_more_concurrency_while_they_are_quick() {
         let options = Options::new(&orion_storage::store::Config::new(
             "s3://bucket".parse().expect("a url"),
         ));

@@ -91,7 +91,7 @@ async fn attempt(
         Some(base) => base,
         // INVARIANT: the base of a dropped database is never opened, here or in `tidy`. After a purge that
         // would create a new base, which would never be deleted. Tested by
-        // `upkeep_that_comes_after_a_purge_leaves_no_object`.
+        // `maintenance_after_a_purge_leaves_no_object`.
         None if !database.is_owned() => return Ok(Version(0)),
         None => open.insert(OpenBase::new(writer(group, database).await?)),
     };
@@ -156,11 +156,11 @@ fn has_halved(database: &group::Database, snapshot: &Snapshot) -> bool {
 ///
 /// INVARIANT: a base that is missing, or lacks its newest manifests, is not opened. Each attempt would add
 /// two manifests, which would hide the ones restored later. Tested by
-/// `nothing_takes_the_place_of_a_base_that_is_gone` and `nothing_takes_the_place_of_a_manifest_that_is_gone`.
+/// `a_missing_base_is_not_recreated` and `a_missing_manifest_is_not_recreated`.
 ///
 /// INVARIANT: a leader without a quorum opens no base. It would repeatedly fence its successor, until the
 /// successor's overlay is full. Tested by
-/// `a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot`.
+/// `an_unconfirmed_leader_opens_no_base_and_archives_no_snapshot`.
 async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Error> {
     group.check_is_confirmed().await?;
     let bases = &group.pages.bases;

@@ -154,7 +154,7 @@ impl Merges {
 ///
 /// INVARIANT: the first merge that finds damage reports it. Materializations keep working for dozens of
 /// tables, which is weeks for a quiet database. By then the bucket may have no intact version left. Tested by
-/// `a_damaged_table_is_said_by_the_first_merge_that_fails`.
+/// `a_damaged_table_is_reported_by_the_first_merge_that_fails`.
 pub async fn merge(group: &Group, database: &Database, tables: Tables) -> Result<(), base::Error> {
     let merged = group
         .pages

@@ -17,7 +17,7 @@
 //! INVARIANT: readers never use the head of a base, only checkpoints that a `Materialized` entry names. So
 //! the writes of a stale leader between its barrier and its flush are never read: either the next leader's
 //! open fences its writer, or its checkpoint is never named. Tested by
-//! `two_who_think_they_lead_lose_no_commit_and_name_no_wrong_page`.
+//! `two_concurrent_leaders_lose_no_commit_and_name_no_wrong_page`.
 //! CRASH: after a crash at any step, the next materialization starts again at step 1. A later materialization
 //! deletes any checkpoint that no entry named.
 

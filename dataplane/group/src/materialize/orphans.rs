@@ -2,8 +2,8 @@
 //! wait for those writes, and a purged database is never visited again.
 //!
 //! INVARIANT: a node that may have written after a purge repeats the purge when it learns of it. Tested by
-//! `upkeep_that_comes_after_a_purge_leaves_no_object` and
-//! `what_a_deposed_leader_wrote_goes_when_it_hears_of_the_purge`.
+//! `maintenance_after_a_purge_leaves_no_object` and
+//! `a_deposed_leaders_objects_are_deleted_when_it_learns_of_the_purge`.
 //! LIMIT: the objects stay if the node stops first, or if the tombstone is gone before the node sees it.
 
 use crate::group::{Database, Group, State};
@@ -62,7 +62,7 @@ pub async fn sweep(group: &Group, chains: &Chains) {
 }
 
 /// INVARIANT: a base is not purged if another group uses its id again. Tested by
-/// `what_a_deposed_leader_wrote_goes_when_it_hears_of_the_purge`.
+/// `a_deposed_leaders_objects_are_deleted_when_it_learns_of_the_purge`.
 async fn purge(group: &Group, chains: &Chains, id: DatabaseId) -> Result<(), Box<dyn Error + Send + Sync>> {
     if chains.current(id).await?.is_none_or(|owner| owner.is_dropped()) {
         group.pages.bases.purge(id).await?;

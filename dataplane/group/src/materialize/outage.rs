@@ -6,7 +6,7 @@
 //!
 //! INVARIANT: databases that fail for their own reasons delay others only until each has failed once. A
 //! database that has not failed is tried first, and one success ends the outage. Tested by
-//! `who_has_not_failed_is_tried_first_and_ends_an_outage`.
+//! `a_database_that_has_not_failed_is_tried_first_and_ends_an_outage`.
 
 use orion_api::DatabaseId;
 use std::collections::{HashMap, HashSet};
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_not_failed_is_tried_first_and_ends_an_outage() {
+    fn a_database_that_has_not_failed_is_tried_first_and_ends_an_outage() {
         let (mut outage, began) = (Outage::default(), Instant::now());
         let ids: Vec<DatabaseId> = (0..=FAILED_MIN).map(|_| DatabaseId::random()).collect();
         let later = |trials: u32| began + trials * TRIALS_APART;

@@ -187,7 +187,7 @@ impl Scheduler {
     }
 
     /// Starts as many due materializations as the limits allow. Large ones never delay small ones. Tested by
-    /// `small_materializations_go_beside_each_other_and_beside_large_ones`.
+    /// `small_materializations_run_alongside_each_other_and_large_ones`.
     ///
     /// Does nothing unless this node is the leader, because opening a base fences the real leader's writer.
     fn begin(&mut self) {
@@ -348,7 +348,7 @@ impl Scheduler {
 
     /// INVARIANT: a database whose last attempt failed is not expected to free memory, and queues behind the
     /// others. Otherwise a few large databases that cannot be stored would be the only ones due at the node's
-    /// limit. Tested by `databases_that_cannot_be_stored_keep_no_other_from_making_room`.
+    /// limit. Tested by `databases_that_cannot_be_stored_keep_no_other_from_materializing`.
     fn due(&mut self) -> VecDeque<Arc<group::Database>> {
         let now = Instant::now();
         self.urgent.extend(self.group.catalog.take_urgent());

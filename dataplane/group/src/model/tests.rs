@@ -45,7 +45,7 @@ fn check(scope: Scope) {
 }
 
 #[test]
-fn two_who_think_they_lead_lose_no_commit_and_name_no_wrong_page() {
+fn two_concurrent_leaders_lose_no_commit_and_name_no_wrong_page() {
     check(TWO_LEADERS);
 }
 

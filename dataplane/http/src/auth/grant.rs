@@ -94,7 +94,7 @@ impl Grant {
     /// Checks that the grant allows the `wanted` access to the admin API.
     ///
     /// INVARIANT: a read-only token cannot change anything through the admin API either. Tested by
-    /// `an_admin_who_only_reads_drops_nothing`.
+    /// `a_read_only_admin_drops_nothing`.
     pub fn admin(&self, wanted: Access) -> Result<(), AuthError> {
         match self.admin {
             Some(held) if held >= wanted => Ok(()),

@@ -119,7 +119,7 @@ fn a_file_may_have_several_keys() {
 }
 
 #[test]
-fn times_are_kept() {
+fn expiry_and_not_before_claims_are_enforced() {
     assert!(access(r#"{"exp":1001}"#).is_ok());
     assert_eq!(
         access(r#"{"exp":1000}"#),
@@ -177,7 +177,7 @@ fn the_token_does_not_choose_the_algorithm() {
 }
 
 #[test]
-fn claims_round_through_a_token() {
+fn claims_round_trip_through_a_token() {
     let key = key();
     let claims = Claims {
         id: Some("app".into()),
@@ -267,7 +267,7 @@ fn keys(own: &[&SigningKey], with_group: bool) -> TokenKeys {
 }
 
 #[test]
-fn a_database_with_keys_of_its_own_counts_no_others_under_tokens_that_name_it() {
+fn tokens_that_name_a_database_with_its_own_keys_need_one_of_those_keys() {
     let (group, own) = (key(), key());
     let verifier = verifier(&[&group]);
     let on = |claims: &str, signer: &SigningKey, keys: &TokenKeys| {
@@ -326,7 +326,7 @@ fn a_databases_own_key_is_good_for_it_alone() {
 }
 
 #[test]
-fn static_tokens_are_good_whoever_signs_a_databases_tokens() {
+fn static_tokens_are_valid_whichever_key_signs_a_databases_tokens() {
     let verifier = Verifier {
         keys: Vec::new(),
         tokens: vec![StaticToken::new("one", Grant::all())],
@@ -345,7 +345,7 @@ proptest! {
 }
 
 #[test]
-fn a_key_for_which_anybody_can_sign_is_none() {
+fn a_weak_key_that_accepts_any_signature_is_refused() {
     let (mut neutral, mut negative) = ([0; 32], [0; 32]);
     (neutral[0], negative[31]) = (1, 0x80);
     for bytes in [[0; 32], neutral, negative] {

@@ -115,7 +115,7 @@ mod tests {
 
     /// The format must stay the same byte for byte, so that releases understand each other's batons.
     #[test]
-    fn only_an_empty_stream_changes_what_earlier_releases_wrote() {
+    fn only_an_empty_stream_changes_the_baton_format_of_earlier_releases() {
         let mut before = vec![VERSION];
         for number in [5_u64, 7, 3] {
             before.extend(number.to_be_bytes());
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn batons_of_another_node_or_database_do_not() {
+    fn batons_of_another_node_or_database_do_not_verify() {
         let (key, database) = (Secret::from_bytes([1; 32]), DatabaseId::from_bytes([2; 16]));
         let text = BATON.sign(database, &key);
         let other = Secret::from_bytes([9; 32]);

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_database_cannot_take_the_seats_of_others() {
+    fn a_database_cannot_take_the_permits_of_others() {
         let permits = ConnectionPermits::new(3, 2);
         let (one, two) = (DatabaseId::random(), DatabaseId::random());
         let held = [permits.take(one).ok(), permits.take(one).ok()];

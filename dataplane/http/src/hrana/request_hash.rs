@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_has_another_hash() {
+    fn different_requests_have_different_hashes() {
         let requests = [
             r#"{"type":"execute","stmt":{"sql":"a"}}"#,
             r#"{"type":"execute","stmt":{"sql":"b"}}"#,

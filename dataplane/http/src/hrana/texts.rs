@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn one_database_leaves_room_for_the_texts_of_others() {
+    fn one_database_leaves_capacity_for_the_texts_of_others() {
         let (node, heavy_user) = (Stored::default(), DatabaseId::random());
         node.take(heavy_user, DATABASE_BYTES_MAX).expect("its half");
         assert!(node.take(heavy_user, 1).is_err());
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn closing_what_is_not_there_is_no_error() {
+    fn closing_an_unknown_text_is_no_error() {
         Texts::default().close(7);
     }
 }

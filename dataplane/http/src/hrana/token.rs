@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_comes_back_as_it_went() {
+    fn a_token_round_trips() {
         let key = Secret::from_bytes([1; 32]);
         let text = encode(position(), &key);
         assert_eq!(decode(&text, position().database, &key), Ok(position()));

@@ -346,7 +346,7 @@ impl Work for Unit {
     }
 
     /// INVARIANT: waiting for the write lock or for a thread does not count toward the statements' time
-    /// limit. Tested by `a_wait_for_the_turn_takes_none_of_its_time`.
+    /// limit. Tested by `waiting_for_the_write_lock_does_not_count_against_the_timeout`.
     fn resume(&mut self, connection: &mut Connection) -> Progress {
         if let (Some(stopped_at), Some(budget)) = (self.stopped_at.take(), &mut self.budget) {
             budget.postpone(stopped_at.elapsed());

@@ -162,7 +162,7 @@ impl Reading<'_> {
     ///
     /// INVARIANT: a parsed body is not kept without a reservation. Many small parts need more memory than
     /// their text. So if the pool is full, they are dropped and parsed again once memory is available. Tested
-    /// by `many_small_parts_wait_for_their_room`.
+    /// by `many_small_parts_wait_for_their_reservation`.
     pub(super) async fn make_parts<T>(
         &self,
         reservation: &mut Reservation,

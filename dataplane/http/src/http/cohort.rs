@@ -7,7 +7,7 @@
 //! needs.
 //!
 //! INVARIANT: a request waits only for tasks that are ready, never for a timer or for another request to
-//! arrive or finish. Tested by `who_waits_for_something_else_holds_up_nobody`.
+//! arrive or finish. Tested by `a_request_that_waits_for_something_else_blocks_no_other`.
 
 use orion_core::contention;
 use std::cell::Cell;
@@ -113,12 +113,12 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_for_something_else_holds_up_nobody() {
+    fn a_request_that_waits_for_something_else_blocks_no_other() {
         assert_eq!(order(3, 2), "ppprarara");
     }
 
     #[test]
-    fn who_is_alone_or_was_passed_on_runs_from_end_to_end() {
+    fn an_uncontended_or_forwarded_request_runs_without_yielding() {
         let request = || async { stage(pin!(async {})).await };
         assert_eq!(serve(request()).now_or_never(), None);
         assert_eq!(

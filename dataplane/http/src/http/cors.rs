@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn only_browsers_are_known_for_browsers() {
+    fn only_browsers_are_detected_as_browsers() {
         let is = |method: Method, all: &[(&'static str, &'static str)]| is_browsers(&method, &headers(all));
         assert!(is(Method::POST, &[("origin", "http://a.example")]));
         assert!(is(Method::GET, &[("sec-fetch-site", "none")]));
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_from_near_are_answered_and_no_others() {
+    fn only_local_and_configured_origins_are_allowed() {
         let check = |origin: &'static str, host: &'static str| {
             let all = [("origin", origin), ("host", host)];
             let all = if origin.is_empty() { &all[1..] } else { &all[..] };

@@ -145,7 +145,7 @@ impl Scheduler {
     /// Wakes the queued requests of a database, round by round.
     ///
     /// INVARIANT: it never waits for a woken request, because a connection whose client does not read may not
-    /// be polled for a long time. Tested by `who_is_called_and_does_not_come_holds_up_nobody`.
+    /// be polled for a long time. Tested by `a_woken_request_that_does_not_run_blocks_no_other`.
     async fn usher(self, database: DatabaseId) {
         loop {
             // Goes on after the runtime has polled for events.
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_round_had_too_much_the_next_ones_have_less() {
+    fn a_rounds_excess_is_deducted_from_the_next_rounds() {
         let mut flow = Flow::new(Instant::now());
         flow.cost = QUANTUM * 3 / 4;
         let (calls, _waiting): (VecDeque<_>, Vec<_>) = (0..100).map(|_| oneshot::channel()).unzip();
@@ -309,14 +309,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_is_called_and_does_not_come_holds_up_nobody() {
+    async fn a_woken_request_that_does_not_run_blocks_no_other() {
         let mut waiting = arrive(100, QUANTUM);
         let last = waiting.pop().expect("it waits");
         assert_eq!(last.await, Ok(()));
     }
 
     #[tokio::test]
-    async fn who_has_left_takes_nothing_of_a_round() {
+    async fn a_cancelled_request_uses_nothing_of_a_round() {
         let mut waiting = arrive(100, QUANTUM / 2);
         let mut last = waiting.pop().expect("it waits");
         waiting.truncate(1);
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn there_are_flows_only_on_a_shared_loop_and_for_who_asked_lately() {
+    fn flows_exist_only_on_a_shared_loop_and_for_recently_active_databases() {
         let (scheduler, now) = (Scheduler::default(), Instant::now());
         let (one, other) = (DatabaseId::random(), DatabaseId::random());
         let is_uncontended =

@@ -124,7 +124,7 @@ impl LeaderDeadline {
     ///
     /// INVARIANT: the request then waits for the next leader as long as a request that was sent to that node
     /// directly, but the extensions are bounded. Tested by
-    /// `time_at_the_leader_is_no_wait_for_one_and_patience_ends_nevertheless`.
+    /// `time_at_the_leader_extends_the_leader_deadline_up_to_a_limit`.
     fn excuse(&mut self, time: Duration) {
         if self.excused < TIMEOUT {
             self.excused += time;
@@ -177,7 +177,7 @@ impl Here {
     /// Determines the outcome of a request whose reply was lost.
     ///
     /// INVARIANT: a repeatable request is retried without a dry run, which may need pages from the object
-    /// store. Tested by `a_write_under_a_key_is_run_again_without_a_look`.
+    /// store. Tested by `a_write_under_a_key_is_retried_without_a_dry_run`.
     pub(super) async fn after_loss(&self, parts: &Parts, replay: &Replay) -> ForwardOutcome {
         match !parts.method.is_safe() && may_be_repeated(parts) {
             true => ForwardOutcome::Repeatable,
@@ -294,7 +294,7 @@ async fn find(
                 Ok(reply) if reply.extensions().get::<NotDone>().is_none() => {
                     // INVARIANT: an unauthenticated client cannot tell that its request was forwarded, which
                     // would reveal that the database exists. Tested by
-                    // `a_stranger_hears_the_same_whoever_refuses`.
+                    // `an_unauthenticated_client_gets_the_same_error_from_every_node`.
                     if [&response, &reply].map(|it| it.status()) == [StatusCode::UNAUTHORIZED; 2] {
                         return response;
                     }
@@ -385,7 +385,7 @@ fn is_unknown(response: &Response) -> bool {
 
 /// Whether a request is idempotent by its method (RFC 9110, 9.2.2) or has an idempotency key.
 ///
-/// INVARIANT: one request drops at most one database. Tested by `what_deletes_by_name_is_not_done_again`.
+/// INVARIANT: one request drops at most one database. Tested by `a_delete_by_name_is_not_retried`.
 fn may_be_repeated(parts: &Parts) -> bool {
     let is_idempotent = parts.method.is_idempotent() || parts.headers.contains_key(IDEMPOTENCY_KEY);
     is_idempotent && !deletes_by_name(&parts.method, &parts.uri)
@@ -426,7 +426,7 @@ mod tests {
     use orion_api::DatabaseId;
 
     #[test]
-    fn time_at_the_leader_is_no_wait_for_one_and_patience_ends_nevertheless() {
+    fn time_at_the_leader_extends_the_leader_deadline_up_to_a_limit() {
         let now = Instant::now();
         let mut leader_deadline = LeaderDeadline::new(now);
         leader_deadline.excuse(POLL_INTERVAL);
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn what_deletes_by_name_is_not_done_again() {
+    fn a_delete_by_name_is_not_retried() {
         let by_id = format!("/databases/app?id={}", DatabaseId::random());
         for (method, path, expected) in [
             ("DELETE", "/databases/app", false),

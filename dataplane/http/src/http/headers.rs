@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_said_the_database_says() {
+    fn absent_headers_take_the_databases_defaults() {
         let bound = RequestOptions::MAX_STALENESS;
         for (policy, expected) in [
             (ReadPolicy::Local, None),
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_said_is_strong() {
+    fn the_default_read_policy_is_strong() {
         let asked = read(&[]).expect("no headers");
         assert_eq!(asked.options, RequestOptions::default());
         assert_eq!(asked.idempotency_key, None);

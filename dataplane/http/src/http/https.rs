@@ -6,7 +6,7 @@
 //!
 //! INVARIANT: unusable files never replace a working certificate. This covers a partly written file, a key
 //! that belongs to another certificate, and a certificate that has expired or is not yet valid. Tested by
-//! `files_that_do_not_serve_change_nothing`.
+//! `unusable_files_change_nothing`.
 
 use super::connections::Accept;
 use arc_swap::ArcSwap;
@@ -216,7 +216,7 @@ mod tests {
     use orion_testkit::authority::{Authority, write};
 
     #[test]
-    fn files_that_do_not_serve_change_nothing() {
+    fn unusable_files_change_nothing() {
         let dir = tempfile::tempdir().expect("a folder");
         let ours = Authority::new();
         let certify = || ours.certify("db.example.com", 3000);

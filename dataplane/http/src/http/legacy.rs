@@ -317,7 +317,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_not_committed_has_no_results() {
+    fn uncommitted_statements_have_no_results() {
         // BEGIN, two statements, COMMIT, ROLLBACK.
         let of = |failed: usize| {
             let error = hrana::Error::new(Code::Unavailable, "the disk is full");
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_error_is_said_once() {
+    fn a_long_error_is_reported_once() {
         // The second is long only as JSON.
         for long in ["n".repeat(100_000), "\u{1}".repeat(90)] {
             let replies = failed(&hrana::Error::new(Code::Corrupt, &long), 1000);

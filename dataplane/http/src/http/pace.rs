@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neither_a_stall_nor_a_drip_is_enough() {
+    fn neither_a_stall_nor_a_trickle_meets_the_minimum_rate() {
         let pace = Pace {
             stall: Duration::from_secs(10),
             bytes_per_second: 1000,

@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_plain_path_of_a_pipeline_is_the_routers() {
+    fn anything_but_a_plain_pipeline_path_goes_to_the_router() {
         let post = Method::POST;
         for end in ["/v2/pipeline", "/v3/pipeline"] {
             assert_eq!(path_of(&post, end), Some(None));

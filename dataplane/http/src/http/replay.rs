@@ -81,8 +81,8 @@ impl Replay {
     /// Wraps a complete body with its reservation, which also covers the parsed request.
     ///
     /// INVARIANT: the body does not reserve memory again. It would wait behind other requests, or for itself
-    /// if it already holds the pool's reserve. Tested by `a_body_that_had_room_keeps_it` and
-    /// `a_request_that_is_tried_here_again_needs_no_more_room`.
+    /// if it already holds the pool's reserve. Tested by `a_body_keeps_its_reservation` and
+    /// `a_request_that_is_retried_locally_needs_no_more_memory`.
     ///
     /// LIMIT: if the pools of two nodes are full of bodies for groups that the other node leads, the nodes
     /// wait for each other until those requests are rejected.
@@ -96,7 +96,8 @@ impl Replay {
     /// back](Replay::set_whole).
     ///
     /// INVARIANT: a body is not counted twice, which could make it wait for its own reservation. Tested by
-    /// `what_its_reader_counts_is_not_kept` and `a_request_that_is_tried_here_again_needs_no_more_room`.
+    /// `a_body_that_its_reader_accounts_for_is_not_kept` and
+    /// `a_request_that_is_retried_locally_needs_no_more_memory`.
     pub(super) fn leave_to_reader(&self) {
         self.0.lock().forget();
     }
@@ -147,7 +148,7 @@ impl Replay {
     /// Like [`Replay::body`], but the body ends early if the recording is discarded.
     ///
     /// INVARIANT: bytes that another node receives before it has reserved memory for them are counted on this
-    /// node. Tested by `what_is_not_counted_is_not_passed_on`.
+    /// node. Tested by `a_body_without_a_reservation_is_not_forwarded`.
     pub(super) fn while_kept(&self) -> Option<Body> {
         let (pieces, replay) = (self.body()?.into_data_stream(), self.clone());
         Some(Body::from_stream(
@@ -163,7 +164,7 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test]
-    async fn a_body_without_room_is_forgotten_and_says_so() {
+    async fn a_body_that_exceeds_the_pool_is_dropped_and_reports_it() {
         let pool = MemoryPool::new(SMALL_BYTES as u64 * 20, 0, Duration::ZERO);
         let pieces = (0..100).map(|_| Ok::<_, Infallible>(Bytes::from(vec![7; SMALL_BYTES])));
         let replay = Replay::new(&pool, Body::from_stream(stream::iter(pieces)));
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_not_counted_is_not_passed_on() {
+    async fn a_body_without_a_reservation_is_not_forwarded() {
         let pool = MemoryPool::new(1 << 20, 0, Duration::ZERO);
         for (sent, passed) in [(1 << 10, 1 << 10), (2 << 20, 0)] {
             let replay = Replay::new(&pool, Body::from(vec![7; sent]));
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_kept_holds_no_buffer_of_its_connection() {
+    async fn a_kept_body_holds_no_buffer_of_its_connection() {
         let buffer = Bytes::from(vec![7; 16 * SMALL_BYTES]);
         let replay = Replay::new(&MemoryPool::unlimited(), Body::from(buffer.slice(..SMALL_BYTES)));
         let pieces = replay.body().expect("not read yet").into_data_stream();
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_its_reader_counts_is_not_kept() {
+    async fn a_body_that_its_reader_accounts_for_is_not_kept() {
         let pool = MemoryPool::new(1 << 20, 0, Duration::ZERO);
         let replay = Replay::new(&pool, Body::from(vec![7; 900 << 10]));
         let body = replay.body().expect("not read yet");
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_that_had_room_keeps_it() {
+    async fn a_body_keeps_its_reservation() {
         let (pool, bytes) = (MemoryPool::new(1 << 20, 0, Duration::ZERO), 900 << 10);
         let mut reservation = Reservation::of(&pool);
         assert!(reservation.try_take(bytes));

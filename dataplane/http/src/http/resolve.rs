@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_that_names_one_decides() {
+    fn the_first_source_that_names_a_database_decides() {
         let (bin, plain, host) = (
             ("x-namespace-bin", "b25l"),
             ("x-namespace", "two"),

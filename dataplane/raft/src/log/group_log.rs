@@ -81,7 +81,7 @@ impl State {
 
     /// INVARIANT: a purged entry never gets a position. The flusher assigns positions concurrently, and a
     /// position followed by a gap would hide all later entries from readers. Tested by
-    /// `what_comes_after_entries_that_were_purged_on_their_way_to_the_disk_is_kept`.
+    /// `entries_after_ones_purged_before_their_flush_are_kept`.
     fn purge(&mut self, upto: LogId) {
         self.meta.purged = Some(upto.into());
         self.tail.purge(upto.index);

@@ -3,7 +3,7 @@
 //! [`watch`] polls the flusher from another task, so detection adds no cost to a flush.
 //!
 //! INVARIANT: [`Hang`] counts polls, not elapsed time, so a paused process does not report a hung disk.
-//! Tested by `only_one_and_the_same_write_hangs`.
+//! Tested by `only_a_single_unfinished_write_counts_as_a_hang`.
 //! LIMIT: only log writes are observed, so a hung disk goes unnoticed on an idle node.
 
 use super::disk::Core;
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_one_and_the_same_write_hangs() {
+    fn only_a_single_unfinished_write_counts_as_a_hang() {
         let hang = Hang::default();
         let idle = [(0, false), (0, false)];
         let busy = [(0, true), (7, true), (9, true)];

@@ -11,7 +11,7 @@
 //!
 //! INVARIANT: surplus segments are also deleted on this thread, in pieces and without holding a lock. A file
 //! system that discards freed blocks stalls the disk for each deletion, and a purge frees several segments,
-//! which would delay commits. Tested by `who_gives_segments_back_deletes_none`.
+//! which would delay commits. Tested by `returning_segments_deletes_none_on_the_callers_thread`.
 
 use super::disk::SMALL_SEGMENT_BYTES;
 use super::{Error, segment};
@@ -304,7 +304,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zeros_take_their_time_only_ahead_of_the_log_and_while_nobody_waits() {
+    fn zeroing_is_throttled_only_while_ahead_of_the_log_and_without_waiters() {
         fn blank() -> Blank {
             let path = PathBuf::new();
             Blank { path, len: 0 }
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn who_gives_segments_back_deletes_none() {
+    fn returning_segments_deletes_none_on_the_callers_thread() {
         const LEN: u64 = 3 << 20;
         let dir = tempfile::tempdir().expect("a folder");
         let sizes = || -> Vec<u64> {

@@ -74,7 +74,7 @@ impl Found {
 
     /// INVARIANT: the commit index never points past the last entry. The first frame of a segment may refer
     /// to entries of the next frame, which a crash can lose. Forgetting the index is safe, because the leader
-    /// sends it again. Tested by `what_is_committed_is_there_after_a_crash_between_segments`.
+    /// sends it again. Tested by `committed_entries_survive_a_crash_between_segments`.
     fn forget_lost_commits(&mut self) {
         let purged = self.meta.purged.map_or(0, |id| id.index);
         let last = match self.positions.is_empty() {

@@ -2,7 +2,7 @@
 //!
 //! INVARIANT: silent connections neither lock out peers nor hold a file descriptor for long. HTTP/2 keepalive
 //! starts only after the preface, so this module limits the time and the number of handshakes. Tested by
-//! `those_that_say_nothing_keep_nobody_out` and `a_connection_that_says_nothing_is_closed`.
+//! `silent_connections_do_not_lock_out_peers` and `a_connection_that_says_nothing_is_closed`.
 
 use futures::future::AbortHandle;
 use futures::stream::FuturesUnordered;
@@ -102,7 +102,7 @@ mod tests {
     use tokio::io::AsyncReadExt;
 
     #[tokio::test]
-    async fn those_that_say_nothing_keep_nobody_out() {
+    async fn silent_connections_do_not_lock_out_peers() {
         let silent = (0..1000).map(|_| future::pending::<u32>().boxed());
         let all = silent.chain([future::ready(7).boxed()]);
         let mut done = Box::pin(newest(stream::iter(all).chain(stream::pending()), 3));

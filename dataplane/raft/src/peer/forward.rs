@@ -67,7 +67,7 @@ pub enum ForwardError {
 /// Hop-by-hop headers, which are not forwarded.
 ///
 /// INVARIANT: a reply keeps its `Content-Length`. Without it, an HTTP/1.0 proxy would treat a truncated reply
-/// as complete. Tested by `a_reply_that_is_passed_on_says_its_length`.
+/// as complete. Tested by `a_forwarded_reply_states_its_length`.
 pub const OF_CONNECTION: &[HeaderName] = &[
     header::CONNECTION,
     header::TRANSFER_ENCODING,
@@ -104,7 +104,7 @@ fn chunk(bytes: Bytes) -> Part {
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// INVARIANT: a reply that its client does not read stays on this node, where its memory is accounted for.
-/// Tested by `a_reply_that_is_passed_on_stays_with_the_leader_until_it_is_read`.
+/// Tested by `a_forwarded_reply_stays_with_the_leader_until_it_is_read`.
 fn slices(mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
     std::iter::from_fn(move || {
         let slice = bytes.split_to(bytes.len().min(CHUNK_BYTES));
@@ -136,7 +136,7 @@ pub async fn forward_request(link: &Link, request: Request<Body>) -> Result<Resp
     };
     // INVARIANT: read-only routes take no body. If a body were sent to a route whose large reply is not read,
     // both directions would block on flow control and hold their memory forever. Tested by
-    // `the_body_of_a_request_that_only_reads_is_not_passed_on`.
+    // `the_body_of_a_read_only_request_is_not_forwarded`.
     let body = if parts.method.is_safe() {
         Body::empty()
     } else {

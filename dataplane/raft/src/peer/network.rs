@@ -111,7 +111,7 @@ fn refused(status: tonic::Status) -> CallError {
 ///
 /// INVARIANT: every call times out. openraft never cancels a call and sends no heartbeat while one is in
 /// flight, so a lost message would stop heartbeats for good. Tested by
-/// `a_heartbeat_that_nobody_answers_ends`.
+/// `an_unanswered_heartbeat_ends`.
 async fn in_time<T>(
     time: Duration,
     call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
@@ -126,7 +126,8 @@ async fn in_time<T>(
 ///
 /// INVARIANT: no member can block the leader's purge. openraft keeps every entry that a stream may still
 /// send, so a connected member with a full disk would fill the leader's disk too. Once its stream is closed,
-/// the member gets a snapshot instead. Tested by `a_member_that_takes_nothing_costs_no_other_its_disk`.
+/// the member gets a snapshot instead. Tested by
+/// `a_member_that_accepts_no_entries_does_not_fill_the_others_disks`.
 async fn is_left_behind(matched: Arc<AtomicU64>, mut log_goes: watch::Receiver<u64>) {
     while log_goes.changed().await.is_ok() {
         if matched.load(Ordering::Relaxed) < *log_goes.borrow_and_update() {

@@ -53,7 +53,7 @@ pub(super) async fn serve(
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(CALLS_MAX)
         // A client that disconnects resets its call. By default, 20 pending resets close the connection and
-        // fail all other clients' writes. Tested by `calls_that_are_taken_back_end_no_connection`.
+        // fail all other clients' writes. Tested by `cancelled_calls_end_no_connection`.
         .http2_max_pending_accept_reset_streams(Some(CALLS_MAX as usize))
         .http2_keepalive_interval(Some(PROBE))
         .http2_keepalive_timeout(Some(PROBE));

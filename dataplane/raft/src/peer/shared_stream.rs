@@ -6,8 +6,8 @@
 //! the group.
 //!
 //! INVARIANT: an item that the stream has started is completed, and the stream is dropped with its guard,
-//! whether or not the consumer polls. Tested by `what_is_begun_ends_though_nobody_polls` and
-//! `a_stream_that_nobody_polls_is_taken_back`.
+//! whether or not the consumer polls. Tested by `a_started_read_finishes_without_being_polled` and
+//! `an_unpolled_stream_is_taken_back`.
 
 use crate::raft::Types;
 use futures::{Stream, StreamExt, stream};
@@ -44,7 +44,7 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(1);
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_begun_ends_though_nobody_polls() {
+    async fn a_started_read_finishes_without_being_polled() {
         let reader = std::sync::Arc::new(Mutex::new(()));
         let (reads, (disk, read)) = (reader.clone().lock_owned().await, oneshot::channel());
         let (mut lent, _loan) = lend(Box::pin(stream::once(async move {
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_waits_for_it_hears_of_its_end() {
+    async fn a_waiting_reader_is_woken_when_the_stream_is_taken_back() {
         let (mut lent, loan) = lend(stream::pending::<()>());
         let waits = tokio::spawn(async move { lent.next().await });
         tokio::task::yield_now().await;
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_stream_that_nobody_polls_is_taken_back() {
+    async fn an_unpolled_stream_is_taken_back() {
         let (sender, mut receiver) = mpsc::unbounded_channel();
         let (mut lent, loan) = lend(stream::poll_fn(move |context| receiver.poll_recv(context)));
         sender.send(1).expect("it is open");

@@ -149,7 +149,7 @@ async fn bodies_that_are_not_read_hold_up_no_other_request() {
 }
 
 #[tokio::test]
-async fn a_request_is_passed_on_with_its_whole_target() {
+async fn a_request_is_forwarded_with_its_whole_target() {
     let dir = tempfile::tempdir().expect("a folder");
     let echo = axum::Router::new().fallback(async |uri: http::Uri| uri.to_string());
     let (link, _stop) = link_to(echo, dir.path()).await;
@@ -160,7 +160,7 @@ async fn a_request_is_passed_on_with_its_whole_target() {
 }
 
 #[tokio::test]
-async fn the_body_of_a_request_that_only_reads_is_not_passed_on() {
+async fn the_body_of_a_read_only_request_is_not_forwarded() {
     let dir = tempfile::tempdir().expect("a folder");
     let echo = axum::Router::new().fallback(async |body: Bytes| body);
     let (link, _stop) = link_to(echo, dir.path()).await;
@@ -171,7 +171,7 @@ async fn the_body_of_a_request_that_only_reads_is_not_passed_on() {
 }
 
 #[tokio::test]
-async fn a_reply_that_is_passed_on_says_its_length() {
+async fn a_forwarded_reply_states_its_length() {
     let dir = tempfile::tempdir().expect("a folder");
     let (link, _stop) = link_to(axum::Router::new().fallback(async || "five!"), dir.path()).await;
     let reply = super::forward_request(&link, http::Request::new(Body::empty())).await;
@@ -260,7 +260,7 @@ async fn next_frame(connection: &mut TcpStream) -> (u8, u8, u32, Vec<u8>) {
 }
 
 #[tokio::test]
-async fn calls_that_are_taken_back_end_no_connection() {
+async fn cancelled_calls_end_no_connection() {
     // `POST`, `http` and `/` of the static table (RFC 7541, appendix A).
     const CALL: &[u8] = &[0x83, 0x86, 0x84];
     let dir = tempfile::tempdir().expect("a folder");
@@ -279,7 +279,7 @@ async fn calls_that_are_taken_back_end_no_connection() {
 }
 
 #[tokio::test]
-async fn answers_to_calls_that_were_taken_back_end_no_connection() {
+async fn answers_to_cancelled_calls_end_no_connection() {
     const CALLS: u32 = 1500;
     // Status 200 of the static table.
     const ANSWER: &[u8] = &[0x88];
@@ -359,7 +359,7 @@ async fn a_heartbeat_goes_before_entries() {
 }
 
 #[tokio::test]
-async fn a_heartbeat_that_nobody_answers_ends() {
+async fn an_unanswered_heartbeat_ends() {
     let dir = tempfile::tempdir().expect("a folder");
     let (one, _, _stop) = peer(1, dir.path(), None).await;
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -533,7 +533,7 @@ impl Member for InIncarnation {
 }
 
 #[tokio::test]
-async fn a_greeting_that_nobody_answers_ends_with_its_probe() {
+async fn an_unanswered_greeting_ends_with_its_probe() {
     let dir = tempfile::tempdir().expect("a folder");
     let (one, _, _stop) = peer(1, dir.path(), None).await;
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");

@@ -121,7 +121,7 @@ impl Dial for Connections {
             .initial_connection_window_size(WINDOW)
             // Responses to cancelled calls count as errors. By default, 1,024 of them close the connection
             // and fail all other clients' writes. Tested by
-            // `answers_to_calls_that_were_taken_back_end_no_connection`.
+            // `answers_to_cancelled_calls_end_no_connection`.
             .http2_max_local_error_reset_streams(None)
             .http2_keep_alive_interval(PROBE)
             .keep_alive_timeout(self.caller.peer_timeout);

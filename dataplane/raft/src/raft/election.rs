@@ -79,7 +79,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     #[tokio::test(start_paused = true)]
-    async fn the_wait_goes_by_the_write_and_has_a_limit() {
+    async fn the_election_wait_scales_with_the_vote_write_and_has_a_limit() {
         let election = Election::default();
         for (takes, waits) in [
             (MS, 3 * MS),

@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_what_was_sent_after_the_question_confirms_a_leader() {
+    async fn only_messages_sent_after_the_read_request_confirm_a_leader() {
         let lease = lease(&[&[1, 2, 3]]);
         let mut confirmed = std::pin::pin!(lease.confirmed(1, Boottime(50)));
         lease.accepted(1, 2, Boottime(50));
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn an_only_voter_needs_nobody() {
+    fn a_sole_voter_needs_no_confirmation() {
         let lease = lease(&[&[1]]);
         assert!(lease.holds(1));
         assert!(!lease.holds(2), "another term");

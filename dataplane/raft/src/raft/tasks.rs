@@ -15,7 +15,7 @@
 //!
 //! INVARIANT: no wake-up is lost. A waker sets the ready flag before it checks for an inline run, and an
 //! inline run clears its own flag before it checks for ready tasks. Tested by
-//! `every_task_ends_whoever_runs_it`.
+//! `every_task_ends_whichever_thread_runs_it`.
 
 use arc_swap::ArcSwap;
 use futures::task::AtomicWaker;
@@ -368,7 +368,7 @@ mod tests {
 
     /// Runs on one thread, because another thread that is polling a task would deliver the reply later.
     #[tokio::test]
-    async fn who_helps_has_the_answer_when_it_returns() {
+    async fn an_inline_run_has_the_answer_when_it_returns() {
         let tasks = Tasks::new();
         let first = chain(&tasks, 5).await;
         let (reply, mut answers) = mpsc::unbounded_channel();
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-    async fn every_task_ends_whoever_runs_it() {
+    async fn every_task_ends_whichever_thread_runs_it() {
         let tasks = Tasks::new();
         let first = chain(&tasks, 7).await;
         let askers = (0..8).map(|asker| {
@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_panic_is_its_tasks_whoever_ran_it() {
+    async fn a_panic_belongs_to_its_task_whichever_thread_ran_it() {
         let tasks = Tasks::new();
         let (sender, mut receiver) = mpsc::unbounded_channel::<()>();
         let mut task = None;

@@ -7,7 +7,7 @@
 //! if a receiver is waiting, and wakes receivers in a fixed order.
 //!
 //! INVARIANT: no update is missed. A sender increments the version before it checks for waiters, and a
-//! receiver registers as a waiter before it reads the version. Tested by `who_waits_hears_of_the_last_value`.
+//! receiver registers as a waiter before it reads the version. Tested by `a_waiter_receives_the_last_value`.
 
 use openraft::async_runtime::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use openraft::{OptionalSend, OptionalSync};
@@ -187,7 +187,7 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-    async fn who_waits_hears_of_the_last_value() {
+    async fn a_waiter_receives_the_last_value() {
         const LAST: u32 = 200_000;
         let (sender, receiver) = Watched::channel(0);
         let watch = |mut receiver: Receiver<u32>| async move {
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_value_is_heard_of_once_by_each() {
+    async fn each_receiver_sees_a_value_once() {
         let (sender, mut receiver) = Watched::channel('a');
         let mut other = receiver.clone();
         assert!(!sender.send_if_modified(|_| false), "as it was");

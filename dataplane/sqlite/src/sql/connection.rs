@@ -335,10 +335,11 @@ impl Connection {
     /// late.
     ///
     /// INVARIANT: a long SQL text is never prepared inline. Tested by
-    /// `what_may_take_long_in_one_call_is_not_brief`.
+    /// `a_statement_that_may_take_long_in_one_call_does_not_run_inline`.
     /// INVARIANT: a request stops preparing statements soon after its deadline. Even a short text can be slow
-    /// to prepare, and a request can have thousands. Tested by `what_fails_before_it_runs_has_its_time_too`
-    /// and `after_the_grace_no_text_is_looked_at`.
+    /// to prepare, and a request can have thousands. Tested by
+    /// `a_statement_that_fails_before_it_runs_has_a_time_limit_too` and
+    /// `no_text_is_parsed_after_the_grace_period`.
     fn admit(&self, sql: &str, purpose: For, budget: &Budget, began: Instant) -> Result<(), Error> {
         self.arm(budget, began);
         let is_long = sql.len() > INLINE_SQL_BYTES;
@@ -467,7 +468,8 @@ impl Connection {
     ///
     /// INVARIANT: no statement blocks a shared thread for long. SQLite checks the deadline only between
     /// operations, and a function call is one operation. That includes calls in a CHECK or an index, which
-    /// the authorizer does not see. Tested by `what_may_take_long_in_one_call_is_not_brief`.
+    /// the authorizer does not see. Tested by
+    /// `a_statement_that_may_take_long_in_one_call_does_not_run_inline`.
     pub fn set_inline(&mut self, until: Option<Instant>) {
         self.watch.set_inline(until);
         self.link.set_inline(until.is_some());

@@ -1,7 +1,7 @@
 //! Silences rusqlite panics that a client can trigger at will. They are caught and become ordinary results.
 //!
 //! INVARIANT: these panics are not printed, or every statement of a request could write to the node's log.
-//! Tested by `what_makes_rusqlite_panic_is_answered_and_not_logged`.
+//! Tested by `input_that_makes_rusqlite_panic_is_answered_and_not_logged`.
 
 use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};

@@ -75,7 +75,7 @@ struct File(Connection);
 
 impl File {
     /// INVARIANT: nothing of a file is left out silently. Tested by
-    /// `what_cannot_be_copied_as_sql_is_said_and_arrives_page_for_page`.
+    /// `content_that_cannot_be_copied_as_sql_is_reported_and_copied_by_page`.
     fn check(&mut self) -> Result<(), Error> {
         // Each index, with the number of its columns that its content table lacks, or NULL if it has no such
         // table.

@@ -140,7 +140,7 @@ impl Connection {
     /// What `prepare` gives, and what the authorizer saw meanwhile.
     ///
     /// INVARIANT: a pragma that is refused as a part of a lost transaction does not act. Tested by
-    /// `what_follows_a_lost_transaction_does_not_run_alone`.
+    /// `statements_after_a_lost_transaction_do_not_autocommit`.
     pub(super) fn under_policy<T>(
         &self,
         purpose: For,

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_open_waits() {
+    fn an_incomplete_statement_waits_for_more_input() {
         for text in ["SELECT 'a", "SELECT 1 /* ;", "SELECT 1", "/* x"] {
             assert_eq!(split(text), (vec![], text.to_owned()));
         }

@@ -73,7 +73,7 @@ impl Connection {
         let (is_inline, writes) = (self.watch.is_inline(), !statement.readonly());
         // INVARIANT: no module writes inline, where values must be small. FTS4 and FTS5 ignore the refusal of
         // one of their own values, which would then be missing from the index for good. Tested by
-        // `a_full_text_index_is_never_written_briefly`.
+        // `a_full_text_index_is_never_written_inline`.
         let may_lose = writes && self.policy.modules_write() && facts.writes_by_module != Some(false);
         if is_inline && (facts.may_hold || may_lose || self.watch.is_inline_time_over()) {
             self.link.set_needs_blocking();
@@ -222,7 +222,7 @@ impl Connection {
         }
         // SQLite has already rolled back, unless it was still preparing the statement again, or a module was
         // in the middle of its writes for a RELEASE. Tested by
-        // `an_end_whose_time_is_over_takes_its_transaction_along`.
+        // `a_transaction_end_that_times_out_rolls_back_the_transaction`.
         if error.kind() == Kind::Deadline && may_write {
             self.undo_transaction();
         }
@@ -260,7 +260,7 @@ impl Connection {
 
     /// INVARIANT: after a limit, fault or timeout has rolled back a transaction, its remaining statements are
     /// refused. SQLite would run them in autocommit mode. Tested by
-    /// `what_follows_a_lost_transaction_does_not_run_alone`.
+    /// `statements_after_a_lost_transaction_do_not_autocommit`.
     fn admit_after_loss(&self, facts: Facts) -> Result<(), Error> {
         let mut lost = self.lost_transaction.borrow_mut();
         let Some(error) = &*lost else {

@@ -22,7 +22,7 @@ pub(super) struct Opening(Vec<String>);
 impl Connection {
     /// INVARIANT: a statement that is known to need the write lock does not start without it, because a
     /// failed statement resets `changes()` and `defer_foreign_keys`. Tested by
-    /// `waiting_for_the_turn_leaves_no_trace`.
+    /// `waiting_for_the_write_lock_leaves_no_trace`.
     pub(super) fn admit_write(&self, statement: &Statement<'_>, facts: Facts) -> Result<(), Error> {
         let locks = facts.writes_rows || facts.transaction == Some(TransactionControl::Begin);
         if !locks || statement.readonly() || statement.is_explain() != 0 || !self.link.lacks_write_lock() {

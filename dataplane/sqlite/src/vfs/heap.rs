@@ -134,7 +134,7 @@ impl Meter {
     }
 
     /// INVARIANT: preparing stops at the statement's deadline, even when SQLite prepares again during a step.
-    /// Tested by `what_takes_long_to_prepare_ends_with_its_time`.
+    /// Tested by `a_slow_prepare_ends_at_its_deadline`.
     /// INVARIANT: so does a series of slow calls that allocate, between which SQLite checks no deadline.
     /// Tested by `slow_calls_in_a_row_end_with_their_time`.
     fn is_overdue(&self, second: i64) -> bool {
@@ -166,7 +166,7 @@ impl Meter {
     }
 
     /// INVARIANT: no statement overflows the stack, which would abort the process. Tested by
-    /// `what_nests_too_deeply_is_an_error`.
+    /// `too_deep_nesting_is_an_error`.
     fn is_too_deep(&self) -> bool {
         let depth = self
             .stack_top
@@ -384,7 +384,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_late_has_a_whole_second_to_be_interrupted() {
+    fn an_overdue_statement_has_a_whole_second_to_be_interrupted() {
         let (meter, is_late) = (Meter::new(1 << 40, None), Arc::new(AtomicBool::new(false)));
         let watched = Arc::clone(&is_late);
         meter.watch(move || watched.load(Ordering::Relaxed));
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn connections_share_what_is_not_free() {
+    fn connections_share_a_quota_for_heap_beyond_their_free_amount() {
         let (mib, step) = (1 << 20, CHUNK_BYTES as u64);
         let shared = Quota::new(3 * step, None);
         let meter = || Meter::new(1 << 40, Some(Arc::clone(&shared)));

@@ -132,7 +132,7 @@ fn reads_past_the_end_are_zeros_and_say_so() {
 }
 
 #[test]
-fn a_file_closed_while_locked_gives_its_turn_back() {
+fn a_file_closed_while_locked_releases_the_write_lock() {
     let memory = Memory::new();
     let file = locked(&memory);
     assert!(memory.is_reserved());
@@ -167,7 +167,7 @@ fn a_temporary_file_belongs_to_the_connection_that_runs() {
 }
 
 #[test]
-fn a_quota_counts_nowhere_what_its_parent_refuses() {
+fn a_charge_that_the_parent_quota_refuses_is_counted_nowhere() {
     let parent = Quota::new(100, None);
     let (one, other) = (
         Quota::new(80, Some(parent.clone())),

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wishes_that_contradict_each_other_are_refused() {
+    fn contradictory_limits_are_refused() {
         let limits = LimitOptions {
             size_bytes: Some(1),
             transaction_bytes: None,

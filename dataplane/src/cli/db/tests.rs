@@ -36,7 +36,7 @@ fn printed(format: Format) -> String {
 }
 
 #[test]
-fn of_a_keys_file_only_the_public_key_is_sent() {
+fn only_the_public_key_of_a_key_file_is_sent() {
     let dir = tempfile::tempdir().expect("a folder");
     let key = SigningKey::generate().expect("randomness");
     let public = key.public().to_base64();
@@ -80,7 +80,7 @@ fn one_database_shows_every_field() {
 }
 
 #[test]
-fn the_runtime_of_a_group_says_its_troubles() {
+fn the_runtime_of_a_group_shows_its_problems() {
     let group = serde_json::json!({
         "name": "eu", "incarnation": 1, "state": "follower", "term": 2, "members": [], "format_level": 1, "databases": 0,
         "purged_index": 3, "snapshot_index": 4, "applied_index": 5, "committed_index": 6, "last_log_index": 7,

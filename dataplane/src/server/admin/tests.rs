@@ -38,7 +38,7 @@ fn wish(name: &str) -> CreateDatabase {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_creates_of_one_name_at_once_one_is_new() {
+async fn exactly_one_of_concurrent_creates_of_a_name_creates_the_database() {
     let dir = tempfile::tempdir().expect("a folder");
     let (node, admin) = start(dir.path()).await;
     let creates = (0..16).map(|_| {
@@ -65,7 +65,7 @@ async fn of_creates_of_one_name_at_once_one_is_new() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn exports_beyond_a_few_wait_for_their_turn() {
+async fn exports_beyond_a_few_wait_for_a_permit() {
     let dir = tempfile::tempdir().expect("a folder");
     let (node, admin) = start(dir.path()).await;
     admin.create_database(wish("app")).await.expect("created");

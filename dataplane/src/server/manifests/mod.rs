@@ -142,7 +142,7 @@ impl Manifests {
             )));
         }
         // INVARIANT: once `deletionPolicy: Delete` is acknowledged, the object is removed only after its
-        // data. Tested by `a_wish_to_delete_is_kept_from_the_moment_that_it_is_acknowledged`.
+        // data. Tested by `a_deletion_request_is_durable_once_it_is_acknowledged`.
         let new = match key.kind == DATABASES && new["spec"]["deletionPolicy"] == "Delete" {
             true => object::with_finalizer(new),
             false => new,

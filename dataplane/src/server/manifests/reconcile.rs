@@ -399,7 +399,7 @@ impl Reconciler {
             DatabaseAction::Drop(name, id) => {
                 // INVARIANT: a drop happens only if the object is unchanged, so a user who cancels the
                 // deletion in time keeps the data. Tested by
-                // `a_drop_that_is_called_off_on_its_way_is_not_done`.
+                // `a_drop_that_is_cancelled_in_progress_is_not_done`.
                 let _one = hosted.changing_objects.begin().await;
                 let newest = hosted.group.catalog.objects.get(&object.key);
                 if newest.is_none_or(|newest| newest.version != object.version) {

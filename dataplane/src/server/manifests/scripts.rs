@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn an_attempt_without_an_outcome_wakes_nobody() {
+    fn an_attempt_without_an_outcome_wakes_no_waiter() {
         let (mut runs, now) = (Runs::default(), Instant::now());
         assert!(runs.begin("a", now));
         assert!(!runs.begin("a", now), "one is under way");

@@ -191,7 +191,7 @@ impl Bases {
         match Writer::open(self.clone(), database, epoch).await {
             // SlateDB reports a lost race for the first manifest with the same error kind as corruption. Real
             // corruption is found again by the retry. Tested by
-            // `two_that_make_a_base_at_once_find_no_damage`.
+            // `two_concurrent_creators_of_a_base_find_no_damage`.
             Err(Error::Corrupt { .. }) => Writer::open(self.clone(), database, epoch).await,
             opened => opened,
         }

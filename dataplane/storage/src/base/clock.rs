@@ -85,7 +85,7 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
     #[test]
-    fn it_follows_the_wall_clock_ahead_and_not_back() {
+    fn the_clock_follows_the_wall_clock_forward_and_not_back() {
         static WALL: AtomicU64 = AtomicU64::new(0);
         let (clock, hour) = (Clock::new(|| WALL.load(Relaxed)), 3_600_000);
         for (wall, shown) in [(2, 2), (1, 2), (3, 3)] {

@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_comes_back_as_it_was() {
+    fn a_header_round_trips() {
         let header = header();
         assert_eq!(decode_header(&encode_header(&header)), Ok(header));
     }

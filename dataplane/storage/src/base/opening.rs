@@ -7,7 +7,7 @@
 //!
 //! INVARIANT: a caller that polls for a change sees it. A list clears the cached responses, and only
 //! [`ANSWERS_MAX`] reads are served from them. Tested by
-//! `what_has_changed_is_seen_after_a_list_and_by_who_goes_on_asking`.
+//! `changes_are_seen_after_a_list_or_repeated_reads`.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -135,7 +135,7 @@ impl fmt::Display for Opening {
 impl ObjectStore for Opening {
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
         // INVARIANT: a retry after a checksum failure goes to the store, because the copy in memory may have
-        // been corrupted in transit. Tested by `a_table_that_was_garbled_when_its_base_woke_is_read_again`.
+        // been corrupted in transit. Tested by `a_table_that_was_garbled_during_prefetch_is_read_again`.
         if ObjectStoreCallTag::from_extensions(&options.extensions).is_some_and(|tag| tag.retry.is_some()) {
             self.tables.lock().remove(path);
         }
@@ -204,7 +204,7 @@ mod tests {
     use object_store::memory::InMemory;
 
     #[tokio::test]
-    async fn what_has_changed_is_seen_after_a_list_and_by_who_goes_on_asking() {
+    async fn changes_are_seen_after_a_list_or_repeated_reads() {
         let objects = Arc::new(InMemory::new());
         let opening = Opening::new(objects.clone());
         let path = |number: u32| Path::from(format!("manifest/{number:020}.manifest"));

@@ -75,10 +75,10 @@ impl Bases {
     /// here, and reported to the readers of the pages.
     ///
     /// INVARIANT: meanwhile no page costs a request. Tested by
-    /// `a_base_that_wakes_is_read_without_requests_for_a_while`.
+    /// `a_prefetched_base_is_read_without_requests_for_a_while`.
     pub async fn wake(&self, at: &Checkpoint) {
         // INVARIANT: the timeout also covers the wait for other tasks that open the reader. While the store
-        // hangs, every miss spawns such a task. Tested by `waking_ends_in_time_where_the_store_hangs`.
+        // hangs, every miss spawns such a task. Tested by `prefetch_ends_in_time_when_the_store_hangs`.
         let Ok(Ok(reader)) = timeout(self.0.options.read_timeout, self.reader(at)).await else {
             return;
         };

@@ -3,7 +3,7 @@
 //!
 //! INVARIANT: the images are requested concurrently. Sequential requests for a thousand changed rows could
 //! delay a materialization for minutes, while the overlay fills up. Tested by
-//! `what_cold_differences_need_is_read_at_once`.
+//! `base_pages_of_cold_deltas_are_read_together`.
 
 use super::{Pages, Snapshot};
 use crate::base::Checkpoint;

@@ -11,10 +11,10 @@
 //!
 //! INVARIANT: every page that is read back is verified against a checksum that stayed in memory. A failing
 //! disk only costs requests. Tested by `a_page_that_was_damaged_on_the_disk_is_not_served` and
-//! `what_the_disk_does_not_take_is_let_go`.
+//! `pages_that_the_disk_does_not_accept_are_dropped`.
 //!
 //! INVARIANT: the cache leaves [`RESERVE`] of the file system to the log, and shrinks within a second when
-//! less is free. Tested by `it_gives_its_room_to_the_log`.
+//! less is free. Tested by `the_cache_gives_its_disk_space_to_the_log`.
 //!
 //! LIMIT: memory holds up to [`WAITING_SEGMENTS`], and about 45 bytes per page. Tested by
 //! `pages_wait_for_the_disk_up_to_a_limit`.
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_pages_make_room() {
+    fn the_oldest_pages_are_evicted() {
         let mut ring = ring(3);
         keep(&mut ring, 1..=14);
         assert_eq!(kept(&ring), Vec::from_iter(1..=14), "two of them wait");
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_disk_does_not_take_is_let_go() {
+    fn pages_that_the_disk_does_not_accept_are_dropped() {
         let named = tempfile::NamedTempFile::new().expect("a file");
         let mut ring = ring_of(2, File::open(named.path()).expect("only to read"));
         keep(&mut ring, 1..=13);
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn it_gives_its_room_to_the_log() {
+    fn the_cache_gives_its_disk_space_to_the_log() {
         let mut ring = ring(100);
         ring.fit(RESERVE + 3 * SEGMENT);
         keep(&mut ring, 1..=16);

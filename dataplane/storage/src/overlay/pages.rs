@@ -131,7 +131,7 @@ impl Pages {
     ///
     /// INVARIANT: an image that only the object store could supply again stays cached while reads or deltas
     /// need it, because the store may be unavailable. Tested by
-    /// `a_troubled_object_store_stops_only_writes_and_only_at_the_limit`.
+    /// `a_faulty_object_store_stops_only_writes_and_only_at_the_limit`.
     pub fn forget(&self, before: &Snapshot, no: PageNo) {
         if let Some(version) = delta_version(before, no) {
             self.cache.remove((before.database, before.epoch), no, version);
@@ -321,7 +321,7 @@ impl Pages {
     ///
     /// INVARIANT: a page is cached under the version that a read of this snapshot would look up. A page that
     /// was overwritten or truncated since the checkpoint is not cached. Tested by
-    /// `every_page_of_every_pinned_version_is_what_was_committed`.
+    /// `every_page_of_every_pinned_version_is_as_committed`.
     pub(super) fn keep_stored(&self, snapshot: &Snapshot, pages: &[(PageNo, StoredPage)]) {
         let of = (snapshot.database, snapshot.epoch);
         for (no, page) in pages

@@ -63,7 +63,7 @@ pub struct Snapshot {
     /// version that wrote the page, which is part of its cache key.
     ///
     /// INVARIANT: a materialization updates only the index entries of its own pages, because log entries wait
-    /// while it is applied. Tested by `a_materialization_leaves_the_notes_of_other_pages_alone`.
+    /// while it is applied. Tested by `a_materialization_keeps_the_version_index_of_other_pages`.
     pub version_index: OrdMap<PageNo, Version>,
     records: OrdMap<Bytes, StoredRecord>,
     /// The expiry times of all records, in the overlay and in the base.

@@ -6,7 +6,7 @@
 //!
 //! INVARIANT: the filter of a checkpoint is either absent or covers all unexpired records. The keys are read
 //! from the base once. A later checkpoint has only these keys and those of the overlay. Tested by
-//! `every_page_of_every_pinned_version_is_what_was_committed`.
+//! `every_page_of_every_pinned_version_is_as_committed`.
 //!
 //! LIMIT: [`BYTES_MAX`] for all databases. Records that never expire are not covered.
 

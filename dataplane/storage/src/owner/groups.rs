@@ -167,11 +167,12 @@ impl Chains {
     ///
     /// INVARIANT: an archive chain belongs to one group. A partitioned member may have written to it after an
     /// earlier group of this name was deleted (`node/group_deletion.rs` in `orion-engine`). A new group would
-    /// continue after those entries. Tested by `a_group_ends_without_databases_and_gets_none_after_that`.
+    /// continue after those entries. Tested by
+    /// `a_group_is_deleted_only_when_empty_and_then_takes_no_database`.
     ///
     /// INVARIANT: no group is founded until the deletion of a recovered group of this name is complete. While
     /// that group's founding exists, the deletion removes everything under the name. Tested by
-    /// `no_group_begins_before_the_end_of_a_recovered_one_is_over`.
+    /// `no_group_begins_before_the_deletion_of_a_recovered_one_finishes`.
     pub async fn begin(&self, first: &Founding) -> Result<Founded, Error> {
         let is_begun =
             async || Ok::<_, Error>(self.founder(&first.group, first.incarnation).await?.is_some());

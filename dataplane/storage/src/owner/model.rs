@@ -198,7 +198,7 @@ impl Model for Rules {
 }
 
 #[test]
-fn each_epoch_has_one_owner_who_knows_it() {
+fn each_epoch_has_one_owner_that_knows_it() {
     let checked = OURS.checker().threads(2).spawn_bfs().join();
     checked.assert_properties();
     println!("{} states", checked.unique_state_count());

@@ -173,7 +173,7 @@ mod tests {
     use crate::store::Store;
 
     #[tokio::test]
-    async fn of_a_name_that_was_often_taken_the_last_databases_are_asked_for() {
+    async fn only_the_latest_databases_of_an_often_reused_name_are_queried() {
         let (chains, name) = (Chains::new(Store::memory()), "ci".parse().expect("a name"));
         let ids = Vec::from_iter((0..=RECENT / 2).map(|_| DatabaseId::random()));
         for id in &ids {

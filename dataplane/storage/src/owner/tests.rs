@@ -47,7 +47,7 @@ async fn the_highest_epoch_is_the_owner_and_comes_back_as_written() {
 }
 
 #[tokio::test]
-async fn of_many_claimants_of_one_epoch_exactly_one_wins_and_all_learn_who() {
+async fn exactly_one_claimant_of_an_epoch_wins_and_all_learn_the_winner() {
     let chains = Chains::new(Store::memory());
     let database = DatabaseId::random();
     let claimants: Vec<Owner> = (0..64).map(|_| owner(database, 1, Cause::Created)).collect();
@@ -212,7 +212,7 @@ async fn no_group_begins_on_a_store_without_conditions() {
 }
 
 #[tokio::test]
-async fn no_group_begins_before_the_end_of_a_recovered_one_is_over() {
+async fn no_group_begins_before_the_deletion_of_a_recovered_one_finishes() {
     let chains = Chains::new(Store::memory());
     let next = Founding::first("default".parse().expect("a name"), orion_api::NodeId(1));
     let ending = Founding {

@@ -65,7 +65,7 @@ pub(super) fn s3(directory: &Path) -> Result<AwsCredentialProvider, CredentialsE
 }
 
 /// INVARIANT: the client never gets an invalid header value, which would make it panic. Tested by
-/// `what_is_no_credential_changes_nothing`.
+/// `invalid_credentials_change_nothing`.
 pub(super) fn one_line(name: &'static str, text: String) -> Result<String, CredentialsError> {
     match text.is_empty() || text.contains(char::is_control) {
         true => Err(CredentialsError::NoLine(name)),
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_credential_changes_nothing() {
+    async fn invalid_credentials_change_nothing() {
         let dir = tempfile::tempdir().expect("a folder");
         let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).expect("written");
         write("AWS_ACCESS_KEY_ID", "id\n");

@@ -55,7 +55,7 @@ impl Directory {
 
     /// INVARIANT: a directory that was unmounted or moved counts as unavailable, not as empty. Objects
     /// written in its place would count as stored, and be hidden when it returns. Tested by
-    /// `a_directory_that_is_gone_is_away_and_not_empty`.
+    /// `a_missing_directory_is_unavailable_and_not_empty`.
     ///
     /// LIMIT: this misses a directory that disappears between the check and the start of the request.
     fn must_be_there(&self) -> impl Future<Output = Result<()>> + use<> {

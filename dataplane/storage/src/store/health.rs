@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn one_probe_is_due_where_nothing_was_heard_and_nobody_waits() {
+    fn one_probe_is_due_when_the_store_is_silent_and_no_request_waits() {
         for (failure, stale) in [(None, STALE), (Some(Kind::Denied), STALE_FAILURE)] {
             let (health, before) = (Health::default(), Instant::now());
             health.answered(Operation::Get, failure);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_a_failure_only_while_somebody_waits_and_nobody_is_answered() {
+    fn silence_is_a_failure_only_while_requests_wait_and_none_is_answered() {
         let health = Health::default();
         let waiting = health.asked();
         let late = Instant::now() + SILENCE;

@@ -59,7 +59,7 @@ impl<'a> Listing<'a> {
             Err(failure) => return Err(explained(self.store, self.prefix, failure).await),
         };
         // INVARIANT: a list with an object outside its prefix is rejected. It may be incomplete, and that
-        // object must not be deleted. Tested by `a_list_with_an_object_from_elsewhere_is_not_believed`.
+        // object must not be deleted. Tested by `a_list_with_an_object_outside_its_prefix_is_refused`.
         if let Some(other) = page
             .iter()
             .find(|meta| !meta.location.prefix_matches(self.prefix))
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_list_with_an_object_from_elsewhere_is_not_believed() {
+    async fn a_list_with_an_object_outside_its_prefix_is_refused() {
         let (store, prefix) = (Store::memory(), Path::from("a"));
         for path in ["a/1", "ab/1"] {
             store.objects.put(&path.into(), "x".into()).await.expect("put");
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_cut_short_has_deleted_what_it_listed() {
+    async fn an_interrupted_deletion_has_deleted_the_objects_it_listed() {
         let (store, prefix, stays) = (slow().await, Path::from("a"), Path::from("a/0007"));
         let delete = || store.delete_below(&prefix, |path| *path != stays);
         assert!(tokio::time::timeout(store.timeout(), delete()).await.is_err());

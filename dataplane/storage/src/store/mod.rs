@@ -189,7 +189,7 @@ impl Store {
     /// Deletes the objects below `prefix` for which `goes` is true, and returns their number.
     ///
     /// INVARIANT: it deletes while it lists, so that interrupted attempts make progress. Tested by
-    /// `what_is_cut_short_has_deleted_what_it_listed`.
+    /// `an_interrupted_deletion_has_deleted_the_objects_it_listed`.
     pub async fn delete_below(
         &self,
         prefix: &Path,

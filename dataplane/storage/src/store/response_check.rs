@@ -4,8 +4,8 @@
 //!
 //! INVARIANT: only the store itself can report that an object is missing, or what a prefix contains. A
 //! briefly missing bucket or a proxy's own page counts as an outage. Trusting them could stop nodes, leave
-//! holes in the archive and truncate recoveries. Tested by `only_the_store_says_what_is_not_there` and
-//! `a_troubled_object_store_stops_only_writes_and_only_at_the_limit`.
+//! holes in the archive and truncate recoveries. Tested by `only_the_stores_own_not_found_answer_is_trusted`
+//! and `a_faulty_object_store_stops_only_writes_and_only_at_the_limit`.
 //!
 //! LIMIT: S3 and Google give no error code in the 404 response to a HEAD request.
 //!
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_store_says_what_is_not_there() {
+    fn only_the_stores_own_not_found_answer_is_trusted() {
         let (list, azure_list) = (
             "GET /b?list-type=2&prefix=a",
             "GET /c?restype=container&comp=list",

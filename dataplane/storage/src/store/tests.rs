@@ -116,7 +116,7 @@ async fn large_objects_in_a_directory_are_there_whole_or_not_at_all() {
 }
 
 #[test]
-fn what_killed_uploads_left_goes_when_the_directory_is_opened_a_day_later() {
+fn leftovers_of_killed_uploads_go_when_the_directory_is_opened_a_day_later() {
     let directory = tempfile::tempdir().expect("temporary directory");
     let folder = directory.path().join("db/x/1/compacted");
     std::fs::create_dir_all(&folder).expect("a folder");
@@ -162,7 +162,7 @@ fn what_killed_uploads_left_goes_when_the_directory_is_opened_a_day_later() {
 }
 
 #[test]
-fn areas_are_told_by_the_place_in_the_path_and_not_by_names() {
+fn areas_are_derived_from_the_path_position_and_not_from_names() {
     for (path, area) in [
         ("db/1/00000000000000000001/manifest/1.manifest", Area::Manifest),
         ("db/1/00000000000000000001/compacted/1.sst", Area::Compacted),
@@ -192,7 +192,7 @@ fn keys_do_not_appear_in_debug_output() {
 }
 
 #[tokio::test]
-async fn attributes_that_a_directory_refuses_are_no_trouble() {
+async fn attributes_that_a_directory_refuses_are_no_problem() {
     let (store, _directory) = directory();
     let attributes = object_store::Attributes::from_iter([(object_store::Attribute::ContentType, "a/b")]);
     let put = store
@@ -204,7 +204,7 @@ async fn attributes_that_a_directory_refuses_are_no_trouble() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_list_that_is_not_answered_is_trouble_until_it_is() {
+async fn an_unanswered_list_is_a_problem_until_it_is_answered() {
     use object_store::throttle::{ThrottleConfig, ThrottledStore};
     let slow = ThrottleConfig {
         wait_list_per_call: 2 * SILENCE,
@@ -350,7 +350,7 @@ fn a_bundle_without_a_certificate_is_refused() {
 }
 
 #[tokio::test]
-async fn a_directory_that_is_gone_is_away_and_not_empty() {
+async fn a_missing_directory_is_unavailable_and_not_empty() {
     let (store, directory) = directory();
     let (root, aside) = (directory.path(), tempfile::tempdir().expect("a folder"));
     let (begun, next) = (

@@ -8,7 +8,7 @@
 //! responding.
 //!
 //! INVARIANT: the timeout of an attempt starts when it gets its permit, and no lane waits for another. Tested
-//! by `large_uploads_take_turns`.
+//! by `large_uploads_wait_for_a_permit`.
 //!
 //! LIMIT: table uploads that hang delay those of other databases until they fail.
 
@@ -93,7 +93,7 @@ impl Uploads {
     /// Returns a handle to the same lanes that queues at most one lane's worth of bytes in [`Lane::Tables`].
     ///
     /// INVARIANT: merges, which upload dozens of parts at a time, do not delay a materialization for minutes.
-    /// Tested by `merges_give_way`.
+    /// Tested by `merge_uploads_are_throttled`.
     pub(super) fn throttled(&self) -> Uploads {
         Uploads {
             lanes: self.lanes.clone(),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn merges_give_way() {
+    async fn merge_uploads_are_throttled() {
         let (store, began) = (slow(), Instant::now());
         let put = async |objects: Arc<dyn object_store::ObjectStore>| {
             let part = vec![0; 10 << 20].into();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn large_uploads_take_turns() {
+    async fn large_uploads_wait_for_a_permit() {
         let (objects, began) = (slow().objects(), Instant::now());
         let put = async |path: &str, mib: usize| {
             objects

@@ -229,7 +229,7 @@ async fn count(running: &Running, metric: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_is_sent_is_answered_and_hurts_nobody() {
+async fn arbitrary_input_is_answered_and_does_no_harm() {
     let (mut random, rounds) = seeded(crate::tier::pick(100, 400));
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -141,7 +141,7 @@ fn each_step_has_its_time() {
 }
 
 #[test]
-fn it_says_whom_it_waits_for() {
+fn the_status_names_the_laggards_that_a_rotation_waits_for() {
     let waiting = |seen: KeysSeen| seen.waiting();
     assert_eq!(waiting(KeysSeen::default()), None);
     let mut nodes = Behind::default();
@@ -379,7 +379,7 @@ proptest! {
     }
 
     #[test]
-    fn it_comes_to_an_end(events in prop::collection::vec(event(), 1..100)) {
+    fn a_rotation_always_finishes(events in prop::collection::vec(event(), 1..100)) {
         let mut world = World::new();
         for event in events {
             world.happen(event);

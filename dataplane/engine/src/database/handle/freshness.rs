@@ -42,7 +42,7 @@ impl Database {
     ///
     /// INVARIANT: a token never reads data that was written after it became invalid. A lagging replica may
     /// have accepted it with keys that it has since seen replaced, and then the leader decides. Tested by
-    /// `who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader`. A client can also wait for a
+    /// `a_request_authorized_by_old_keys_is_answered_only_by_the_leader`. A client can also wait for a
     /// future index, during which its token may expire. Tested by
     /// `a_token_that_ends_while_its_request_waits_for_an_index_is_refused`.
     pub(in crate::database) fn check_admission(&self, options: &RequestOptions) -> Result<(), Error> {
@@ -150,7 +150,7 @@ impl Database {
             .await
             .map_err(|_| Error {
                 // No node is ahead of a confirmed leader, so forwarding would not help. Tested by
-                // `the_leaders_wait_for_an_index_is_the_last`.
+                // `an_index_wait_that_times_out_on_the_leader_is_not_forwarded`.
                 elsewhere: (!self.group.is_current()).then(|| ForwardTo::Leader(self.group.name.clone())),
                 ..Error::new(
                     Code::StaleRead,

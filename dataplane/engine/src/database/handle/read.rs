@@ -105,7 +105,7 @@ impl Database {
     /// INVARIANT: if only this member has lost the object store, only its first reads wait for their timeout.
     /// One thread keeps waiting and notices when the store is back. A read that has its pages stays here,
     /// because the leader may lack them. Tested by
-    /// `a_follower_that_alone_has_no_store_soon_passes_cold_reads_on_at_once`.
+    /// `the_only_follower_without_the_store_soon_forwards_cold_reads_at_once`.
     async fn unless_in_vain<T>(
         &self,
         read: impl Future<Output = T>,

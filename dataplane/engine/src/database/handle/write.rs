@@ -28,7 +28,7 @@ impl Database {
         }
         // INVARIANT: at the node's limit, the largest overlays are materialized first, not those of the
         // waiting writers. Thousands of tiny overlays would block all writes for minutes. Tested by
-        // `at_the_nodes_limit_the_largest_overlays_go_and_not_those_of_who_waits`.
+        // `at_the_node_limit_the_largest_overlays_are_materialized_first`.
         match self.queue.is_own_overlay_full() {
             true => self.group.catalog.ask_for_materialization(self.entry.id),
             false => self.group.catalog.request_materialization(),

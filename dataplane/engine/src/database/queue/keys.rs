@@ -32,7 +32,7 @@ impl Queue {
     /// LIMIT: this can take as long as a page read. Requests that wait here are in no queue, so only the
     /// limits on connections and bodies bound their number.
     /// LIMIT: a large stored reply is not kept while the request waits, because no memory limit would count
-    /// it. It is read again under the write lock. Tested by `no_large_reply_waits_in_line`.
+    /// it. It is read again under the write lock. Tested by `no_large_reply_waits_in_the_queue`.
     pub(in crate::database) async fn look_up(&self, key: &IdempotencyKey) -> Result<Box<Key>, Error> {
         let (record, asked) = (idempotency::record_key(key), key.clone());
         let (in_memory, snapshot) = self.in_memory(&record);
@@ -52,8 +52,8 @@ impl Queue {
     /// Returns the recorded result for `key`, for a request that cannot be queued for lack of capacity.
     ///
     /// INVARIANT: a retry is not told that nothing was applied if the original write is applied or in flight.
-    /// Tested by `a_reply_is_replayed_without_room` and
-    /// `without_room_the_outcome_of_a_key_on_its_way_is_unknown`.
+    /// Tested by `a_reply_is_replayed_on_a_full_disk` and
+    /// `on_a_full_disk_the_outcome_of_an_in_flight_key_is_unknown`.
     /// LIMIT: an original request that is still queued or running has no record yet.
     pub(in crate::database) async fn replay(&self, key: &IdempotencyKey) -> Result<Option<Recorded>, Error> {
         let record = idempotency::record_key(key);
@@ -115,7 +115,7 @@ impl Queue {
     ///
     /// INVARIANT: an earlier lookup in the base is valid only while its checkpoint is the newest, because a
     /// record may have moved from the overlay into a later checkpoint. Tested by
-    /// `a_key_that_reaches_the_base_while_its_twin_waits_is_found`.
+    /// `a_key_that_reaches_the_base_while_its_duplicate_waits_is_found`.
     fn recorded(&self, key: &Key) -> Result<Option<Recorded>, Error> {
         let (in_memory, snapshot) = self.in_memory(&key.record);
         let lacks = |at: &Arc<Checkpoint>| self.group.pages.stored_keys.lacks(at, &key.record);
@@ -147,7 +147,7 @@ impl Queue {
     }
 
     /// INVARIANT: at the limit, new keys are rejected. An existing key is never evicted early. Tested by
-    /// `keys_beyond_the_limit_are_refused_until_the_time_of_others_is_over`.
+    /// `keys_beyond_the_limit_are_refused_until_others_expire`.
     fn check_key_capacity(&self) -> Result<(), Error> {
         let state = self.state.lock();
         let published = self.database.published.load();

@@ -50,7 +50,7 @@ impl Queue {
 
     /// Releases completed proposals and the superseded snapshot. Otherwise an idle database would keep its
     /// last transaction and an already materialized overlay in memory that no limit counts. Tested by
-    /// `a_resting_database_lets_go_of_its_overlay`.
+    /// `an_idle_database_releases_its_overlay`.
     pub(in crate::database) fn catch_up(&self) {
         let mut state = self.state.lock();
         let before = (Arc::clone(&state.head.base), state.head.shared_in_flight());

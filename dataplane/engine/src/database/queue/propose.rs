@@ -3,7 +3,7 @@
 //! INVARIANT: entries are proposed in version order. Only the thread that set `is_driven` proposes. Nothing
 //! is proposed during a [`ChunkedCommit`], because the next commit's chunks would replace its chunks. A
 //! chunked commit starts only when no other proposal is in flight, because a delayed one would drop its
-//! chunks (`deferred.rs` in `orion-group`). Tested by `a_large_transaction_waits_for_what_is_in_the_air`.
+//! chunks (`deferred.rs` in `orion-group`). Tested by `a_large_transaction_waits_for_in_flight_proposals`.
 //! INVARIANT: the commits of a request never span two entries. A batch is proposed only between requests, or
 //! before the first commit of the running request.
 
@@ -34,7 +34,7 @@ impl Queue {
     /// Whether new jobs must wait until a proposal completes.
     ///
     /// INVARIANT: the backpressure also applies to writes that add no page. Tested by
-    /// `no_more_run_than_may_wait_while_nothing_lands`.
+    /// `pending_requests_are_bounded_while_no_proposal_completes`.
     pub(super) fn is_full(&self, head: &Head) -> bool {
         head.pending_bytes >= self.options.entry_bytes || head.answers() >= self.options.waiting_max
     }

@@ -159,7 +159,7 @@ impl Queue {
     /// Runs one request for as long as `pace` allows.
     ///
     /// INVARIANT: an inline attempt is undone before the request restarts, so nothing is applied twice.
-    /// Tested by `a_write_that_is_not_brief_runs_exactly_once`.
+    /// Tested by `a_write_that_cannot_run_inline_runs_exactly_once`.
     fn run_on(
         self: &Arc<Self>,
         writer: &mut Writer,

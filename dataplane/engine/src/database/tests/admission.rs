@@ -24,7 +24,7 @@ fn by_token(setup: &Setup) -> Admission {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader() {
+async fn a_request_authorized_by_old_keys_is_answered_only_by_the_leader() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let group = &setup.node.home.group;
@@ -49,7 +49,7 @@ async fn who_was_let_in_by_keys_of_before_is_answered_by_nobody_but_the_leader()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_was_let_in_by_keys_of_before_commits_nothing() {
+async fn a_request_authorized_by_old_keys_commits_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let before = RequestOptions {

@@ -27,7 +27,7 @@ impl Setup {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_convoy_ends_with_the_first_part_that_is_refused() {
+async fn a_chunked_commit_ends_at_the_first_refused_chunk() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let (queue, group) = (&setup.database.queue, &setup.node.home.group);
@@ -62,7 +62,7 @@ async fn a_convoy_ends_with_the_first_part_that_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_convoy_ends_when_all_parts_are_applied() {
+async fn a_chunked_commit_ends_when_all_chunks_are_applied() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let queue = &setup.database.queue;
@@ -78,7 +78,7 @@ async fn a_convoy_ends_when_all_parts_are_applied() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_transaction_waits_for_what_is_in_the_air() {
+async fn a_large_transaction_waits_for_in_flight_proposals() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let stalls = orion_core::failpoints::Fault::inject("log::sync_error", "pause", dir.path());
@@ -106,7 +106,7 @@ async fn a_large_transaction_waits_for_what_is_in_the_air() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_parts_of_a_commit_that_is_refused_are_dropped() {
+async fn the_chunks_of_a_refused_commit_are_dropped() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let stalls = orion_core::failpoints::Fault::inject("log::sync_error", "pause", dir.path());

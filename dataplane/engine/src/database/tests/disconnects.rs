@@ -67,7 +67,7 @@ fn keyed() -> RequestOptions {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_runs_for_a_client_that_left_is_ended_and_undone() {
+async fn a_request_whose_client_left_is_interrupted_and_rolled_back() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     for options in [RequestOptions::default(), keyed()] {
@@ -100,7 +100,7 @@ async fn what_runs_for_a_client_that_left_is_ended_and_undone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_runs_for_too_long_is_ended_and_says_that_nothing_was_done() {
+async fn a_request_that_runs_too_long_is_interrupted_and_reports_nothing_applied() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| {
         options.database.commit_deadline = Duration::from_millis(100);
@@ -163,7 +163,7 @@ async fn a_unit_whose_client_leaves_at_any_moment_is_there_whole_or_not_at_all()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_finished_write_neither_waits_for_a_long_one_nor_goes_with_it() {
+async fn a_finished_write_neither_waits_for_a_long_one_nor_fails_with_it() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let stream = setup.stream();
@@ -205,7 +205,7 @@ impl Work for Holds {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_leaves_the_line_takes_its_request_along() {
+async fn a_client_that_leaves_the_queue_cancels_its_request() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| {
         options.database.read_threads_max = 1;
@@ -270,7 +270,7 @@ impl Work for Watched {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_has_run_for_a_client_that_left_is_not_kept() {
+async fn finished_work_of_a_client_that_left_is_discarded() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let stalls = Fault::inject("log::sync_error", "pause", dir.path());
@@ -309,7 +309,7 @@ async fn a_commit_that_is_not_confirmed_in_time_is_unknown_and_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_more_run_than_may_wait_while_nothing_lands() {
+async fn pending_requests_are_bounded_while_no_proposal_completes() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| {
         (options.database.waiting_max, options.database.merge_time) = (3, Duration::MAX);

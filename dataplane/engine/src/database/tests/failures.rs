@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failing_disk_answers_everybody_and_loses_nothing_that_was_acknowledged() {
+async fn a_failing_disk_answers_all_requests_and_loses_no_acknowledged_write() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let reader = setup.stream();
@@ -176,7 +176,7 @@ impl Work for ExceedsTempSpace {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_commit_that_failed_after_it_was_taken_is_undone_or_not_known() {
+async fn a_commit_that_fails_after_acceptance_is_undone_or_reported_unknown() {
     let dir = tempfile::tempdir().expect("a folder");
     let temp = Quota::new(1 << 30, None);
     let setup = Setup::start(dir.path(), |options| {

@@ -64,7 +64,7 @@ fn check_published(pages: &Pages, snapshot: &Snapshot, model: &[Vec<u8>]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_writer_saw_is_what_all_members_have() {
+async fn all_members_have_the_state_that_the_writer_saw() {
     let mut random = StdRng::seed_from_u64(orion_testkit::seed::seed());
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());

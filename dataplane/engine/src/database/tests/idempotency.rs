@@ -158,7 +158,7 @@ async fn a_request_that_changed_nothing_is_not_remembered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_beyond_the_limit_are_refused_until_the_time_of_others_is_over() {
+async fn keys_beyond_the_limit_are_refused_until_others_expire() {
     let dir = tempfile::tempdir().expect("a folder");
     let few = |options: &mut crate::node::Options| options.database.keys_max = 5;
     let setup = Setup::start(dir.path(), few).await;
@@ -187,7 +187,7 @@ async fn keys_beyond_the_limit_are_refused_until_the_time_of_others_is_over() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_whose_time_is_over_is_free_and_its_record_goes_from_the_base() {
+async fn an_expired_key_is_free_and_its_record_leaves_the_base() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| {
         options.database.keys_max = 2;
@@ -323,7 +323,7 @@ async fn recorded(sent: JoinHandle<Result<Finished<Keyed>, Error>>) -> Option<Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_key_asks_the_object_store_while_it_has_the_turn() {
+async fn no_key_lookup_reads_the_object_store_under_the_write_lock() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     setup.materialize().await;
@@ -344,7 +344,7 @@ async fn no_key_asks_the_object_store_while_it_has_the_turn() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_large_reply_waits_in_line() {
+async fn no_large_reply_waits_in_the_queue() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let send = || {
@@ -368,7 +368,7 @@ async fn no_large_reply_waits_in_line() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_that_reaches_the_base_while_its_twin_waits_is_found() {
+async fn a_key_that_reaches_the_base_while_its_duplicate_waits_is_found() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     setup.materialize().await;
@@ -393,7 +393,7 @@ async fn a_key_that_reaches_the_base_while_its_twin_waits_is_found() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reply_is_replayed_without_room() {
+async fn a_reply_is_replayed_on_a_full_disk() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let database = &setup.database;
@@ -419,7 +419,7 @@ async fn a_reply_is_replayed_without_room() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_room_the_outcome_of_a_key_on_its_way_is_unknown() {
+async fn on_a_full_disk_the_outcome_of_an_in_flight_key_is_unknown() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let stalls = orion_core::failpoints::Fault::inject("log::sync_error", "pause", dir.path());

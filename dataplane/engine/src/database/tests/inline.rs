@@ -18,7 +18,7 @@ const LONG: &str = "INSERT INTO t (v) WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL
 const COUNT: &str = "SELECT count(*) FROM t";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_that_is_not_brief_runs_exactly_once() {
+async fn a_write_that_cannot_run_inline_runs_exactly_once() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let units: [&[&str]; 5] = [
@@ -45,7 +45,7 @@ async fn a_write_that_is_not_brief_runs_exactly_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn units_that_are_not_brief_keep_their_order_and_their_neighbours() {
+async fn units_that_cannot_run_inline_keep_their_order_and_their_neighbours() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let clients = (0..40).map(|client| {
@@ -96,7 +96,7 @@ async fn a_write_that_needs_a_page_of_the_base_gets_it() {
 
 /// A driver that is never out of work is not a heavy query.
 #[tokio::test(flavor = "multi_thread")]
-async fn many_short_writes_do_not_give_way_and_an_endless_read_does() {
+async fn many_short_writes_are_not_throttled_and_an_endless_read_is() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let clients = (0..16).map(|_| {

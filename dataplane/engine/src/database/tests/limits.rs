@@ -23,7 +23,7 @@ fn many(rows: usize, bytes: usize) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_larger_than_an_entry_goes_in_parts_and_is_atomic() {
+async fn a_transaction_larger_than_an_entry_is_chunked_and_atomic() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let entries = &setup.node.disk().counters().entries;
@@ -95,7 +95,7 @@ async fn large_commits_of_all_databases_have_a_limit_together() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_transaction_leaves_room_to_other_databases() {
+async fn a_large_transaction_leaves_capacity_for_other_databases() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| {
         (
@@ -161,7 +161,7 @@ impl Work for Heap {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_waits_for_long_is_not_woken_by_each_commit() {
+async fn a_long_waiter_is_not_woken_by_each_commit() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let (group, checks) = (&setup.node.home.group, AtomicU64::new(0));
@@ -257,7 +257,7 @@ async fn requests_that_arrive_together_do_not_pass_the_limit_of_the_overlay() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_that_keeps_the_turn_does_not_pass_the_limit_of_the_overlay() {
+async fn a_stream_that_holds_the_write_lock_does_not_exceed_the_overlay_limit() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = without_object_store(dir.path()).await;
     let stream = setup.stream();
@@ -416,7 +416,7 @@ async fn the_node_keeps_no_more_readers_than_its_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_pages_were_before_does_not_fill_the_cache() {
+async fn old_page_versions_do_not_fill_the_cache() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     for _ in 0..100 {
@@ -556,7 +556,7 @@ async fn writers_beyond_the_nodes_limit_are_not_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_resting_database_lets_go_of_its_overlay() {
+async fn an_idle_database_releases_its_overlay() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| {
         options.database.idle_after = Duration::from_millis(100);

@@ -122,7 +122,7 @@ async fn a_call_that_sqlite_cannot_end_does_not_keep_its_client_waiting() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_would_wait_behind_stuck_statements_is_refused() {
+async fn a_request_that_would_wait_behind_stuck_statements_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = start(dir.path(), 1).await;
     let (client, hold) = begin_read(&setup.database, None).await;
@@ -184,7 +184,7 @@ async fn a_stuck_statement_of_a_stream_commits_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_stream_committed_does_not_wait_for_its_stuck_statement() {
+async fn a_streams_commit_does_not_wait_for_its_stuck_statement() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = start(dir.path(), 1).await;
     set_statement_time(&setup, 0);
@@ -218,7 +218,7 @@ async fn a_stuck_read_keeps_its_database_open() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_read_with_a_time_of_its_own_is_not_given_up_before() {
+async fn a_read_with_its_own_timeout_is_not_abandoned_earlier() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = start(dir.path(), 2).await;
     let (dump, dumps) = begin_read(&setup.database, Some(Duration::from_secs(300))).await;

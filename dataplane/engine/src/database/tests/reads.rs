@@ -35,7 +35,7 @@ async fn a_transaction_that_needs_a_page_of_the_base_reads_one_version() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_read_that_begins_anew_finds_nothing_of_its_first_run() {
+async fn a_restarted_read_keeps_nothing_of_its_first_run() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let long = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 30000) SELECT max(i) FROM n";
@@ -53,7 +53,7 @@ async fn a_read_that_begins_anew_finds_nothing_of_its_first_run() {
 
 /// SQLite takes no lock for a statement without a table, and asks for no version.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_seen_never_goes_back() {
+async fn reads_are_monotonic() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let stream = setup.stream();
@@ -92,7 +92,7 @@ async fn a_cold_scan_asks_the_object_store_for_many_pages_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_leaders_wait_for_an_index_is_the_last() {
+async fn an_index_wait_that_times_out_on_the_leader_is_not_forwarded() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let options = RequestOptions {
@@ -133,7 +133,7 @@ impl Work for Overtaken {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_drop_overtakes_does_not_see_an_empty_database() {
+async fn a_request_that_races_a_drop_does_not_see_an_empty_database() {
     for is_stream in [false, true] {
         let dir = tempfile::tempdir().expect("a folder");
         let setup = Setup::start(dir.path(), |_| {}).await;

@@ -16,7 +16,7 @@ const INSERT: &str = "INSERT INTO t (v) VALUES (1)";
 const COUNT: &str = "SELECT count(*) FROM t";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_holds_the_turn_and_others_wait_for_its_end() {
+async fn a_transaction_holds_the_write_lock_and_others_wait_for_its_end() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let stream = setup.stream();
@@ -91,7 +91,7 @@ async fn a_stream_keeps_its_pragmas_when_its_transaction_is_over() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_committed_before_a_transaction_does_not_wait_for_its_end() {
+async fn an_earlier_commit_does_not_wait_for_the_end_of_a_transaction() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |options| {
         options.database.transaction_idle = Duration::from_secs(3600);
@@ -265,7 +265,7 @@ async fn a_pinned_reader_sees_its_version_through_writes_and_materialization() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_closed_stream_gives_the_turn_back() {
+async fn a_closed_stream_releases_the_write_lock() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let stream = setup.stream();
@@ -312,7 +312,7 @@ async fn a_transaction_that_another_leader_has_overtaken_cannot_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_gives_up_its_turn_with_the_leader() {
+async fn a_transaction_loses_the_write_lock_when_leadership_is_lost() {
     let dir = tempfile::tempdir().expect("a folder");
     let hour = Duration::from_secs(3600);
     let setup = Setup::start(dir.path(), |options| options.database.transaction_idle = hour).await;

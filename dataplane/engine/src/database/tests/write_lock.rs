@@ -11,7 +11,7 @@ async fn all(stream: &Stream, statements: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waiting_for_the_turn_leaves_no_trace() {
+async fn waiting_for_the_write_lock_leaves_no_trace() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     let stream = setup.stream();
@@ -65,7 +65,7 @@ async fn a_first_write_to_a_virtual_table_is_not_overtaken() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_writes_nothing_of_the_database_waits_for_no_turn() {
+async fn a_request_that_writes_no_database_page_needs_no_write_lock() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = Setup::start(dir.path(), |_| {}).await;
     setup.run(&["CREATE TABLE u (v)"]).await;

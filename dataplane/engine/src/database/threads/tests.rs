@@ -54,7 +54,7 @@ fn until_all_idle(threads: &SqlThreads, watch: Watch) {
 }
 
 #[test]
-fn a_task_behind_long_ones_does_not_wait_for_the_next_look() {
+fn a_task_behind_long_ones_does_not_wait_for_the_next_watchdog_check() {
     let threads = SqlThreads::start_looking(100 * DEADLINE, 3, 2, || 0).expect("threads");
     until_all_idle(&threads, Watch::Seldom);
     let lane = Lane::new(3, 3);
@@ -66,7 +66,7 @@ fn a_task_behind_long_ones_does_not_wait_for_the_next_look() {
 }
 
 #[test]
-fn a_task_that_needs_a_new_thread_does_not_wait_for_the_next_look() {
+fn a_task_that_needs_a_new_thread_does_not_wait_for_the_next_watchdog_check() {
     let threads = SqlThreads::start_looking(100 * DEADLINE, 1, 2, || 1).expect("threads");
     until_all_idle(&threads, Watch::Seldom);
     let lane = Lane::new(2, 2);
@@ -106,7 +106,7 @@ fn long_tasks_of_one_lane_leave_threads_for_another() {
 }
 
 #[test]
-fn those_that_wait_for_the_object_store_keep_no_task_from_a_thread() {
+fn tasks_that_wait_for_the_object_store_keep_no_other_from_a_thread() {
     let waiting = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&waiting);
     let threads = SqlThreads::start(1, 2, move || count.load(Ordering::Relaxed)).expect("threads");
@@ -128,7 +128,7 @@ fn those_that_wait_for_the_object_store_keep_no_task_from_a_thread() {
 }
 
 #[test]
-fn a_heavy_task_gives_way_and_its_thread_is_replaced() {
+fn a_heavy_task_is_throttled_and_its_thread_is_replaced() {
     let threads = start(1);
     let (hostile, other) = (Lane::new(8, 100), Lane::new(1, 100));
     let stop = Arc::new(AtomicBool::new(false));
@@ -158,7 +158,7 @@ fn a_heavy_task_gives_way_and_its_thread_is_replaced() {
 }
 
 #[test]
-fn a_heavy_task_that_comes_alone_after_a_quiet_time_gives_way() {
+fn a_single_heavy_task_after_a_quiet_period_is_throttled() {
     let threads = start(2);
     until_all_idle(&threads, Watch::Asleep);
     let (own, (done, waits)) = (Arc::clone(&threads), mpsc::channel());
@@ -173,7 +173,7 @@ fn a_heavy_task_that_comes_alone_after_a_quiet_time_gives_way() {
 }
 
 #[test]
-fn a_task_that_steps_aside_leaves_its_place_and_gives_way_only_once_it_is_heavy() {
+fn a_detached_task_frees_its_slot_and_is_throttled_only_once_it_is_heavy() {
     let threads = start(1);
     let (own, (says, hears), (goes_on, waits)) = (Arc::clone(&threads), mpsc::channel(), mpsc::channel());
     let task = move || {
@@ -195,7 +195,7 @@ fn a_task_that_steps_aside_leaves_its_place_and_gives_way_only_once_it_is_heavy(
 }
 
 #[test]
-fn a_thread_that_stepped_aside_comes_back_and_takes_the_place_of_the_next() {
+fn a_detached_thread_rejoins_and_replaces_the_next_one_that_detaches() {
     let (threads, lane) = (start(1), Lane::new(1, 2));
     for _ in 0..20 {
         let (own, (says, hears)) = (Arc::clone(&threads), mpsc::channel());
@@ -214,7 +214,7 @@ fn a_thread_that_stepped_aside_comes_back_and_takes_the_place_of_the_next() {
 }
 
 #[test]
-fn urgent_work_does_not_give_way() {
+fn urgent_work_is_not_throttled() {
     let threads = start(1);
     let (own, (done, waits)) = (Arc::clone(&threads), mpsc::channel());
     let spins = || orion_core::clock::work_for(10 * HEAVY);
@@ -239,7 +239,7 @@ fn a_task_that_does_not_end_does_not_hold_up_the_stop() {
 }
 
 #[test]
-fn a_task_that_nobody_waits_for_any_more_leaves_the_line() {
+fn an_abandoned_task_leaves_the_queue() {
     let threads = start(1);
     let lane = Lane::new(1, 1);
     let release = occupy(&threads, &lane);

@@ -141,7 +141,7 @@ impl Hosted {
     /// Finds a database that the leader is about to change.
     ///
     /// INVARIANT: a deposed leader reports neither that the database is missing nor that it already has the
-    /// requested settings. Tested by `a_leader_that_nobody_confirms_says_nothing_of_databases`.
+    /// requested settings. Tested by `an_unconfirmed_leader_reports_nothing_about_databases`.
     pub(super) async fn find_meant(
         &self,
         Meant { name, id }: Meant<'_>,

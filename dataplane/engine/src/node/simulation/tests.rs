@@ -90,7 +90,7 @@ fn a_group_keeps_its_promises_in_each_run() {
 }
 
 #[test]
-fn a_run_that_found_something_does_so_no_more() {
+fn seeds_that_once_found_a_bug_pass() {
     for seed in FOUND {
         if let Some((seed, outcome)) = first(seed, 1, Broken::Nothing, |_| {}) {
             assert_kept(seed, &outcome);
@@ -118,7 +118,7 @@ const BROKEN: [Broken; 3] = [
 
 #[test]
 #[ignore = "long"]
-fn each_rule_that_is_broken_is_found_out() {
+fn each_injected_bug_is_detected() {
     // By hand one of them alone.
     let wanted = std::env::var("ORION_BROKEN").unwrap_or_default();
     for broken in BROKEN {
@@ -258,7 +258,7 @@ fn a_late_ballot_of_a_hand_over_ends_no_newer_lease() {
 const SILENCE: Duration = Duration::from_millis(360);
 
 #[test]
-fn a_leader_that_hears_nobody_for_a_moment_loses_no_write() {
+fn a_briefly_isolated_leader_loses_no_write() {
     for seed in 0..tier::pick(4, 20) {
         on_one_thread(seed, async {
             let (world, leader) = three_voters(seed).await;
@@ -341,7 +341,7 @@ fn a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes() {
 }
 
 #[test]
-fn a_member_that_is_away_is_not_handed_over_to() {
+fn an_unreachable_member_is_not_handed_over_to() {
     on_one_thread(0, async {
         let (world, leader) = three_voters(0).await;
         let away = nemesis::voters(&leader)
@@ -357,7 +357,7 @@ fn a_member_that_is_away_is_not_handed_over_to() {
 }
 
 #[test]
-fn a_new_leader_hands_over_to_who_has_not_answered_it_yet() {
+fn a_new_leader_hands_over_to_a_member_that_has_not_answered_it_yet() {
     on_one_thread(0, async {
         let (world, first) = three_voters(0).await;
         let mut others = world
@@ -483,7 +483,7 @@ fn a_hand_over_on_slow_disks_takes_one_term() {
 }
 
 #[test]
-fn strong_reads_that_wait_together_share_a_question() {
+fn concurrent_strong_reads_share_a_leadership_check() {
     on_one_thread(0, async {
         let (world, leader) = three_voters(0).await;
         tokio::time::sleep(LEASE).await;
@@ -535,7 +535,7 @@ fn entries_are_sent_while_earlier_ones_have_no_answer() {
 }
 
 #[test]
-fn entries_wake_nobody_who_waits_for_other_members() {
+fn entries_do_not_wake_waiters_for_membership_changes() {
     struct Woken(AtomicU64);
     impl Wake for Woken {
         fn wake(self: Arc<Self>) {

@@ -45,7 +45,7 @@ async fn delete_snapshots(store: &Store) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn merged_by_whoever_dies_at_any_moment_the_chain_is_whole() {
+async fn the_chain_stays_whole_when_a_merger_dies_at_any_moment() {
     let mut random = StdRng::seed_from_u64(orion_testkit::seed::seed());
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
@@ -104,7 +104,7 @@ async fn a_replay_of_objects_that_are_merged_meanwhile_misses_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn a_replay_of_what_is_let_go_meanwhile_begins_again_with_what_is_newer() {
+async fn a_replay_of_objects_that_expire_meanwhile_restarts_from_newer_ones() {
     let mut random = StdRng::seed_from_u64(orion_testkit::seed::seed());
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
@@ -138,7 +138,7 @@ async fn a_replay_of_what_is_let_go_meanwhile_begins_again_with_what_is_newer() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_an_incarnation_left_goes_when_no_moment_needs_it_and_its_seal_stays() {
+async fn an_old_incarnations_objects_expire_and_its_seal_stays() {
     let dir = tempfile::tempdir().expect("a folder");
     // It is cut off, and goes on to lead.
     let old = node(dir.path()).await;

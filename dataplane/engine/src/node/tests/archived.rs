@@ -264,7 +264,7 @@ async fn writers_that_both_think_they_lead_make_one_chain() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_object_that_ends_elsewhere_is_gone_on_from() {
+async fn archiving_continues_after_another_leaders_shorter_object() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
     let mut writer = Writer::new(&node, Options::default());
@@ -444,7 +444,7 @@ async fn a_name_that_a_lost_database_holds_is_freed_also_at_the_second_attempt()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_copy_of_the_store_lacks_is_archived_again() {
+async fn entries_that_a_copy_of_the_store_lacks_are_archived_again() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
     let mut writer = Writer::new(&node, Options::default());
@@ -465,7 +465,7 @@ async fn what_a_copy_of_the_store_lacks_is_archived_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_old_goes_and_the_rest_replays() {
+async fn old_objects_are_deleted_and_the_rest_replays() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
     let mut random = StdRng::seed_from_u64(orion_testkit::seed::seed());
@@ -524,7 +524,7 @@ async fn a_leader_that_never_reached_the_store_reports_its_loss_window() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_that_is_not_trusted_yet_lacks_what_is_written() {
+async fn writes_count_as_unarchived_while_the_store_is_not_trusted_yet() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
     create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
@@ -542,7 +542,7 @@ async fn a_store_that_is_not_trusted_yet_lacks_what_is_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_leader_reports_what_lacked_before_it_led() {
+async fn a_new_leader_reports_archive_lag_from_before_its_term() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
     let mut writer = Writer::new(&node, Options::default());
@@ -561,7 +561,7 @@ async fn a_new_leader_reports_what_lacked_before_it_led() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_committed_is_archived_while_a_snapshot_is_not_made() {
+async fn committed_entries_are_archived_while_a_snapshot_is_pending() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
     let mut writer = Writer::new(&node, snapshots_always());
@@ -793,7 +793,7 @@ async fn of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_finds_the_seal_serves_no_more() {
+async fn a_node_that_finds_the_seal_stops_serving() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
     let mut writer = Writer::new(&node, Options::default());
@@ -815,7 +815,7 @@ async fn whoever_finds_the_seal_serves_no_more() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recovered_group_is_the_one_that_was() {
+async fn a_recovered_group_equals_the_original() {
     let mut random = StdRng::seed_from_u64(orion_testkit::seed::seed());
     let dir = tempfile::tempdir().expect("a folder");
     let mut node = Node::start(options(dir.path())).await.expect("starts");
@@ -895,7 +895,7 @@ async fn a_recovered_group_is_the_one_that_was() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_that_lost_its_base_is_given_up_only_by_wish() {
+async fn a_database_that_lost_its_base_is_given_up_only_on_request() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
     for name in ["kept", "gone", "damaged", "forgotten"] {
@@ -991,7 +991,7 @@ async fn a_database_that_lost_its_base_is_given_up_only_by_wish() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_that_lost_a_page_under_a_change_is_given_up_only_by_wish() {
+async fn a_database_that_lost_a_page_under_a_change_is_given_up_only_on_request() {
     gives_up_what_lost_a_table(false).await;
     gives_up_what_lost_a_table(true).await;
 }
@@ -1092,7 +1092,7 @@ async fn a_database_that_was_carried_and_lost_then_can_be_given_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damage_in_what_an_attempt_left_gives_no_database_up() {
+async fn damage_in_an_earlier_attempts_objects_gives_up_no_database() {
     let dir = tempfile::tempdir().expect("a folder");
     let (store, app, owner) = half_recovered(dir.path()).await;
     let mut owners = store
@@ -1222,7 +1222,7 @@ async fn nothing_is_recovered_on_a_store_without_conditions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_key_of_a_database_that_was_lost_hears_what_to_do() {
+async fn a_create_with_the_key_of_a_lost_database_fails_with_advice() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
     Writer::new(&node, Options::default()).tick().await;
@@ -1289,7 +1289,7 @@ async fn of_recoveries_at_once_one_counts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_planned_is_recovered_whatever_came_later() {
+async fn the_planned_state_is_recovered_despite_later_writes() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
     create_with(
@@ -1384,7 +1384,7 @@ async fn a_recovery_that_comes_late_changes_no_page() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_of_what_was_lost_is_refused() {
+async fn a_token_of_lost_writes_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = node(dir.path()).await;
     create_with(&node, "app", &["CREATE TABLE t (v)"]).await;
@@ -1417,7 +1417,7 @@ async fn a_token_of_what_was_lost_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wish_to_recover_is_carried_out_once() {
+async fn a_recovery_request_is_carried_out_once() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
     create_with(&node, "kept", &["CREATE TABLE t (v)"]).await;
@@ -1461,7 +1461,7 @@ async fn a_wish_to_recover_is_carried_out_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_look_under_load_writes_one_object() {
+async fn an_archiver_pass_under_load_writes_one_object() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
     options.runs_archiver = false;
@@ -1486,7 +1486,7 @@ async fn a_look_under_load_writes_one_object() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_look_into_another_store_fails() {
+async fn inspecting_another_store_fails() {
     let dir = tempfile::tempdir().expect("a folder");
     let store = Store::open(&options(dir.path()).store).expect("a store");
     let looked = recovery(&store, dir.path())

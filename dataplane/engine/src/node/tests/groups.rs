@@ -83,7 +83,7 @@ async fn groups_of_a_node_have_databases_of_their_own() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_is_one_databases_in_all_groups() {
+async fn a_database_name_is_unique_across_groups() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(of_two(dir.path())).await.expect("starts");
     create(&node, &second(), "app").await;
@@ -102,7 +102,7 @@ async fn a_name_is_one_databases_in_all_groups() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_id_that_one_group_has_dropped_is_spent_in_all() {
+async fn an_id_that_one_group_has_dropped_is_unusable_in_all() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(of_two(dir.path())).await.expect("starts");
     let key = Some(Uuid::new_v4());
@@ -144,7 +144,7 @@ async fn a_log_of_two_groups_is_read_again_by_each() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn overlays_of_all_groups_share_the_nodes_room() {
+async fn overlays_of_all_groups_share_the_nodes_memory_limit() {
     const CAPACITY: u64 = 2 << 20;
     let dir = tempfile::tempdir().expect("a folder");
     let home = options(dir.path()).group;
@@ -240,7 +240,7 @@ async fn a_quiet_group_keeps_little_log_of_a_busy_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn nor_does_a_follower_of_a_quiet_group() {
+async fn a_follower_of_a_quiet_group_keeps_little_log_of_a_busy_one() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];
     let member = |number| with_quiet_group(options_of(dir.path(), &addresses, number), true);

@@ -86,7 +86,7 @@ async fn copies_that_take_long_keep_no_other_checkpoint_of_a_database_that_is_wr
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_manifests_of_a_tidying_go_too() {
+async fn manifests_written_by_maintenance_are_deleted_too() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
     options.materialize.idle = Duration::from_secs(1);
@@ -109,7 +109,7 @@ async fn the_manifests_of_a_tidying_go_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_takes_the_place_of_a_base_that_is_gone() {
+async fn a_missing_base_is_not_recreated() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
     with_table(&node, "app").await;
@@ -128,7 +128,7 @@ async fn nothing_takes_the_place_of_a_base_that_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_takes_the_place_of_a_manifest_that_is_gone() {
+async fn a_missing_manifest_is_not_recreated() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
     with_table(&node, "app").await;
@@ -156,7 +156,7 @@ async fn nothing_takes_the_place_of_a_manifest_that_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_that_shrank_gives_its_room_back() {
+async fn a_database_that_shrank_frees_its_space() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
     options.base.outdated_for = Duration::ZERO;
@@ -255,7 +255,7 @@ async fn attempts_with_a_page_that_cannot_be_read_write_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_table_is_said_by_the_first_merge_that_fails() {
+async fn a_damaged_table_is_reported_by_the_first_merge_that_fails() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = started(options(dir.path())).await;
     crate::views::install(&node, "http://here");
@@ -285,7 +285,7 @@ async fn a_damaged_table_is_said_by_the_first_merge_that_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn small_materializations_go_beside_each_other_and_beside_large_ones() {
+async fn small_materializations_run_alongside_each_other_and_large_ones() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
     let far = orion_storage::store::Config::new("s3://bucket".parse().expect("a url"));
@@ -328,7 +328,7 @@ async fn small_materializations_go_beside_each_other_and_beside_large_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn at_the_nodes_limit_the_largest_overlays_go_and_not_those_of_who_waits() {
+async fn at_the_node_limit_the_largest_overlays_are_materialized_first() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
     (options.overlay_node_bytes, options.database.overlay_node_bytes) = (1 << 20, 1 << 20);
@@ -358,7 +358,7 @@ async fn at_the_nodes_limit_the_largest_overlays_go_and_not_those_of_who_waits()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn databases_that_cannot_be_stored_keep_no_other_from_making_room() {
+async fn databases_that_cannot_be_stored_keep_no_other_from_materializing() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
     (options.overlay_node_bytes, options.database.overlay_node_bytes) = (4 << 20, 4 << 20);
@@ -386,7 +386,7 @@ async fn databases_that_cannot_be_stored_keep_no_other_from_making_room() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_local_snapshot_without_room_is_a_trouble_until_there_is_one() {
+async fn a_local_snapshot_is_a_problem_until_there_is_disk_space_for_it() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
     options.snapshot_age = Duration::ZERO;

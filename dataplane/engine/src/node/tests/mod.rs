@@ -200,7 +200,7 @@ async fn a_dropped_database_stays_until_its_retention_is_over_and_then_nothing_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn upkeep_that_comes_after_a_purge_leaves_no_object() {
+async fn maintenance_after_a_purge_leaves_no_object() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
     with_table(&node, "app").await;
@@ -384,7 +384,7 @@ async fn a_file_that_is_gone_is_named_and_can_be_brought_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_panic_of_upkeep_stops_the_node() {
+async fn a_panic_in_maintenance_stops_the_node() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
     super::hosted::vital(&node.home.group, "the test", async { panic!("as ordered") }).await;
@@ -450,7 +450,7 @@ async fn drops_at_once_all_succeed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_statement_whose_client_is_gone_holds_up_nobody() {
+async fn a_statement_whose_client_is_gone_blocks_no_other() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
     with_table(&node, "app").await;
@@ -556,7 +556,7 @@ async fn a_materialization_that_takes_long_holds_up_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn notes_of_materialized_pages_are_bounded_over_all_databases() {
+async fn the_page_version_index_is_bounded_over_all_databases() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Node::start(options(dir.path())).await.expect("starts");
     node.home

@@ -70,7 +70,7 @@ async fn policies_come_back_by_the_log_and_by_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_has_policies_that_a_member_may_not_know() {
+async fn policies_are_refused_while_a_member_may_not_support_them() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = start(dir.path(), |options| options.format_level = POLICY_FORMAT - 1).await;
     create(&node, "app").await.expect("created");

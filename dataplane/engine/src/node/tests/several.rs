@@ -92,7 +92,7 @@ async fn stop(nodes: Vec<Arc<Node>>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_that_is_read_within_a_bound_stays_young() {
+async fn a_replica_that_serves_bounded_staleness_reads_stays_fresh() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = group(dir.path(), &[free_address(), free_address()]).await;
     let leads = leader(&nodes).await.id();
@@ -141,7 +141,7 @@ async fn a_voter_that_was_started_again_waits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_a_leader_says_up_to_where_to_read() {
+async fn only_a_leader_returns_a_read_index() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
     let nodes = group(dir.path(), &addresses).await;
@@ -164,7 +164,7 @@ async fn only_a_leader_says_up_to_where_to_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_was_removed_is_not_taken_in_again() {
+async fn a_removed_member_cannot_rejoin() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
     let mut nodes = group(dir.path(), &addresses).await;
@@ -357,7 +357,7 @@ async fn in_a_raise(dir: &Path) -> (Arc<Node>, Join, orion_core::failpoints::Fau
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_too_old_joins_while_the_level_is_raised_for_a_client_that_left() {
+async fn no_old_release_joins_during_a_level_raise_whose_client_left() {
     let dir = tempfile::tempdir().expect("a folder");
     let (node, mut newcomer, stalls) = in_a_raise(dir.path()).await;
     let group = &node.home.group;
@@ -490,7 +490,7 @@ async fn a_leader_that_stops_archives_what_it_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newcomer_makes_no_gap_in_the_archive() {
+async fn a_new_member_makes_no_gap_in_the_archive() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];
     let options = |number| options_of(dir.path(), &addresses, number);
@@ -529,7 +529,7 @@ async fn a_newcomer_makes_no_gap_in_the_archive() {
 
 /// Else a busy group on the same disk keeps its log for ever.
 #[tokio::test(flavor = "multi_thread")]
-async fn at_rest_all_that_members_applied_is_archived() {
+async fn an_idle_group_archives_all_that_members_applied() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];
     let mut nodes = Vec::new();
@@ -578,7 +578,7 @@ async fn a_node_that_is_about_to_end_does_not_begin_to_lead() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hand_over_that_nobody_waits_for_goes_to_its_end() {
+async fn a_hand_over_completes_after_its_caller_leaves() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
     let nodes = group(dir.path(), &addresses).await;
@@ -644,7 +644,7 @@ async fn a_disk_that_stalls_costs_no_lease() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_whose_disk_hangs_makes_way() {
+async fn a_leader_whose_disk_hangs_hands_over_leadership() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = group(dir.path(), &[free_address(), free_address(), free_address()]).await;
     let old = Arc::clone(leader(&nodes).await);
@@ -685,7 +685,7 @@ async fn where_all_disks_hang_the_leader_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_group_is_left_to_a_disk_that_takes_nothing() {
+async fn a_removal_is_refused_if_the_majority_would_need_a_stalled_disk() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
     let nodes = group(dir.path(), &addresses).await;
@@ -748,7 +748,7 @@ async fn a_leader_that_stops_voting_trusts_no_lease() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_of_members_that_nobody_waits_for_goes_to_its_end() {
+async fn a_membership_change_completes_after_its_caller_leaves() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
     let nodes = group(dir.path(), &addresses).await;
@@ -1083,7 +1083,7 @@ fn members_of(node: &Node) -> BTreeMap<u64, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_is_better_off_where_the_store_is_the_same_for_all() {
+async fn no_member_is_a_better_leader_when_all_have_the_same_store_access() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = group(dir.path(), &[free_address(), free_address()]).await;
     let group = &leader(&nodes).await.home.group;
@@ -1109,7 +1109,7 @@ fn replica(node: u64, address: SocketAddr) -> Join {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newcomer_with_the_address_of_a_member_is_not_taken_in_unless_it_answers_there() {
+async fn a_joiner_with_a_members_address_is_refused_unless_it_answers_there() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];
     let nodes = group(dir.path(), &addresses[..1]).await;
@@ -1129,7 +1129,7 @@ async fn a_newcomer_with_the_address_of_a_member_is_not_taken_in_unless_it_answe
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newcomer_that_waits_for_a_snapshot_holds_up_no_hand_over() {
+async fn a_new_member_that_waits_for_a_snapshot_blocks_no_hand_over() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
     let nodes = group(dir.path(), &addresses[..2]).await;
@@ -1191,7 +1191,7 @@ async fn a_replica_that_lost_its_disk_takes_the_place_of_its_old_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_the_address_of_a_voter_votes_only_in_its_place() {
+async fn a_node_with_a_voters_address_votes_only_as_its_replacement() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
     let mut nodes = group(dir.path(), &addresses).await;
@@ -1227,7 +1227,7 @@ async fn who_has_the_address_of_a_voter_votes_only_in_its_place() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_nobody_confirms_says_nothing_of_databases() {
+async fn an_unconfirmed_leader_reports_nothing_about_databases() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut nodes = group(dir.path(), &[free_address(), free_address()]).await;
     let alone = Arc::clone(leader(&nodes).await);
@@ -1257,7 +1257,7 @@ async fn a_leader_that_nobody_confirms_says_nothing_of_databases() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot() {
+async fn an_unconfirmed_leader_opens_no_base_and_archives_no_snapshot() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = group(dir.path(), &[free_address(), free_address()]).await;
     let alone = Arc::clone(leader(&nodes).await);
@@ -1290,7 +1290,7 @@ async fn a_leader_that_nobody_confirms_opens_no_base_and_archives_no_snapshot() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_deposed_leader_wrote_goes_when_it_hears_of_the_purge() {
+async fn a_deposed_leaders_objects_are_deleted_when_it_learns_of_the_purge() {
     let dir = tempfile::tempdir().expect("a folder");
     let nodes = group(dir.path(), &[free_address(), free_address()]).await;
     let old = Arc::clone(leader(&nodes).await);
@@ -1344,7 +1344,7 @@ async fn a_member_that_gave_a_wrong_address_corrects_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_of_several_does_not_start_as_a_node_alone() {
+async fn a_member_of_a_larger_group_does_not_start_as_a_single_node() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address(), free_address()];
     stop(group(dir.path(), &addresses).await).await;
@@ -1358,7 +1358,7 @@ async fn a_member_of_several_does_not_start_as_a_node_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_only_member_notes_that_it_has_moved() {
+async fn a_sole_member_records_its_new_address() {
     let dir = tempfile::tempdir().expect("a folder");
     stop(group(dir.path(), &[free_address()]).await).await;
     let address = free_address();
@@ -1371,7 +1371,7 @@ async fn an_only_member_notes_that_it_has_moved() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_with_another_groups_store_is_not_taken_in() {
+async fn a_node_with_another_groups_store_cannot_join() {
     let [ours, other] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
     stop(group(other.path(), &[free_address()]).await).await;
     let addresses = [free_address(), free_address()];
@@ -1436,7 +1436,7 @@ async fn a_start_on_a_wrong_store_leaves_no_incarnation_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_of_members_whose_client_left_before_its_turn_is_not_made() {
+async fn a_queued_membership_change_whose_client_left_is_not_made() {
     let dir = tempfile::tempdir().expect("a folder");
     let (node, learner, stalls) = in_a_raise(dir.path()).await;
     let group = &node.home.group;
@@ -1469,7 +1469,7 @@ async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_is_ready_only_with_what_it_has_missed() {
+async fn a_member_is_ready_only_after_it_has_caught_up() {
     let dir = tempfile::tempdir().expect("a folder");
     let addresses = [free_address(), free_address()];
     let without_archive = |options| Options {

@@ -54,7 +54,7 @@ async fn keys_of_a_database_come_back_by_the_log_and_by_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_has_keys_that_a_member_may_not_know() {
+async fn token_keys_are_refused_while_a_member_may_not_support_them() {
     let dir = tempfile::tempdir().expect("a folder");
     let before = TOKEN_KEYS_FORMAT - 1;
     let node = start(dir.path(), before).await;
@@ -74,7 +74,7 @@ async fn nobody_has_keys_that_a_member_may_not_know() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_is_taken_back_waits_for_the_one_whose_client_left() {
+async fn a_reverting_change_waits_for_the_one_whose_client_left() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = start(dir.path(), FORMAT_LEVEL).await;
     let created = node.create(None, "app", Limits::default(), None).await;

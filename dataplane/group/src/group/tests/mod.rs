@@ -405,7 +405,7 @@ async fn a_materialization_of_another_epoch_or_not_newer_or_of_the_future_is_ref
 }
 
 #[tokio::test]
-async fn a_commit_whose_parts_are_not_all_there_in_order_is_refused() {
+async fn a_commit_with_missing_or_reordered_chunks_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut member = Member::with_database(dir.path());
     let parts: Vec<entry::Pages> = (0..3).map(|part| member.part(8, part)).collect();
@@ -441,7 +441,7 @@ async fn a_commit_whose_parts_are_not_all_there_in_order_is_refused() {
 }
 
 #[tokio::test]
-async fn parts_that_an_earlier_writer_left_do_not_get_into_another_transaction() {
+async fn chunks_that_an_earlier_writer_left_do_not_get_into_another_transaction() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut member = Member::with_database(dir.path());
     member.apply(Kind::Pages(member.part(8, 0)));
@@ -458,7 +458,7 @@ async fn parts_that_an_earlier_writer_left_do_not_get_into_another_transaction()
 }
 
 #[tokio::test]
-async fn an_end_that_arrives_late_costs_the_next_transaction_no_parts() {
+async fn an_end_that_arrives_late_costs_the_next_transaction_no_chunks() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut member = Member::with_database(dir.path());
     let nothing_more = |member: &Member, transaction| entry::Pages {
@@ -480,7 +480,7 @@ async fn an_end_that_arrives_late_costs_the_next_transaction_no_parts() {
 }
 
 #[tokio::test]
-async fn parts_of_a_dead_writer_go_with_the_next_term() {
+async fn chunks_of_a_dead_writer_are_dropped_in_the_next_term() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut member = Member::with_database(dir.path());
     member.apply(Kind::Pages(member.part(8, 0)));
@@ -671,7 +671,7 @@ fn described(loaded: &snapshot_file::Loaded) -> String {
 }
 
 #[tokio::test]
-async fn a_local_snapshot_keeps_databases_tombstones_overlays_and_parts() {
+async fn a_local_snapshot_keeps_databases_tombstones_overlays_and_chunks() {
     let dir = tempfile::tempdir().expect("a folder");
     let (member, file) = rich(dir.path()).await;
     let meta = file.meta().expect("readable");

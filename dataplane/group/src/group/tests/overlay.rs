@@ -400,7 +400,7 @@ fn pages(random: &mut StdRng, bases: &Arc<Bases>, runtime: &Runtime) -> Arc<Page
 }
 
 #[test]
-fn every_page_of_every_pinned_version_is_what_was_committed() {
+fn every_page_of_every_pinned_version_is_as_committed() {
     let mut seeds = StdRng::seed_from_u64(orion_testkit::seed::seed());
     let runtime = Runtime::new().expect("a runtime");
     let deadline = Instant::now() + Duration::from_secs(8);
@@ -599,7 +599,7 @@ fn differs(database: DatabaseId, before: &[u8], image: &[u8]) -> CommitBody {
 }
 
 #[test]
-fn a_materialization_leaves_the_notes_of_other_pages_alone() {
+fn a_materialization_keeps_the_version_index_of_other_pages() {
     let runtime = Runtime::new().expect("a runtime");
     let mut run = with_cache(&runtime, 3);
     let all: Vec<_> = (1..=20).map(|no| (no, vec![7; PAGE])).collect();
@@ -694,7 +694,7 @@ fn a_page_that_exists_again_is_zeros_also_after_it_was_materialized() {
 }
 
 #[test]
-fn what_cold_differences_need_is_read_at_once() {
+fn base_pages_of_cold_deltas_are_read_together() {
     const PAGES: u32 = 8000;
     let (runtime, objects) = (Runtime::new().expect("a runtime"), Arc::new(InMemory::new()));
     let mut run = Run::new(&runtime, 1);
@@ -774,7 +774,7 @@ fn disk_misses(run: &Run<'_>) -> u64 {
 }
 
 #[test]
-fn what_the_disk_has_is_read_and_materialized_without_the_object_store() {
+fn pages_on_disk_are_read_and_materialized_without_the_object_store() {
     let runtime = Runtime::new().expect("a runtime");
     let mut run = stored(&runtime, 300);
     // Too small for stretches.

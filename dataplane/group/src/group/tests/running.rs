@@ -41,7 +41,7 @@ async fn start(dir: &Path, disk: &Disk, committed_below: u64) -> Arc<Group> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it() {
+async fn a_member_behind_the_archive_starts_and_votes_only_for_nodes_that_have_it() {
     let dir = tempfile::tempdir().expect("a folder");
     let of_the_leader = Vote::new_committed(1, 7);
     // Vote before a restart, because a member that has just written a vote grants no pre-vote
@@ -62,7 +62,7 @@ async fn who_lacks_what_is_archived_starts_and_votes_only_for_who_has_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_sent_to_a_raft_that_ends_is_refused_as_by_no_leader() {
+async fn a_request_to_a_stopping_raft_is_refused_as_having_no_leader() {
     use crate::group::NotProposed;
     use orion_core::entry::{Kind, Proposal, SetFormatLevel};
     use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};

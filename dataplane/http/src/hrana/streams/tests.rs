@@ -113,7 +113,7 @@ fn a_dropped_lease_ends_the_stream() {
 }
 
 #[test]
-fn the_longest_idle_stream_without_connection_makes_room() {
+fn the_longest_idle_stream_without_a_connection_is_evicted() {
     let (streams, database, now) = (streams(2), DatabaseId::random(), Instant::now());
     let connected = streams
         .open(database, &secret())
@@ -150,7 +150,7 @@ fn a_database_with_many_streams_pushes_out_its_own() {
 }
 
 #[test]
-fn streams_that_hold_nothing_take_no_place_from_one_with_texts() {
+fn empty_streams_do_not_evict_one_with_stored_texts() {
     let (streams, database, now) = (streams(1), DatabaseId::random(), Instant::now());
     let idle_state = |idle_state| {
         streams
@@ -165,7 +165,7 @@ fn streams_that_hold_nothing_take_no_place_from_one_with_texts() {
 }
 
 #[test]
-fn a_stream_that_held_nothing_goes_on_wherever_it_is_not() {
+fn an_empty_stream_continues_on_a_node_that_does_not_hold_it() {
     let (streams, database, now) = (streams(9), DatabaseId::random(), Instant::now());
     let other = Streams::<State>::new(NodeId(2), StreamLimits::default());
     let baton = |idle_state| {
@@ -247,7 +247,7 @@ fn a_transaction_expires_earlier() {
 }
 
 #[test]
-fn only_a_resting_connection_of_the_same_database_makes_room() {
+fn only_an_idle_connection_of_the_same_database_is_evicted() {
     let (streams, database, now) = (streams(9), DatabaseId::random(), Instant::now());
     let other = DatabaseId::random();
     for idle_state in [IdleState::Unconnected, IdleState::Transaction] {
@@ -279,7 +279,7 @@ fn only_a_resting_connection_of_the_same_database_makes_room() {
 }
 
 #[test]
-fn a_transaction_that_was_rolled_back_makes_room() {
+fn a_rolled_back_transaction_can_be_evicted() {
     struct Shared(Arc<Mutex<IdleState>>);
     impl Kept for Shared {
         fn idle_state(&self) -> IdleState {

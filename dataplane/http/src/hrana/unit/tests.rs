@@ -174,7 +174,7 @@ fn the_client_transaction_batch_rolls_back_on_error() {
 }
 
 #[test]
-fn a_write_without_turn_stops_and_goes_on_where_it_was() {
+fn a_write_without_the_write_lock_pauses_and_resumes() {
     let memory = Memory::new();
     let close = r#"{"type":"close"}"#;
     let (read, write) = (execute("SELECT 1"), execute("CREATE TABLE t(a)"));
@@ -190,7 +190,7 @@ fn a_write_without_turn_stops_and_goes_on_where_it_was() {
 }
 
 #[test]
-fn a_wait_for_the_turn_takes_none_of_its_time() {
+fn waiting_for_the_write_lock_does_not_count_against_the_timeout() {
     const WAIT: Duration = Duration::from_secs(20);
     let memory = Memory::new();
     let mut unit = own(&execute("CREATE TABLE t(a)"));
@@ -203,7 +203,7 @@ fn a_wait_for_the_turn_takes_none_of_its_time() {
 }
 
 #[test]
-fn a_batch_goes_on_at_the_step_that_needed_the_turn() {
+fn a_batch_resumes_at_the_step_that_needed_the_write_lock() {
     let memory = Memory::new();
     let batch = r#"{"type":"batch","batch":{"steps":[{"stmt":{"sql":"SELECT 1"}},{"condition":{"type":"ok","step":0},"stmt":{"sql":"CREATE TABLE t(a)"}},{"condition":{"type":"ok","step":1},"stmt":{"sql":"SELECT 3"}}]}},{"type":"close"}"#;
     let mut unit = unit_of(batch, Access::Write);
@@ -231,7 +231,7 @@ fn a_restart_forgets_results() {
 }
 
 #[test]
-fn an_open_stream_moves_before_it_leaves_something_behind() {
+fn an_open_stream_gets_its_own_connection_before_it_leaves_state_behind() {
     for sql in [
         "BEGIN",
         "SAVEPOINT a",
@@ -268,14 +268,14 @@ fn foreign_keys_may_be_turned_off_on_a_stream_that_closes() {
 }
 
 #[test]
-fn a_script_on_an_open_stream_always_moves() {
+fn a_script_on_an_open_stream_always_gets_its_own_connection() {
     let mut unit = unit_of(r#"{"type":"sequence","sql":"SELECT 1"}"#, Access::Write);
     let progress = unit.resume(&mut writer(&Memory::new()));
     assert_eq!(progress, Progress::NeedsOwnConnection);
 }
 
 #[test]
-fn a_script_that_needs_the_turn_goes_on_where_it_stopped() {
+fn a_script_that_needs_the_write_lock_resumes_where_it_stopped() {
     let memory = Memory::new();
     let mut connection = writer(&memory);
     let create = own(&execute("CREATE TABLE t(a)")).resume(&mut connection);
@@ -399,7 +399,7 @@ fn describe_and_autocommit_answer() {
 }
 
 #[test]
-fn whatever_is_repeated_to_the_client_is_taken_from_its_budget() {
+fn text_echoed_to_the_client_counts_against_its_budget() {
     let long = "x".repeat(1_000);
     let describe = |sql: &str| serde_json::json!({"type": "describe", "sql": sql}).to_string();
     for request in [
@@ -421,7 +421,7 @@ fn whatever_is_repeated_to_the_client_is_taken_from_its_budget() {
 }
 
 #[test]
-fn of_more_results_than_there_is_room_for_none_is_made() {
+fn no_result_is_built_when_the_results_would_exceed_the_budget() {
     let memory = Memory::new();
     let create = execute("CREATE TABLE t(a)");
     let many = |count: usize| own(&[create.clone(), vec![execute("SELECT 1"); count].join(",")].join(","));

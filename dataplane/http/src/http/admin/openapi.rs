@@ -103,7 +103,7 @@ mod tests {
     /// The file is checked in so that API changes are reviewed. `ORION_UPDATE_GOLDEN=1 cargo test` updates
     /// it.
     #[test]
-    fn the_checked_in_document_is_what_the_handlers_say() {
+    fn the_checked_in_document_matches_the_handlers() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../api/openapi.json");
         let made = super::document().to_pretty_json().expect("serializable") + "\n";
         if std::env::var_os("ORION_UPDATE_GOLDEN").is_some() {

@@ -261,7 +261,7 @@ async fn raw(url: &str, request: String) -> (String, String) {
 }
 
 #[tokio::test]
-async fn what_no_client_of_ours_sends_is_refused_with_a_code() {
+async fn malformed_requests_are_refused_with_a_code() {
     let url = serve().await;
     let cases = [
         ("POST", "/databases", "{", "400", "INVALID_REQUEST"),

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_a_bit_too_slow_is_waited_for_ever_less() {
+    fn a_slightly_slow_client_is_busy_polled_less_and_less() {
         let mut one = Asked::new(&Arc::default());
         let between = (AWAKE + QUICK) / 2;
         let guesses = (0..10_000).filter(|_| one.asks_after(between)).count();
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_alone_is_not_waited_for() {
+    fn there_is_no_busy_polling_under_contention() {
         let answered = Arc::default();
         let (mut one, mut other) = (Asked::new(&answered), Asked::new(&answered));
         for _ in 0..10 {

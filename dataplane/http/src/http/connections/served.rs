@@ -121,7 +121,7 @@ fn service(
             // INVARIANT: no request follows a body that was left unread. Otherwise hyper either closes
             // without notice, and a client's pool sends its next request on the closed connection, or it
             // continues before the reply is written, and buffers replies without limit. Tested by
-            // `a_client_that_asks_on_and_does_not_read_is_let_go`.
+            // `a_client_that_keeps_sending_and_does_not_read_is_disconnected`.
             if slot.is_draining() || slot.has_body_left() {
                 response
                     .headers_mut()
@@ -203,7 +203,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     #[tokio::test]
-    async fn who_hangs_up_between_two_stages_is_answered_unless_the_request_waits() {
+    async fn a_client_that_hangs_up_between_stages_is_answered_unless_the_request_waits() {
         let routes = Router::new()
             .route("/brief", get(async || cohort::stage(pin!(async {})).await))
             .route("/waits", get(async || cohort::stage(pin!(pending::<()>())).await));

@@ -62,7 +62,7 @@ impl<Io: AsyncRead + Unpin> AsyncRead for Stream<Io> {
         let bytes = buffer.filled().len() - before;
         // INVARIANT: hyper never drops a request between its stages. Otherwise a ROLLBACK whose client
         // disconnected early would leave the write lock held. The next read sees the end of the stream again.
-        // Tested by `who_hangs_up_between_two_stages_is_answered_unless_the_request_waits`.
+        // Tested by `a_client_that_hangs_up_between_stages_is_answered_unless_the_request_waits`.
         if bytes == 0 && cohort::take_between_stages() {
             context.waker().wake_by_ref();
             return Poll::Pending;

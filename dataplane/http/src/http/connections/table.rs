@@ -95,8 +95,8 @@ impl Seen {
     ///
     /// INVARIANT: a client cannot lock others out by sending one byte on each connection or by not reading
     /// replies, neither of which needs a token. Tested by
-    /// `room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle` and
-    /// `who_does_not_read_makes_room_last`.
+    /// `connections_without_a_request_are_evicted_first_then_the_longest_idle` and
+    /// `a_client_that_does_not_read_is_evicted_last`.
     fn can_leave(&self, limits: &Limits, now: Instant) -> bool {
         let is_late = now.saturating_duration_since(self.since) >= NEW;
         let has_not_asked = matches!(self.stamp.phase(), Phase::Idle | Phase::Head);

@@ -36,7 +36,7 @@ fn ended(place: &Place) -> Option<Phase> {
 }
 
 #[test]
-fn a_head_that_drips_is_over_as_one_that_stops() {
+fn a_trickling_request_head_times_out_like_a_stalled_one() {
     let (connections, start) = (Connections::new(limits()), Instant::now());
     let place = connections.enter(start).expect("room");
     place.slot.read(1);
@@ -68,7 +68,7 @@ fn a_reply_must_go_on_and_be_fast_enough() {
 }
 
 #[test]
-fn a_request_has_no_limit_here() {
+fn a_running_request_has_no_connection_timeout() {
     let (connections, start) = (Connections::new(limits()), Instant::now());
     let place = connections.enter(start).expect("room");
     place.slot.enter(Phase::Request);
@@ -103,7 +103,7 @@ fn served(slot: &Slot) {
 }
 
 #[test]
-fn room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle() {
+fn connections_without_a_request_are_evicted_first_then_the_longest_idle() {
     let limits = Limits { most: 6, ..limits() };
     let (connections, start) = (Connections::new(limits), Instant::now());
     let places: Vec<Place> = (0..6).map(|_| connections.enter(start).expect("room")).collect();
@@ -129,7 +129,7 @@ fn room_is_made_by_those_who_have_not_asked_then_by_the_longest_idle() {
 }
 
 #[test]
-fn who_does_not_read_makes_room_last() {
+fn a_client_that_does_not_read_is_evicted_last() {
     let (connections, start) = (Connections::new(Limits { most: 4, ..limits() }), Instant::now());
     let [stalled, reads, is_made, idle] = [(); 4].map(|()| connections.enter(start).expect("room"));
     for place in [&stalled, &reads, &is_made] {
@@ -150,7 +150,7 @@ fn who_does_not_read_makes_room_last() {
 }
 
 #[test]
-fn those_who_make_room_are_bounded() {
+fn connections_under_eviction_are_bounded() {
     let limits = Limits { most: 16, ..limits() };
     let (connections, start) = (Connections::new(limits), Instant::now());
     let mut places: Vec<Place> = std::iter::from_fn(|| connections.enter(start)).collect();
@@ -164,7 +164,7 @@ fn those_who_make_room_are_bounded() {
 }
 
 #[test]
-fn room_is_made_also_after_those_who_were_to_leave_have_stayed() {
+fn eviction_continues_after_earlier_candidates_have_stayed() {
     let (connections, start) = (Connections::new(Limits { most: 16, ..limits() }), Instant::now());
     let mut places: Vec<Place> = std::iter::from_fn(|| connections.enter(start)).collect();
     places.extend(std::iter::from_fn(|| connections.enter(start + SECOND)));

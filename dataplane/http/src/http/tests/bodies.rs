@@ -55,7 +55,7 @@ async fn large_bodies_that_come_by_halves_are_all_answered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_small_parts_take_as_much_room_as_they_fill() {
+async fn many_small_parts_reserve_as_much_memory_as_they_fill() {
     let server = server(Pace::default(), Duration::from_secs(30)).await;
     let slow = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 2000000) SELECT count(*) FROM n";
     let mut pipeline = closed(&[slow]);
@@ -69,7 +69,7 @@ async fn many_small_parts_take_as_much_room_as_they_fill() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_small_parts_wait_for_their_room() {
+async fn many_small_parts_wait_for_their_reservation() {
     let server = server(Pace::default(), Duration::from_secs(30)).await;
     let pool = &server.http.bodies;
     let mut others = Reservation::of(pool);
@@ -85,7 +85,7 @@ async fn many_small_parts_wait_for_their_room() {
 }
 
 #[tokio::test]
-async fn the_parts_of_a_small_body_need_room_if_they_are_many() {
+async fn the_parts_of_a_small_body_need_a_reservation_if_they_are_many() {
     let server = server(Pace::default(), Duration::from_secs(30)).await;
     let pool = &server.http.bodies;
     let mut others = Reservation::of(pool);
@@ -146,7 +146,7 @@ async fn half_bodies_hold_up_no_small_request_and_all_end() {
 }
 
 #[tokio::test]
-async fn a_database_pays_for_its_bodies_and_results_whatever_comes_of_them() {
+async fn a_database_pays_for_its_bodies_and_results_whatever_the_outcome() {
     const LARGE: usize = 500_000;
     let server = plain().await;
     let (text, with_key) = ("a".repeat(LARGE), [("x-orion-idempotency-key", "key")]);

@@ -42,7 +42,7 @@ async fn an_idle_connection_is_closed() {
 
 /// Closing a connection with bytes in transit resets it, and the client sees that instead of the reply.
 #[tokio::test]
-async fn who_is_answered_before_its_body_was_sent_still_has_its_reply() {
+async fn a_client_answered_before_it_sent_its_body_still_gets_the_reply() {
     let server = serve_within(Limits::default()).await;
     for (line, status) in [
         ("POST /no/such/path", "http/1.1 404 not found"),
@@ -69,7 +69,7 @@ async fn who_is_answered_before_its_body_was_sent_still_has_its_reply() {
 }
 
 #[tokio::test]
-async fn an_idle_connection_makes_room_for_another() {
+async fn an_idle_connection_is_evicted_for_a_new_one() {
     let limits = Limits {
         most: 2,
         ..Limits::default()
@@ -90,7 +90,7 @@ async fn an_idle_connection_makes_room_for_another() {
 }
 
 #[tokio::test]
-async fn where_all_are_busy_a_newcomer_hears_why() {
+async fn a_new_client_is_told_why_when_all_connections_are_busy() {
     let limits = Limits {
         most: 2,
         ..Limits::default()
@@ -122,7 +122,7 @@ async fn where_all_are_busy_a_newcomer_hears_why() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_read_is_let_go() {
+async fn a_client_that_does_not_read_is_disconnected() {
     let limits = Limits {
         reply: Pace {
             stall: SHORT,
@@ -139,7 +139,7 @@ async fn a_client_that_does_not_read_is_let_go() {
 }
 
 #[tokio::test]
-async fn a_client_that_asks_on_and_does_not_read_is_let_go() {
+async fn a_client_that_keeps_sending_and_does_not_read_is_disconnected() {
     let limits = Limits {
         reply: Pace {
             stall: SHORT,
@@ -247,7 +247,7 @@ async fn a_request_that_crosses_a_stop_is_answered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_ends_what_is_idle_and_answers_what_runs() {
+async fn a_stop_closes_idle_connections_and_answers_running_requests() {
     let server = serve_within(Limits::default()).await;
     let mut idle = Client::with(&server, PROBE).await;
     assert_eq!(idle.status().await, "http/1.1 200 ok");

@@ -132,7 +132,7 @@ async fn a_read_whose_reply_was_lost_is_run_again() {
 }
 
 #[tokio::test]
-async fn what_may_have_written_is_not_run_again_and_its_outcome_is_unknown() {
+async fn a_request_that_may_have_written_is_not_retried_and_its_outcome_is_unknown() {
     let setup = setup().await;
     let insert = "INSERT INTO t VALUES (1)";
     // There the first step may have failed, and the second one run.
@@ -169,7 +169,7 @@ async fn a_write_under_a_key_is_run_again() {
 }
 
 #[tokio::test]
-async fn a_write_under_a_key_is_run_again_without_a_look() {
+async fn a_write_under_a_key_is_retried_without_a_dry_run() {
     let setup = setup().await;
     // A dry run would consume the second error, and the write would then succeed.
     let app = setup.server.http.databases.app();
@@ -182,7 +182,7 @@ async fn a_write_under_a_key_is_run_again_without_a_look() {
 }
 
 #[tokio::test]
-async fn a_stream_with_texts_is_passed_on_to_nobody_and_says_that_it_has_ended() {
+async fn a_stream_with_texts_is_not_forwarded_and_reports_that_it_has_ended() {
     let setup = setup().await;
     let store = json!({"requests": [{"type": "store_sql", "sql_id": 1, "sql": "SELECT 1"}]});
     for (code, said) in [
@@ -243,7 +243,7 @@ async fn a_stream_whose_reply_was_lost_has_expired_unless_it_may_have_committed(
 }
 
 #[tokio::test]
-async fn what_has_nothing_to_do_here_may_have_been_done_there() {
+async fn a_local_no_op_after_a_lost_reply_has_an_unknown_outcome() {
     let setup = setup().await;
     let create = "CREATE TRIGGER IF NOT EXISTS made AFTER INSERT ON t BEGIN SELECT 1; END";
     setup.server.pipeline(&closed(&[create])).await;
@@ -254,7 +254,7 @@ async fn what_has_nothing_to_do_here_may_have_been_done_there() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_tried_here_again_needs_no_more_room() {
+async fn a_request_that_is_retried_locally_needs_no_more_memory() {
     let long = format!("SELECT length('{}')", "x".repeat(100_000));
     for (path, body, length) in [
         ("/app/v2/pipeline", closed(&[&long]), "\"100000\""),

@@ -235,7 +235,7 @@ async fn a_batch_commits_or_rolls_back_as_a_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn streams_at_rest_make_room_where_the_database_has_a_limit_of_its_own() {
+async fn idle_streams_are_evicted_where_the_database_has_its_own_limit() {
     let running = start().await;
     let three = |_: &Limits| Limits {
         streams: 3,
@@ -288,7 +288,7 @@ async fn as_many_clients_at_once_as_there_may_be_streams_are_never_refused() {
 
 /// The node remembers that a text writes, whichever client sent it first.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reading_token_hears_of_its_statement_what_others_did_with_the_same() {
+async fn a_read_only_tokens_error_does_not_depend_on_other_clients_statements() {
     let running = start().await;
     let insert = closed(&["INSERT INTO t VALUES (1)"]);
     let written = running.server.pipeline(&insert).await;
@@ -325,7 +325,7 @@ async fn tokens_of_replies_are_taken_for_later_reads() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_that_finds_no_room_goes_on() {
+async fn a_transaction_stays_open_when_the_overlay_is_full() {
     let running = start_with(|options| {
         options.database.overlay_bytes = 64 << 10;
         options.database.overlay_wait = Duration::from_millis(100);

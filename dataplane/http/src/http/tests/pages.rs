@@ -6,7 +6,7 @@ use crate::http::HttpSettings;
 use orion_engine::database::Access;
 
 #[tokio::test]
-async fn where_no_token_is_needed_pages_of_strangers_are_refused() {
+async fn foreign_origins_are_refused_where_no_token_is_needed() {
     let server = plain().await;
     let body = closed(&["CREATE TABLE evil(a)"]).to_string();
     // A page can send this to any address without a preflight.
@@ -36,7 +36,7 @@ async fn where_no_token_is_needed_pages_of_strangers_are_refused() {
 }
 
 #[tokio::test]
-async fn a_page_that_may_ask_gets_the_answer() {
+async fn an_allowed_origin_gets_the_answer() {
     let tokens = Auth::Enabled(Verifier {
         keys: Vec::new(),
         tokens: vec![StaticToken::new("static", Grant::everywhere(Access::Write))],

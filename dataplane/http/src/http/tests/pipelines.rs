@@ -53,7 +53,7 @@ async fn a_transaction_lives_over_requests() {
 }
 
 #[tokio::test]
-async fn what_a_stream_left_behind_is_there_for_its_next_request() {
+async fn a_streams_state_is_there_for_its_next_request() {
     let server = plain().await;
     server
         .pipeline(&closed(&["CREATE TABLE t(a INTEGER PRIMARY KEY)"]))
@@ -244,7 +244,7 @@ async fn session_tokens_come_back_with_replies() {
 }
 
 #[tokio::test]
-async fn clients_that_never_close_lock_nobody_out() {
+async fn clients_that_never_close_lock_no_other_out() {
     let server = plain().await;
     server.pipeline(&closed(&["CREATE TABLE t(a)"])).await;
     for _ in 0..10 {

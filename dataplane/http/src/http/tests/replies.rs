@@ -183,7 +183,7 @@ async fn base_url_pins_an_open_stream_to_its_database() {
 }
 
 #[tokio::test]
-async fn tokens_are_asked_for_and_kept_to() {
+async fn tokens_are_required_and_enforced() {
     let key = SigningKey::generate().expect("randomness");
     let read = Claims {
         id: Some("app".into()),
@@ -239,7 +239,7 @@ impl Databases for Unknown {
 }
 
 #[tokio::test]
-async fn who_does_not_know_a_databases_keys_yet_refuses_no_token() {
+async fn a_node_that_does_not_know_a_databases_keys_yet_refuses_no_token() {
     let auth = Auth::Enabled(Verifier::default());
     let server = serve_these(Unknown, HttpSettings::default(), auth).await;
     let token = Claims::default().sign(&SigningKey::generate().expect("randomness"));
@@ -359,7 +359,7 @@ async fn serve_lagging() -> Server<Lagging> {
 }
 
 #[tokio::test]
-async fn a_node_catches_up_before_it_passes_over_a_name() {
+async fn a_node_catches_up_before_it_treats_a_name_as_missing() {
     let host = ("host", "app.db.example");
     for (path, headers, is_app) in [
         ("/v2/pipeline", &[host][..], true),
@@ -384,7 +384,7 @@ async fn a_node_catches_up_before_it_passes_over_a_name() {
 }
 
 #[tokio::test]
-async fn a_look_at_a_request_whose_reply_was_lost_needs_no_leader() {
+async fn a_dry_run_of_a_request_whose_reply_was_lost_needs_no_leader() {
     use tower::ServiceExt;
     let server = serve_lagging().await;
     let request = http::Request::post("/v2/pipeline").header("host", "app.db.example");

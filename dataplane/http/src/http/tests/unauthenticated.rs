@@ -104,7 +104,7 @@ async fn a_stream_that_keeps_texts_is_the_leaders_unless_it_only_reads_weakly() 
 }
 
 #[tokio::test]
-async fn only_who_leads_a_database_refuses_a_stranger_for_good() {
+async fn only_the_leader_finally_refuses_an_unauthenticated_request() {
     let setup = beside("it knows the key").await;
     let token = unauthenticated();
     setup.follow();
@@ -121,7 +121,7 @@ async fn only_who_leads_a_database_refuses_a_stranger_for_good() {
 }
 
 #[tokio::test]
-async fn only_a_few_strangers_are_passed_on_at_a_time_and_none_waits_for_their_end() {
+async fn few_unauthenticated_requests_are_forwarded_at_once_and_none_waits() {
     let all = Arc::new(Barrier::new(UNAUTHENTICATED_MAX + 1));
     let answers_all = async move || all.wait().await.is_leader().to_string();
     let setup = beside_routes(auth(), Router::new().fallback(answers_all)).await;
@@ -138,7 +138,7 @@ async fn only_a_few_strangers_are_passed_on_at_a_time_and_none_waits_for_their_e
 }
 
 #[tokio::test]
-async fn who_is_a_stranger_everywhere_is_refused() {
+async fn a_request_that_no_node_authenticates_is_refused() {
     let refused = HttpError {
         elsewhere: Some(ForwardTo::AnyLeader),
         ..HttpError::new(Code::AuthInvalid, "nor does it know the database")
@@ -148,7 +148,7 @@ async fn who_is_a_stranger_everywhere_is_refused() {
 }
 
 #[tokio::test]
-async fn a_stranger_hears_the_same_whoever_refuses() {
+async fn an_unauthenticated_client_gets_the_same_error_from_every_node() {
     let setup = beside(HttpError::new(Code::AuthInvalid, "the leader's words")).await;
     setup.follow();
     let token = unauthenticated();
@@ -167,7 +167,7 @@ async fn a_stranger_hears_the_same_whoever_refuses() {
 /// This node returns "forbidden" whether or not the name exists. The leader may map the name to the token's
 /// database.
 #[tokio::test]
-async fn a_token_for_one_database_is_taken_to_where_that_is() {
+async fn a_token_for_one_database_is_forwarded_to_that_databases_node() {
     let key = SigningKey::generate().expect("randomness");
     let auth = Auth::Enabled(Verifier {
         keys: vec![key.public()],
@@ -235,7 +235,7 @@ impl Databases for Half {
 }
 
 #[tokio::test]
-async fn a_stranger_learns_no_names_of_a_node_that_lacks_a_group() {
+async fn an_unauthenticated_client_learns_no_names_from_a_node_that_lacks_a_group() {
     let server = serve_these(Half(Fake::new()), HttpSettings::default(), auth()).await;
     for token in [unauthenticated(), "Bearer x".to_owned()] {
         let ask = async |path: &str| {

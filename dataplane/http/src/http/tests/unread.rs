@@ -48,7 +48,7 @@ async fn a_large_read_waits_for_those_before_it_and_a_small_one_does_not() {
 }
 
 #[tokio::test]
-async fn who_finds_no_room_in_time_hears_what_to_do() {
+async fn a_request_that_gets_no_memory_in_time_fails_with_advice() {
     let server = serve_impatiently(HttpSettings::default(), Duration::from_millis(20)).await;
     let _clients = unread(&server, 2).await;
     for (method, path, body) in [
@@ -75,7 +75,7 @@ async fn who_finds_no_room_in_time_hears_what_to_do() {
 }
 
 #[tokio::test]
-async fn what_writes_or_is_on_a_stream_is_undone_and_not_run_twice() {
+async fn a_write_or_stream_request_is_rolled_back_and_not_run_twice() {
     let server = serve_impatiently(HttpSettings::default(), Duration::from_millis(20)).await;
     server.pipeline(&closed(&["CREATE TABLE t(a)"])).await;
     let _clients = unread(&server, 2).await;
@@ -93,7 +93,7 @@ async fn what_writes_or_is_on_a_stream_is_undone_and_not_run_twice() {
 }
 
 #[tokio::test]
-async fn a_reply_that_is_replayed_waits_for_no_room() {
+async fn a_replayed_reply_waits_for_no_memory() {
     let server = plain().await;
     server.pipeline(&closed(&["CREATE TABLE t (a)"])).await;
     let keyed = closed(&["INSERT INTO t VALUES (1) RETURNING zeroblob(100000)"]).to_string();
@@ -121,7 +121,7 @@ async fn a_reply_that_is_replayed_waits_for_no_room() {
 }
 
 #[tokio::test]
-async fn a_dump_needs_no_more_room_than_its_text() {
+async fn a_dump_needs_no_more_memory_than_its_text() {
     let server = plain().await;
     let fill = "CREATE TABLE t AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100) \
         SELECT printf('%.*c', 60000, 'x') FROM n";
@@ -134,7 +134,7 @@ async fn a_dump_needs_no_more_room_than_its_text() {
 }
 
 #[tokio::test]
-async fn a_dump_takes_of_the_same_room() {
+async fn a_dump_uses_the_same_memory_pool() {
     let server = serve_impatiently(HttpSettings::default(), Duration::from_millis(20)).await;
     let fill = "CREATE TABLE t AS SELECT zeroblob(8000000) AS a";
     server.pipeline(&closed(&[fill])).await;
@@ -146,7 +146,7 @@ async fn a_dump_takes_of_the_same_room() {
 }
 
 #[tokio::test]
-async fn what_has_too_many_requests_for_the_room_is_refused_as_a_whole() {
+async fn a_pipeline_with_too_many_requests_for_the_pool_is_refused_as_a_whole() {
     let server = serve_impatiently(HttpSettings::default(), Duration::from_millis(20)).await;
     let _clients = unread(&server, 2).await;
     let many = vec![serde_json::json!({"type": "get_autocommit"}); 5000];

@@ -119,7 +119,7 @@ async fn damage_to_the_last_entry_of_a_sealed_log_stops_the_open() {
 }
 
 #[tokio::test]
-async fn what_a_crash_left_unsealed_is_sealed_without_a_further_write() {
+async fn a_log_that_a_crash_left_unsealed_is_sealed_without_a_further_write() {
     let dir = tempfile::tempdir().expect("a folder");
     filled(dir.path()).await;
     let path = segments(dir.path()).pop().expect("a segment");

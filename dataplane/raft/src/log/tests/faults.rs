@@ -75,7 +75,7 @@ async fn a_full_disk_refuses_proposals_and_heals_by_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_in_flight_beyond_the_reserve_waits_for_room_and_is_not_lost() {
+async fn in_flight_entries_beyond_the_reserve_wait_for_space_and_are_not_lost() {
     for (point, count) in [("log::spare", 400), ("log::write_full", 3)] {
         let dir = tempfile::tempdir().expect("a folder");
         let disk = open(dir.path());
@@ -189,7 +189,7 @@ async fn a_disk_that_the_log_itself_filled_heals_by_a_purge() {
 
 /// If a full segment does not fit, the log uses smaller ones until space is available again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disk_without_room_for_a_whole_segment_gets_smaller_ones() {
+async fn a_disk_without_space_for_a_whole_segment_gets_smaller_ones() {
     const MIB: u64 = 1 << 20;
     let dir = tempfile::tempdir().expect("a folder");
     let options = super::Options {

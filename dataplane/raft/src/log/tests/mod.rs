@@ -84,7 +84,7 @@ fn segments(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[tokio::test]
-async fn what_was_appended_is_read_back_before_and_after_a_restart() {
+async fn appended_entries_are_read_back_before_and_after_a_restart() {
     let dir = tempfile::tempdir().expect("a folder");
     let expected = content(&entries(1, 0..500, 300));
     {
@@ -111,7 +111,7 @@ async fn what_was_appended_is_read_back_before_and_after_a_restart() {
 
 /// The commit index from the leader may be ahead of this member's durable entries.
 #[tokio::test]
-async fn what_is_committed_is_there_after_a_crash_between_segments() {
+async fn committed_entries_survive_a_crash_between_segments() {
     for (committed, expected) in [(2, Some(log_id(1, 1, 2))), (9, None)] {
         let dir = tempfile::tempdir().expect("a folder");
         {
@@ -443,7 +443,7 @@ async fn a_read_goes_on_from_the_disk_into_memory() {
 }
 
 #[tokio::test]
-async fn an_append_of_many_entries_is_cut_into_frames_and_told_at_the_end() {
+async fn a_large_append_is_cut_into_frames_and_acknowledged_at_the_end() {
     let dir = tempfile::tempdir().expect("a folder");
     let options = Options {
         segment_bytes: 8 << 20,
@@ -509,7 +509,7 @@ async fn closing_writes_what_is_queued_even_if_it_needs_more_segments() {
 
 /// A snapshot may cover entries that this disk has not written yet. Once purged, they must not get positions.
 #[tokio::test]
-async fn what_comes_after_entries_that_were_purged_on_their_way_to_the_disk_is_kept() {
+async fn entries_after_ones_purged_before_their_flush_are_kept() {
     let dir = tempfile::tempdir().expect("a folder");
     let options = Options {
         tail_bytes_max: 0,

@@ -43,7 +43,7 @@ pub(in crate::peer) fn accepted(
 }
 
 /// INVARIANT: only a certificate for the shared node name identifies a node, because the CA may also sign
-/// other certificates. Tested by `a_certificate_for_another_name_is_no_nodes`.
+/// other certificates. Tested by `a_certificate_for_another_name_is_not_a_node_certificate`.
 fn is_of_node(stream: &TlsStream<TcpStream>) -> bool {
     let shown = stream.get_ref().1.peer_certificates();
     shown.and_then(<[_]>::first).is_some_and(is_for_nodes)
@@ -106,7 +106,7 @@ mod tests {
     use orion_testkit::authority::Authority;
 
     #[test]
-    fn a_certificate_for_another_name_is_no_nodes() {
+    fn a_certificate_for_another_name_is_not_a_node_certificate() {
         let authority = Authority::new();
         for (name, is_one) in [("orion-peer", true), ("app.example.com", false)] {
             let (certificate, _) = authority.certify(name, 3000);

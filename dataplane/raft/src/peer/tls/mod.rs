@@ -6,7 +6,7 @@
 //!
 //! INVARIANT: files that other nodes would reject never replace working ones. That covers a partly written
 //! file, a mismatched key, and a certificate that has expired, comes from an unlisted CA or is valid for only
-//! one end of a connection. Tested by `files_that_do_not_serve_change_nothing`.
+//! one end of a connection. Tested by `unusable_files_change_nothing`.
 //!
 //! LIMIT: an established connection stays open after its certificate or CA becomes invalid. To cut off a
 //! compromised key, restart the nodes.

@@ -24,7 +24,7 @@ fn read(dir: &Path) -> Tls {
 }
 
 #[test]
-fn files_that_do_not_serve_change_nothing() {
+fn unusable_files_change_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
     let (ours, theirs) = (Authority::new(), Authority::new());
     let certify = |year| ours.certify("orion-peer", year);
@@ -71,7 +71,7 @@ fn files_that_do_not_serve_change_nothing() {
 
 /// A node that is started with such a certificate waits for a better one.
 #[test]
-fn a_certificate_that_is_over_can_be_renewed() {
+fn an_expired_certificate_can_be_renewed() {
     let dir = tempfile::tempdir().expect("a folder");
     let ours = Authority::new();
     write(

@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_comes_back_as_it_went() {
+    fn an_append_round_trips() {
         let bytes = Append::from(append()).encode_to_vec();
         let back =
             AppendEntriesRequest::try_from(Append::decode(&*bytes).expect("decodes")).expect("makes sense");
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_come_back_as_they_went() {
+    fn answers_round_trip() {
         let id = log_id(2, 9, 40);
         let vote = Vote::new(7, 8);
         let results: Vec<AppendResult<Types>> = vec![

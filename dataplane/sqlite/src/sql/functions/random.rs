@@ -4,7 +4,7 @@
 //! database to fill a large blob, or for a descheduled query that holds the lock. An inline statement would
 //! then stall every connection on its thread.
 //!
-//! INVARIANT: neither function takes that lock. Tested by `chance_needs_no_lock_of_all_connections`.
+//! INVARIANT: neither function takes that lock. Tested by `random_functions_need_no_global_lock`.
 //!
 //! LIMIT: a table that has used the largest rowid still draws new rowids from SQLite's generator, eight bytes
 //! at a time.

@@ -5,7 +5,7 @@ use crate::sql::{Code, Kind};
 use rusqlite::ffi;
 
 #[test]
-fn what_reaches_past_the_database_is_denied_and_says_so() {
+fn access_outside_the_database_is_denied_and_says_so() {
     let (_, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t(a)");
     for (sql, word) in [

@@ -339,7 +339,7 @@ fn a_large_value_is_dumped_without_a_copy() {
 }
 
 #[test]
-fn the_rows_of_a_dump_take_room_as_they_are_in_memory() {
+fn the_rows_of_a_dump_are_charged_at_their_size_in_memory() {
     let (_, mut connection) = writer();
     let mut dump_of = |value: &str| {
         script(

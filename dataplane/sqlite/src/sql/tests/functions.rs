@@ -265,7 +265,7 @@ fn a_function_that_is_ended_ends_its_transaction_as_any_statement() {
 }
 
 #[test]
-fn what_grows_with_two_lengths_and_is_sqlites_own_has_limits() {
+fn quadratic_builtin_functions_have_limits() {
     let (_, mut connection) = writer();
     for sql in [
         "SELECT 'x' LIKE printf('%.*c', 50001, '%')",

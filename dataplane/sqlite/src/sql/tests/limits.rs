@@ -60,7 +60,7 @@ fn short_statements_do_not_begin_after_their_time() {
 }
 
 #[test]
-fn after_the_grace_no_text_is_looked_at() {
+fn no_text_is_parsed_after_the_grace_period() {
     let (_, mut connection) = writer();
     script(
         &mut connection,
@@ -355,7 +355,7 @@ fn a_temporary_file_over_its_quota_is_refused() {
 /// in a process of its own, which `the_heap_of_a_connection_is_limited` starts.
 #[test]
 #[ignore = "started by the_heap_of_a_connection_is_limited"]
-fn heap_limit_alone() {
+fn heap_limit_in_a_child_process() {
     compile_options::check().expect("nothing used SQLite before");
     let (_, mut connection) = writer_with(|limits| limits.heap_bytes = 20 << 20);
     script(&mut connection, "CREATE TABLE t(a); INSERT INTO t VALUES (1)");
@@ -388,7 +388,11 @@ fn heap_limit_alone() {
 fn the_heap_of_a_connection_is_limited() {
     let program = std::env::current_exe().expect("the test's own program");
     let output = std::process::Command::new(program)
-        .args(["--exact", "sql::tests::limits::heap_limit_alone", "--ignored"])
+        .args([
+            "--exact",
+            "sql::tests::limits::heap_limit_in_a_child_process",
+            "--ignored",
+        ])
         .output()
         .expect("runs");
     let text = String::from_utf8_lossy(&output.stdout);
@@ -396,7 +400,7 @@ fn the_heap_of_a_connection_is_limited() {
 }
 
 #[test]
-fn what_may_take_long_in_one_call_is_not_brief() {
+fn a_statement_that_may_take_long_in_one_call_does_not_run_inline() {
     let (_, mut connection) = writer();
     script(
         &mut connection,
@@ -442,7 +446,7 @@ fn what_may_take_long_in_one_call_is_not_brief() {
 }
 
 #[test]
-fn what_fails_before_it_runs_has_its_time_too() {
+fn a_statement_that_fails_before_it_runs_has_a_time_limit_too() {
     let (_, mut connection) = writer();
     let padded = format!("{} SELECT ?", " ".repeat(20_000));
     for (sql, left) in [("SELECT ?", 0), ("SELEC", 0), (&padded, 60)] {
@@ -457,7 +461,7 @@ fn what_fails_before_it_runs_has_its_time_too() {
 }
 
 #[test]
-fn a_write_whose_time_is_over_takes_its_transaction_along() {
+fn a_write_that_times_out_rolls_back_its_transaction() {
     let (_, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t (v)");
     let padded = format!("{} INSERT INTO t VALUES (2)", " ".repeat(20_000));
@@ -497,7 +501,7 @@ fn nested(levels: usize, step: &str) -> String {
 }
 
 #[test]
-fn what_nests_too_deeply_is_an_error() {
+fn too_deep_nesting_is_an_error() {
     let sum = format!("SELECT x{} x FROM @", "+1".repeat(900));
     let union = format!("SELECT x FROM @{}", " UNION ALL SELECT 1".repeat(450));
     // On this thread, whose stack is that of an event loop.
@@ -522,7 +526,7 @@ fn what_nests_too_deeply_is_an_error() {
 const DOUBLE: &str = "SELECT x + x x FROM @";
 
 #[test]
-fn what_is_short_and_takes_long_to_prepare_is_not_brief() {
+fn a_short_statement_that_is_slow_to_prepare_does_not_run_inline() {
     let (memory, _) = writer();
     let mut reader = open_reader(&memory);
     let sql = nested(16, DOUBLE);
@@ -563,7 +567,7 @@ fn a_full_text_index_is_not_called_damaged_when_time_is_over() {
 }
 
 #[test]
-fn what_takes_long_to_prepare_ends_with_its_time() {
+fn a_slow_prepare_ends_at_its_deadline() {
     // Without an end of its time it would have that of its heap, which is another error.
     let endless = nested(40, DOUBLE);
     let (_, mut connection) = writer();
@@ -659,7 +663,7 @@ fn a_transaction_that_preparing_ends_is_lost() {
 }
 
 #[test]
-fn an_end_whose_time_is_over_takes_its_transaction_along() {
+fn a_transaction_end_that_times_out_rolls_back_the_transaction() {
     // Whether the client meant its transaction to end there.
     for (begin, end, ends) in [
         ("BEGIN", "COMMIT", true),
@@ -755,7 +759,7 @@ fn statements_with_long_texts_are_not_kept() {
 }
 
 #[test]
-fn a_full_text_index_is_never_written_briefly() {
+fn a_full_text_index_is_never_written_inline() {
     let far = || Some(Instant::now() + Duration::from_secs(60));
     for module in ["fts4", "fts5"] {
         let (_, mut connection) = writer();
@@ -805,7 +809,7 @@ fn a_full_text_index_is_never_written_briefly() {
 
 /// SQLite prepares a write again for each value if its plan depends on it. That is not a write by a module.
 #[test]
-fn a_write_that_is_prepared_for_each_value_stays_brief() {
+fn a_write_that_is_prepared_for_each_value_stays_inline() {
     let (_, mut connection) = writer();
     script(
         &mut connection,
@@ -827,7 +831,7 @@ fn a_write_that_is_prepared_for_each_value_stays_brief() {
 }
 
 #[test]
-fn what_follows_a_lost_transaction_does_not_run_alone() {
+fn statements_after_a_lost_transaction_do_not_autocommit() {
     let (_, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t (v)");
     for end in ["COMMIT", "ROLLBACK", "BEGIN"] {

@@ -118,7 +118,7 @@ fn every_pragma_of_this_build_has_a_rule() {
 }
 
 #[test]
-fn what_drivers_wish_at_connect_is_taken_without_effect() {
+fn pragmas_that_drivers_set_at_connect_are_accepted_without_effect() {
     let (memory, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t(a)");
     memory.take_batches();
@@ -182,7 +182,7 @@ fn what_drivers_wish_at_connect_is_taken_without_effect() {
 }
 
 #[test]
-fn what_reaches_past_the_database_is_refused_with_a_sentence() {
+fn pragmas_that_reach_outside_the_database_are_refused_with_a_message() {
     let (_, mut connection) = writer();
     for sql in [
         "PRAGMA writable_schema=ON",
@@ -239,7 +239,7 @@ fn pragmas_can_be_read_and_set_to_what_they_are() {
 }
 
 #[test]
-fn what_a_pragma_leaves_in_the_temporary_schema_nobody_else_finds() {
+fn temporary_schema_state_of_a_pragma_is_hidden_from_other_clients() {
     for sql in [
         "PRAGMA temp.page_size=8192",
         "PRAGMA TEMP.user_version=42",
@@ -269,7 +269,7 @@ fn no_encoding_is_taken_that_would_spoil_the_schema() {
 }
 
 #[test]
-fn what_outlasts_a_rollback_is_not_left_to_the_next_user() {
+fn state_that_outlasts_a_rollback_is_not_left_to_the_next_user() {
     let (memory, mut connection) = writer();
     script(&mut connection, "PRAGMA page_size=512");
     assert!(

@@ -9,7 +9,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 #[test]
-fn chance_needs_no_lock_of_all_connections() {
+fn random_functions_need_no_global_lock() {
     let (_, mut connection) = writer();
     let (answers, answer) = mpsc::channel();
     let length = vfs::without_sqlites_chance(|| {
@@ -54,7 +54,7 @@ fn a_random_blob_is_as_long_as_sqlites() {
 }
 
 #[test]
-fn each_row_has_a_chance_of_its_own_also_from_a_schema() {
+fn each_row_gets_its_own_random_value_also_from_a_schema() {
     let (_, mut connection) = writer();
     script(
         &mut connection,

@@ -118,7 +118,7 @@ fn a_rebuild_without_the_pragma_keeps_the_children_on_any_connection() {
 }
 
 #[test]
-fn only_a_copy_spares_the_children() {
+fn only_a_copy_preserves_the_child_rows() {
     let with_keys = |definition: &str| {
         format!("CREATE TABLE other ({definition}); INSERT INTO other (id) VALUES (1), (2)")
     };
@@ -303,7 +303,7 @@ fn a_drop_that_is_meant_or_costs_nothing_stands() {
 }
 
 #[test]
-fn what_else_a_drop_writes_is_no_row_of_others() {
+fn other_writes_of_a_drop_do_not_count_as_lost_rows() {
     let index = "CREATE VIRTUAL TABLE words USING fts5 (text); INSERT INTO words VALUES ('one')";
     let tree = "CREATE TABLE tree (id INTEGER PRIMARY KEY, up REFERENCES tree ON DELETE CASCADE);
                 INSERT INTO tree VALUES (1, NULL), (2, 1)";

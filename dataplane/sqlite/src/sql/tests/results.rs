@@ -225,7 +225,7 @@ fn a_syntax_error_says_where_it_is() {
 }
 
 #[test]
-fn what_cannot_be_prepared_has_one_code_wherever_it_is() {
+fn a_prepare_error_has_one_code_wherever_it_occurs() {
     let (_, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t(a)");
     for sql in [
@@ -330,7 +330,7 @@ fn classify_says_what_sqlite_says() {
 }
 
 #[test]
-fn what_touches_the_connection_marks_it() {
+fn a_statement_that_changes_connection_state_marks_it() {
     for sql in [
         "PRAGMA foreign_keys=on",
         "PRAGMA recursive_triggers=1",
@@ -436,7 +436,7 @@ fn a_reader_may_not_write() {
 }
 
 #[test]
-fn looking_at_a_pragma_does_not_set_it() {
+fn describing_a_pragma_does_not_set_it() {
     let (_, mut connection) = writer();
     for _ in 0..2 {
         connection
@@ -472,7 +472,7 @@ fn a_pragma_is_set_each_time_it_runs() {
 }
 
 #[test]
-fn a_pragma_before_what_was_refused_marks_the_connection() {
+fn a_pragma_before_a_refused_statement_marks_the_connection() {
     let (_, mut connection) = writer();
     assert_eq!(
         error(&mut connection, "PRAGMA foreign_keys=off; SELECT 1").code(),
@@ -531,7 +531,7 @@ fn a_declared_type_that_sqlite_has_broken_is_left_out() {
 }
 
 #[test]
-fn what_a_module_writes_for_itself_are_no_affected_rows() {
+fn a_modules_internal_writes_are_not_affected_rows() {
     let (_, mut connection) = writer();
     for (sql, affected) in [
         ("CREATE VIRTUAL TABLE f USING fts5(x)", 0),

@@ -93,7 +93,7 @@ fn a_refused_reservation_leaves_the_transaction_as_it_was() {
 }
 
 #[test]
-fn a_stream_that_has_read_nothing_says_so_when_it_wants_its_turn() {
+fn a_stream_that_has_read_nothing_says_so_when_it_needs_the_write_lock() {
     let (memory, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t(a)");
     let mut stream = Connection::open(memory.reader(), Options::new(Role::Stream)).expect("opens");
@@ -429,7 +429,7 @@ fn a_release_that_cannot_commit_ends_the_transaction() {
 
 /// SQLite calls the progress handler once more after a statement has finished.
 #[test]
-fn what_is_said_to_have_failed_for_its_time_has_changed_nothing() {
+fn a_statement_reported_as_timed_out_has_changed_nothing() {
     let (_, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t(a)");
     // Each begins, and has no time.
@@ -449,7 +449,7 @@ fn what_is_said_to_have_failed_for_its_time_has_changed_nothing() {
 
 /// The backend has the commit before SQLite writes what TEMP tables do not keep in memory.
 #[test]
-fn a_commit_that_finds_no_room_for_temporary_tables_leaves_the_connection_in_doubt() {
+fn a_commit_without_space_for_temporary_tables_leaves_the_connection_in_doubt() {
     let (memory, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t(a); CREATE TEMP TABLE s(a)");
     let fill = |rows: u32| {
@@ -502,7 +502,7 @@ fn on_conflict_fail_keeps_what_came_before_the_conflict() {
 }
 
 #[test]
-fn a_script_goes_on_where_it_needed_the_turn() {
+fn a_script_resumes_where_it_needed_the_write_lock() {
     let (memory, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t(a)");
     let sql = "CREATE TEMP TABLE s AS SELECT 'a;b' AS a; -- INSERT INTO t VALUES (7);

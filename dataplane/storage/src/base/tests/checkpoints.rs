@@ -53,7 +53,7 @@ async fn a_checkpoint_is_exact_while_newer_ones_are_written_merged_and_collected
 }
 
 #[tokio::test]
-async fn tables_that_nothing_needs_are_deleted() {
+async fn unreferenced_tables_are_deleted() {
     let (in_directory, _directory) = directory();
     for store in [Store::memory(), in_directory] {
         let (bases, database) = (Bases::new(store.clone(), options()), DatabaseId::random());
@@ -179,7 +179,7 @@ async fn a_writer_goes_on_beside_a_merge() {
 }
 
 #[tokio::test]
-async fn what_a_dead_writer_left_is_invisible_and_its_checkpoints_are_listed() {
+async fn a_dead_writers_leftovers_are_invisible_and_its_checkpoints_are_listed() {
     let store = Store::memory();
     let database = DatabaseId::random();
     let bases = Bases::new(store.clone(), options());

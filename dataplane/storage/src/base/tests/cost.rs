@@ -126,7 +126,7 @@ fn prefetcher(store: &Store) -> Bases {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
+async fn a_prefetched_base_is_read_without_requests_for_a_while() {
     let store = Store::memory();
     let bases = prefetcher(&store);
     let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
@@ -154,7 +154,7 @@ async fn a_base_that_wakes_is_read_without_requests_for_a_while() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_table_that_was_garbled_when_its_base_woke_is_read_again() {
+async fn a_table_that_was_garbled_during_prefetch_is_read_again() {
     let garbled = Arc::new(orion_testkit::garbled::Garbled::new(Arc::new(InMemory::new())));
     let store = Store::wrap(garbled.clone());
     let bases = prefetcher(&store);
@@ -172,7 +172,7 @@ async fn a_table_that_was_garbled_when_its_base_woke_is_read_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn waking_ends_in_time_where_the_store_hangs() {
+async fn prefetch_ends_in_time_when_the_store_hangs() {
     let objects = Arc::new(ThrottledStore::new(InMemory::new(), ThrottleConfig::default()));
     let bases = Bases::new(Store::wrap(objects.clone()), options());
     let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");

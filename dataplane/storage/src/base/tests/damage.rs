@@ -137,7 +137,7 @@ async fn a_merge_of_a_damaged_table_gives_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_that_make_a_base_at_once_find_no_damage() {
+async fn two_concurrent_creators_of_a_base_find_no_damage() {
     let (store, _directory) = super::directory();
     let bases = Bases::new(store, options());
     for _ in 0..10 {
