@@ -23,7 +23,7 @@ NOT_LONG := sql::tests::speed:: cost_of_statement_statistics fifty_groups_and_50
 .PHONY: run tools test-build test test-long e2e-short e2e check fix generate manifests lint deny images push package bench clean-data
 
 run: ## Build and start a server; data in $(DATA)
-	$(CARGO) run --release --bin orion -- server --data-dir $(DATA)
+	$(CARGO) run --release --package orion -- server --data-dir $(DATA)
 
 tools: ## Go, Node.js, Python and curl, where the machine lacks one
 	tests/tools $(TOOLS)
@@ -57,6 +57,7 @@ lint: tools
 	tests/lint
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --features orion/failpoints -- -D warnings
+	$(CARGO) clippy --workspace -- -D warnings
 
 # Advisories are not among the checks: their database is no package of a registry.
 deny: ## Licenses, sources and crates of the dependencies, as deny.toml wants them
@@ -80,7 +81,7 @@ push: ## Build the images and push them to $(REGISTRY)
 	$(foreach name,$(IMAGES),docker push $(call image,$(name)) &&) true
 
 package: ## An archive of the server for this platform in target/package, which install.sh installs
-	$(CARGO) build --locked --release --bin orion
+	$(CARGO) build --locked --release --package orion
 	dataplane/package $${CARGO_TARGET_DIR:-target}/release/orion target/package
 
 fix: generate ## Format, generate, and mend what clippy can

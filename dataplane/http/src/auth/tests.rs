@@ -42,7 +42,7 @@ fn access(claims: &str) -> Result<Access, AuthError> {
 #[test]
 fn claims_allow_what_they_say() {
     let (read, write) = (Ok(Access::Read), Ok(Access::Write));
-    let nothing = Err(AuthError::Forbidden("anything on this database"));
+    let nothing = Err(AuthError::Forbidden("access to this database"));
     for (claims, expected) in [
         (r#"{}"#, &write),
         (r#"{"a":"rw"}"#, &write),
@@ -128,7 +128,7 @@ fn expiry_and_not_before_claims_are_enforced() {
     assert!(access(r#"{"nbf":1060}"#).is_ok());
     assert_eq!(
         access(r#"{"nbf":1061}"#),
-        Err(AuthError::Invalid("it is not good yet"))
+        Err(AuthError::Invalid("it is not valid yet"))
     );
 }
 
@@ -139,7 +139,10 @@ fn several_keys_are_good_at_once_and_others_are_not() {
     assert!(verifier.verify(&signed("{}", &old), at(0)).is_ok());
     assert!(verifier.verify(&signed("{}", &new), at(0)).is_ok());
     let refused = verifier.verify(&signed("{}", &other), at(0));
-    assert_eq!(refused, Err(AuthError::Stranger("no known key has signed it")));
+    assert_eq!(
+        refused,
+        Err(AuthError::Stranger("it is not signed by a known key"))
+    );
 }
 
 #[test]
@@ -276,7 +279,7 @@ fn tokens_that_name_a_database_with_its_own_keys_need_one_of_those_keys() {
     };
     let (before, after) = (keys(&[&own], true), keys(&[&own], false));
     let revoked = Err(AuthError::Stranger(
-        "another key signs this database's tokens now",
+        "this database's tokens are now signed with a different key",
     ));
     for (claims, access, without_names) in [
         (r#"{"id":"app"}"#, Access::Write, &revoked),
@@ -311,7 +314,7 @@ fn a_databases_own_key_is_good_for_it_alone() {
     let known = known.expect("its own database knows it");
     assert_eq!(known.access(ID, "app"), Ok(Access::Write));
     assert!(known.admin(Access::Read).is_err());
-    let unknown = Err(AuthError::Stranger("no known key has signed it"));
+    let unknown = Err(AuthError::Stranger("it is not signed by a known key"));
     assert_eq!(verifier.verify(&token, at(0)), unknown);
     assert_eq!(
         verifier.verify_on(&token, Some(&keys(&[&key()], true)), at(0)),
