@@ -337,7 +337,7 @@ spec:
                   cpuPercent:
                     description: |-
                       The percentage of a node's cores that one database may use while other databases are active. Defaults
-                      to 50; 0 turns the quota off.
+                      to 10; 0 turns the quota off.
                     format: int32
                     maximum: 100
                     minimum: 0

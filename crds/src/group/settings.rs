@@ -336,7 +336,7 @@ pub struct GroupLimits {
     #[schemars(range(min = 1, max = 64))]
     pub concurrent_moves: u32,
     /// The percentage of a node's cores that one database may use while other databases are active. Defaults
-    /// to 50; 0 turns the quota off.
+    /// to 10; 0 turns the quota off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 100))]
     pub cpu_percent: Option<u32>,

@@ -39,7 +39,7 @@ pub(super) fn limits() -> Limits {
     let a_quarter = memory::available().map_or(u64::MAX, |bytes| bytes / 4);
     Limits {
         // Two busy databases can fill the node, and with two or more cores a single query is never throttled.
-        cpu_percent: 50,
+        cpu_percent: 10,
         // About the throughput of a basic cloud volume.
         background_io_bytes_per_second: 128 << 20,
         // The reads of one database can hold this many, and one tenant's mistake should not restart the node.
