@@ -197,6 +197,7 @@ impl NodeAdmin {
             format_level: node.format_level,
             matched_index: matched(*id),
             reachable: reachable.as_ref().map(|all| all.contains(&NodeId(*id))),
+            topology: node.topology.clone(),
         });
         Group {
             name: group.name.clone(),
@@ -225,6 +226,9 @@ impl NodeAdmin {
             ended: hosted.is_empty(),
             placement: Some(hosted.placement()),
             drain: drain_status(&self.node, hosted),
+            following: Vec::new(),
+            takeovers: Vec::new(),
+            remote_tenants: Vec::new(),
         }
     }
 }

@@ -41,6 +41,7 @@ pub fn plan_settings(group: &ReplicationGroup, settings: Option<&GroupPlacement>
             drain: changed(spec.drain, &settings.drain),
             standby_targets: changed(standby_names(group), &settings.standby_targets),
             concurrent_moves: changed(spec.limits.concurrent_moves, &settings.concurrent_moves),
+            ..ChangePlacement::default()
         }
     });
     SettingsPlan {

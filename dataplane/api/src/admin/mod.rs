@@ -11,6 +11,7 @@ mod metrics;
 mod moves;
 mod object;
 mod placement;
+mod standby;
 mod token_keys;
 mod topology;
 
@@ -30,6 +31,10 @@ pub use object::{AppliedObject, ObjectList, Outcome};
 pub use placement::{
     CONCURRENT_MOVES_MAX, ChangePlacement, CreateGroup, DrainStatus, GroupPlacement, MemberSettings,
     PlacementMode, Topology,
+};
+pub use standby::{
+    DEFAULT_MAX_STALENESS_MS, DeclareStandby, FAILOVER_MS_MIN, FailoverSettings, FollowedGroup, Promotion,
+    RemoteTenant, STANDBY_SOURCES_MAX, Standby, StandbyList, StandbyState, StartPromotion, Takeover,
 };
 pub use token_keys::{TOKEN_KEYS_FORMAT, TOKEN_KEYS_MAX, TokenKeys};
 pub use topology::{

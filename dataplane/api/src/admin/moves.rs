@@ -3,6 +3,7 @@
 //! A move has a record in its source group and another in its target group, under one [`OperationId`]. The
 //! leaders of the two groups carry it out by themselves, so the caller only starts it and watches.
 
+use super::Promotion;
 use crate::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -206,6 +207,10 @@ pub struct Operation {
     /// The phases so far, oldest first.
     #[serde(default)]
     pub history: Vec<PhaseChange>,
+    /// Present if the database is taken from a dead group. `fenced_version` is then the last version that
+    /// was recovered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promotion: Option<Promotion>,
 }
 
 /// Whether a move is running, and otherwise how it ended.
@@ -242,7 +247,7 @@ pub enum MovePhase {
     Planned,
     /// Writes wait while the source flushes its last changes.
     Fenced,
-    /// Pages are copied to another root.
+    /// Pages are copied to another root, or a promotion prepares the bases of a dead group.
     Cloning,
     /// The target applies the commits made during the copy.
     CatchingUp,

@@ -1,6 +1,6 @@
 //! Placement settings of a group, groups that are created at run time, and the location of nodes.
 
-use super::Role;
+use super::{FailoverSettings, Role};
 use crate::{GroupName, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,10 +19,25 @@ pub struct GroupPlacement {
     pub accepts_moves: bool,
     /// Whether the group is being drained. A draining group accepts no new databases.
     pub drain: bool,
-    /// The groups that a drain moves databases to, in order of preference. The group's leader moves databases
-    /// only to groups that its own node is a member of.
+    /// The groups that take over if this group is lost, and that a drain moves databases to, in order of
+    /// preference. A group on other servers also needs this group in its `standby_for`. The group's leader
+    /// moves databases only to groups that its own node is a member of.
     #[schema(value_type = Vec<String>)]
     pub standby_targets: Vec<GroupName>,
+    /// The groups on other servers that this group follows as a standby.
+    #[schema(value_type = Vec<String>)]
+    pub standby_for: Vec<GroupName>,
+    /// What happens when the whole group is lost.
+    pub failover: FailoverSettings,
+    /// Whether the leader archives heartbeats even without `standby_targets`. Standbys of single databases
+    /// need them to tell an idle source from a dead one.
+    pub heartbeats: bool,
+    /// The region where the group's writes are handled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub home_region: Option<String>,
+    /// With the mode `follow_the_tenant`: for how long another region must have sent most of a database's
+    /// writes before the database moves there.
+    pub tenant_window_ms: u64,
     /// How many databases leave the group at a time. Further moves wait in the phase `planned`.
     pub concurrent_moves: u32,
     /// Leader priorities by node id. The caught-up voter with the lowest value becomes the leader.
@@ -37,6 +52,11 @@ impl Default for GroupPlacement {
             accepts_moves: true,
             drain: false,
             standby_targets: Vec::new(),
+            standby_for: Vec::new(),
+            failover: FailoverSettings::default(),
+            heartbeats: false,
+            home_region: None,
+            tenant_window_ms: 600_000,
             concurrent_moves: 32,
             priorities: BTreeMap::new(),
         }
@@ -53,10 +73,31 @@ pub struct ChangePlacement {
     /// Starts or stops a drain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<bool>,
-    /// The groups that a drain moves databases to, in order of preference.
+    /// The groups that take over if this group is lost, and that a drain moves databases to, in order of
+    /// preference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>)]
     pub standby_targets: Option<Vec<GroupName>>,
+    /// The groups on other servers that this group follows as a standby: at most 32.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>)]
+    pub standby_for: Option<Vec<GroupName>>,
+    /// Replaces all failover settings. Automatic failover needs `standby_targets` and the log archive, and
+    /// both of its times must be at least 1,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failover: Option<FailoverSettings>,
+    /// Whether the leader archives heartbeats even without `standby_targets`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heartbeats: Option<bool>,
+    /// The intended layout of the group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<PlacementMode>,
+    /// The region where the group's writes are handled. An empty string removes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub home_region: Option<String>,
+    /// For how long another region must have sent most of a database's writes: at least 1,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant_window_ms: Option<u64>,
     /// How many databases leave the group at a time: 1 to 64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub concurrent_moves: Option<u32>,
@@ -133,7 +174,8 @@ pub struct CreateGroup {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(value_type = std::collections::BTreeMap<String, MemberSettings>)]
     pub members: BTreeMap<NodeId, MemberSettings>,
-    /// The groups that a drain moves databases to, in order of preference.
+    /// The groups that take over if this group is lost, and that a drain moves databases to, in order of
+    /// preference.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<String>)]
     pub standby_targets: Vec<GroupName>,

@@ -1,6 +1,6 @@
 //! Groups, their members, and nodes.
 
-use super::{DrainStatus, GroupPlacement, Topology};
+use super::{DrainStatus, FollowedGroup, GroupPlacement, RemoteTenant, Takeover, Topology};
 use crate::{GroupName, LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -69,6 +69,16 @@ pub struct Group {
     /// Progress of the drain. Present while `placement.drain` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<DrainStatus>,
+    /// The groups that this group follows as a standby, as this member sees them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub following: Vec<FollowedGroup>,
+    /// The latest takeover of each group whose databases this group has taken or tried to take.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub takeovers: Vec<Takeover>,
+    /// The databases that should move to another region: at most 100, and none that a move has touched in
+    /// the last hour. Only the leader of a `follow_the_tenant` group reports them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remote_tenants: Vec<RemoteTenant>,
 }
 
 /// The format level that a group needs before it can be deleted.
@@ -101,6 +111,10 @@ pub enum ProblemKind {
     GroupElsewhere,
     /// This node has not joined its group yet.
     NotInGroup,
+    /// The group has automatic failover, and its leader cannot renew the lease in the object store.
+    LeaseExpired,
+    /// Another group has taken over this group's databases.
+    TakenOver,
     /// A problem added in a newer release.
     #[serde(other)]
     Other,
@@ -145,6 +159,9 @@ pub struct Member {
     /// Whether the member responded to the leader within the last 3 s. Only the leader reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reachable: Option<bool>,
+    /// The location in the member's configuration.
+    #[serde(default, skip_serializing_if = "Topology::is_empty")]
+    pub topology: Topology,
 }
 
 /// The role of a member in its group.

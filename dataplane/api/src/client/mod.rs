@@ -10,6 +10,7 @@ mod import;
 mod placement;
 mod relay;
 mod sql;
+mod standby;
 mod stream;
 mod trust;
 

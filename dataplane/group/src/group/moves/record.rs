@@ -168,6 +168,7 @@ impl MoveRecord {
             created_at_ms: self.created_at_ms(),
             updated_at_ms: self.updated_at_ms,
             history: history.collect(),
+            promotion: None,
         }
     }
 }
