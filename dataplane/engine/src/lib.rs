@@ -5,4 +5,5 @@
 
 pub mod database;
 pub mod node;
+pub mod standby;
 pub mod views;

@@ -5,6 +5,7 @@
 
 mod archive;
 mod group;
+mod standby;
 mod transport;
 
 use axum::Router;
@@ -105,6 +106,7 @@ impl Collector for Numbers {
         self.log(encoder)?;
         self.databases(encoder)?;
         archive::encode(&self.node, encoder)?;
+        standby::encode(&self.node, encoder)?;
         self.disk_cache(encoder)?;
         self.object_store(encoder)
     }

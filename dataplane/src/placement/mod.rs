@@ -1,4 +1,5 @@
-//! Moves databases between groups that share an object-store root, and drains groups.
+//! Moves databases between groups that share an object-store root, drains groups, and takes over from lost
+//! ones. This page describes a move, and `takeover.rs` describes a takeover.
 //!
 //! A move copies no pages. The source flushes the database into its base and stops, and the target goes on
 //! with the same base under the next epoch. The two leaders do this by themselves, each from the record in
@@ -32,35 +33,45 @@
 mod checks;
 mod drain;
 mod driver;
+mod failover;
+mod heartbeat;
+mod promotion;
+mod settings;
 mod source;
+mod standby;
 mod supervisor;
+mod takeover;
 mod target;
+mod tenants;
 #[cfg(test)]
 mod tests;
 
 use axum::body::Body;
 use driver::Signals;
-use orion_api::admin::{
-    Arrival, CONCURRENT_MOVES_MAX, ChangePlacement, Operation, OperationId, Refusal, RepairOperation,
-    StartMove,
-};
+use orion_api::admin::{Arrival, Operation, OperationId, Refusal, RemoteTenant, RepairOperation, StartMove};
 use orion_api::client::{Relay, Trust};
-use orion_api::{Code, DatabaseName, GroupName};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
 use orion_core::entry::{self, Endpoint, MoveStep, MoveTerms};
 use orion_engine::database::Databases;
 use orion_engine::node::{Hosted, LifecycleError, Node};
-use orion_group::group::moves::{MoveRecord, Side, Stage};
-use orion_group::group::{self, Database};
+use orion_group::group::moves::{DATABASE_OBJECTS, MoveRecord, Side, Stage};
+use orion_group::group::standby::Declaration;
+use orion_group::group::{self, Catalog, Database, Setting};
 use orion_http::auth::SharedAuth;
 use orion_http::http::HttpError as Error;
 use orion_raft::raft::Refused;
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::sync::watch;
 
 pub(crate) use drain::status as drain_status;
 
 const DEFAULT_DRAIN_TIMEOUT_MS: u64 = 5_000;
 const DEFAULT_TIMEOUT_MS: u64 = 3_600_000;
+
+/// The timeout of a move that a standby requests. It is short, because the source may die before it answers.
+const HANDOVER_TIMEOUT_MS: u64 = 120_000;
 
 /// LIMIT: bytes of a reason in a move's record, which every snapshot holds.
 const REASON_BYTES_MAX: usize = 512;
@@ -70,10 +81,15 @@ pub(crate) struct Placement {
     node: Arc<Node>,
     auth: SharedAuth,
     clients: ClientTransport,
+    /// The URL at which clients reach this server.
+    url: String,
+    /// The databases of each group whose writes come from another region.
+    tenants: parking_lot::Mutex<HashMap<GroupName, Vec<RemoteTenant>>>,
     signals: Signals,
     /// Makes every task of this module start its present step again.
     restart: watch::Sender<()>,
-    /// Held from the capacity check until the `Expect` entry has reserved the capacity.
+    /// Held from the capacity check until the `Expect` entry has reserved the capacity, and while a takeover is
+    /// recorded.
     reserving: tokio::sync::Mutex<()>,
 }
 
@@ -86,11 +102,20 @@ pub(crate) enum ClientTransport {
 
 impl Placement {
     /// Nothing is carried out until [`Placement::run`] is called.
-    pub(crate) fn new(node: Arc<Node>, auth: SharedAuth, clients: ClientTransport) -> Arc<Placement> {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        auth: SharedAuth,
+        clients: ClientTransport,
+        url: String,
+    ) -> Arc<Placement> {
+        let requires_tokens = &node.databases.standbys.requires_tokens;
+        requires_tokens.store(auth.needs_tokens(), Ordering::Relaxed);
         Arc::new(Placement {
             node,
             auth,
             clients,
+            url,
+            tenants: parking_lot::Mutex::default(),
             signals: Signals::default(),
             restart: watch::Sender::new(()),
             reserving: tokio::sync::Mutex::default(),
@@ -125,6 +150,7 @@ impl Placement {
             endpoint,
             drain_timeout_ms: request.drain_timeout_ms.unwrap_or(DEFAULT_DRAIN_TIMEOUT_MS),
             timeout_ms: request.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS),
+            promotion: None,
         };
         let begin = MoveRecord::entry_of(id, database.id, MoveStep::Begin(terms));
         match group.write(begin).await {
@@ -177,8 +203,10 @@ impl Placement {
 
     /// One move, by the source's record if this node has that.
     pub(crate) fn operation(&self, name: &DatabaseName, id: OperationId) -> Option<Operation> {
-        let (hosted, record) = self.record(name, id)?;
-        Some(record.describe(&hosted.group.name))
+        match self.record(name, id) {
+            Some((hosted, record)) => Some(record.describe(&hosted.group.name)),
+            None => self.pending_promotion(name, id),
+        }
     }
 
     /// Cancels a move. This node must lead the group whose record it has.
@@ -188,6 +216,13 @@ impl Placement {
         id: OperationId,
         reason: Option<String>,
     ) -> Result<Operation, Error> {
+        if self
+            .operation(name, id)
+            .is_some_and(|operation| operation.promotion.is_some())
+        {
+            let message = format!("operation {id} takes over from a dead group, which cannot be cancelled");
+            return Err(Error::new(Code::MoveRefused, message));
+        }
         let (hosted, record) = self.record(name, id).ok_or_else(|| no_operation(name, id))?;
         if record.stage.is_running() {
             let abort = entry::Abort {
@@ -241,39 +276,10 @@ impl Placement {
         self.restart.send_replace(());
     }
 
-    /// Changes the placement settings of a group, which this node must lead.
-    pub(crate) async fn change_placement(
-        &self,
-        group: &GroupName,
-        change: &ChangePlacement,
-    ) -> Result<(), Error> {
-        let hosted = self.hosted(group)?;
-        let invalid = |message: String| Err(Error::new(Code::InvalidRequest, message));
-        if change
-            .concurrent_moves
-            .is_some_and(|moves| !(1..=CONCURRENT_MOVES_MAX).contains(&moves))
-        {
-            return invalid(format!(
-                "concurrent_moves must be between 1 and {CONCURRENT_MOVES_MAX}"
-            ));
-        }
-        if change
-            .standby_targets
-            .iter()
-            .flatten()
-            .any(|target| target == group)
-        {
-            return invalid(format!("group \"{group}\" cannot be its own standby target"));
-        }
-        let changed = hosted.change_placement(|placement| {
-            placement.accepts_moves = change.accepts_moves.unwrap_or(placement.accepts_moves);
-            placement.drain = change.drain.unwrap_or(placement.drain);
-            placement.concurrent_moves = change.concurrent_moves.unwrap_or(placement.concurrent_moves);
-            if let Some(targets) = &change.standby_targets {
-                placement.standby_targets.clone_from(targets);
-            }
-        });
-        changed.await.map_err(|why| failed(&hosted, why))
+    /// Whether a group follows another one, or has declarations that may have to.
+    fn has_standbys(&self, hosted: &Hosted) -> bool {
+        let declarations = hosted.group.catalog.objects.of_kind(Declaration::KIND);
+        !declarations.is_empty() || !self.node.sources_of(hosted).is_empty()
     }
 
     fn hosted(&self, name: &GroupName) -> Result<Arc<Hosted>, Error> {
@@ -343,6 +349,25 @@ fn endpoint(request: &StartMove) -> Result<Option<Endpoint>, Error> {
         url: url.trim_end_matches('/').to_owned(),
         ca: request.target_ca.clone(),
     }))
+}
+
+/// What placement needs to know of the manifest object of a database.
+struct ManifestObject {
+    name: String,
+    /// Its spec has `placement: Enforce`, so the database would be moved back.
+    is_pinned: bool,
+}
+
+/// The Database objects of a group, by the id in their status.
+fn manifest_objects(catalog: &Catalog) -> HashMap<DatabaseId, ManifestObject> {
+    let objects = catalog.objects.of_kind(DATABASE_OBJECTS).into_iter();
+    let parsed = objects.filter_map(|object| {
+        let value: serde_json::Value = serde_json::from_slice(&object.json).ok()?;
+        let id = value["status"]["databaseId"].as_str()?.parse().ok()?;
+        let (name, is_pinned) = (object.key.name.clone(), value["spec"]["placement"] == "Enforce");
+        Some((id, ManifestObject { name, is_pinned }))
+    });
+    parsed.collect()
 }
 
 fn shortened(mut reason: String) -> String {

@@ -1,13 +1,11 @@
 //! The steps of a move in the source group, which the database leaves.
 
 use super::driver::{Driver, StepError};
-use bytes::Bytes;
 use orion_api::Version;
 use orion_core::background_io::Urgent;
-use orion_core::entry::{self, MoveStep, Offer, TokenKeys};
+use orion_core::entry::{self, MoveStep, Offer, keys_at_target};
 use orion_group::group::Database;
 use orion_group::group::moves::{DATABASE_OBJECTS, MoveRecord};
-use orion_http::auth::PublicKey;
 use orion_storage::owner::{self, Answer, Cause};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -195,44 +193,11 @@ impl Driver {
             None => self.placement.auth.public_keys().unwrap_or_default(),
         };
         let keys = keys_at_target(database.token_keys.load().as_deref(), &of_source, of_target);
-        let offer = self.group().catalog.offer(record, &database, keys);
+        let offer = self.group().catalog.offer(record.object.clone(), &database, keys);
         let offer = offer.ok_or(StepError::State("the group has no secret yet"))?;
         // A merge here would compete with the next owner's. This must not be cancelled, so it gets a task.
         let bases = Arc::clone(&self.group().pages.bases);
         tokio::spawn(async move { bases.end_merge(database.id).await });
         Ok(self.mailbox.put_offer(offer).await?)
     }
-}
-
-/// The token keys that keep every token valid that was valid for the database at the source.
-///
-/// The source group's keys become keys of the database, which gives them no rights on anything else at the
-/// target. Keys that the target group has itself are left out, so that its own rotation can revoke them.
-pub(super) fn keys_at_target(
-    own: Option<&TokenKeys>,
-    source: &[String],
-    target: &[String],
-) -> Option<TokenKeys> {
-    if source.is_empty() || own.is_some_and(|own| !own.with_group) {
-        return own.cloned();
-    }
-    let decode = |keys: &[String]| -> Vec<Bytes> {
-        let keys = keys.iter().filter_map(|key| PublicKey::parse(key).ok());
-        keys.map(|key| Bytes::copy_from_slice(key.as_bytes())).collect()
-    };
-    let target = decode(target);
-    let mut keys = Vec::new();
-    for key in own
-        .into_iter()
-        .flat_map(|own| own.own.clone())
-        .chain(decode(source))
-    {
-        if !keys.contains(&key) && !target.contains(&key) {
-            keys.push(key);
-        }
-    }
-    (!keys.is_empty()).then_some(TokenKeys {
-        own: keys,
-        with_group: true,
-    })
 }

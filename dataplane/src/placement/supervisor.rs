@@ -1,7 +1,7 @@
-//! Keeps one task running for each move and drain of the groups that this node leads.
+//! Keeps one task running for each move, drain, takeover and other duty of the groups that this node leads.
 
 use super::driver::Driver;
-use super::{Placement, drain, target};
+use super::{Placement, drain, failover, heartbeat, takeover, target, tenants};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use orion_api::admin::OperationId;
@@ -21,6 +21,11 @@ const AFTER_PANIC: Duration = Duration::from_secs(1);
 enum Job {
     Move(OperationId),
     Drain,
+    Heartbeat,
+    Handovers,
+    Failover,
+    Takeover(OperationId),
+    Tenants,
 }
 
 #[derive(Default)]
@@ -89,16 +94,41 @@ impl Placement {
                 let job = Job::Move(record.id);
                 tasks.ensure(job, || target::accept(Arc::clone(self), source, record).boxed());
             }
-            if settings.drain {
-                tasks.ensure(Job::Drain, || {
-                    drain::run(Arc::clone(self), Arc::clone(hosted)).boxed()
-                });
-            }
+            self.ensure_duties(&mut tasks, hosted);
             tokio::select! {
                 () = changed => {}
                 _ = restart.changed() => {}
                 () = tasks.next() => {}
             }
+        }
+    }
+
+    /// Starts the tasks that the group's settings call for. Each ends by itself when they no longer do.
+    fn ensure_duties(self: &Arc<Placement>, tasks: &mut Tasks, hosted: &Arc<Hosted>) {
+        type Duty = fn(Arc<Placement>, Arc<Hosted>) -> BoxFuture<'static, ()>;
+        let duties: [(Job, bool, Duty); 5] = [
+            (Job::Drain, hosted.placement().drain, |it, of| {
+                drain::run(it, of).boxed()
+            }),
+            (Job::Heartbeat, true, |it, of| heartbeat::run(it, of).boxed()),
+            (Job::Handovers, self.needs_heartbeats(hosted), |it, of| {
+                heartbeat::serve_handovers(it, of).boxed()
+            }),
+            (Job::Failover, self.has_standbys(hosted), |it, of| {
+                failover::run(it, of).boxed()
+            }),
+            (Job::Tenants, tenants::is_on(hosted), |it, of| {
+                tenants::run(it, of).boxed()
+            }),
+        ];
+        for (job, _, duty) in duties.into_iter().filter(|(_, is_due, _)| *is_due) {
+            tasks.ensure(job, || duty(Arc::clone(self), Arc::clone(hosted)));
+        }
+        for record in takeover::running(hosted) {
+            let job = Job::Takeover(record.takeover.id);
+            tasks.ensure(job, || {
+                takeover::run(Arc::clone(self), Arc::clone(hosted), record).boxed()
+            });
         }
     }
 

@@ -68,7 +68,12 @@ impl Driver {
                 .ok_or_else(|| self.mailbox.damaged_offer())
         };
         let offer = self.offer.get_or_try_init(read).await?;
-        let owner = self.claim(record, offer, Cause::Moved).await?;
+        if record.promotion.is_some() {
+            // The record of a promotion starts at this step.
+            self.wait_until_archived(record).await;
+        }
+        let cause = record.promotion.map_or(Cause::Moved, |_| Cause::Promoted);
+        let owner = self.claim(record, offer, cause).await?;
         fail::fail_point!("move::after_claim");
         if self.has_won(&owner) {
             return self.log(record, MoveStep::Attach(Box::new(offer.clone()))).await;

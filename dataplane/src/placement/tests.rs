@@ -1,11 +1,11 @@
 //! Tests that step through moves between two nodes on one object store, with recoveries between the steps.
 
 use super::driver::Driver;
-use super::source::keys_at_target;
 use super::*;
 use bytes::Bytes;
 use orion_api::admin::OperationStatus;
 use orion_api::{Epoch, Value};
+use orion_core::entry::keys_at_target;
 use orion_core::entry::{Limits, TokenKeys};
 use orion_engine::database::RequestOptions;
 use orion_engine::node::Options;
@@ -30,7 +30,7 @@ impl Site {
         let node = started(options.clone()).await;
         let auth = SharedAuth::new(Auth::Disabled);
         Site {
-            placement: Placement::new(Arc::clone(&node), auth, ClientTransport::Plain),
+            placement: Placement::new(Arc::clone(&node), auth, ClientTransport::Plain, String::new()),
             options,
             node,
             stop: CancellationToken::new(),

@@ -24,6 +24,7 @@ use orion_core::error_chain;
 use orion_engine::database::Databases;
 use orion_engine::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
 use orion_group::group;
+use orion_group::group::standby::TakeoverRecord;
 use orion_group::group::{NameLocks, place, to_its_end};
 use orion_http::auth::{PublicKey, SharedAuth};
 use orion_http::http::admin::{Admin, Copy, Created, Error, ImportAdmin, PlacementAdmin};
@@ -199,6 +200,7 @@ impl NodeAdmin {
             reachable: reachable.as_ref().map(|all| all.contains(&NodeId(*id))),
             topology: node.topology.clone(),
         });
+        let takeovers = group.catalog.settings::<TakeoverRecord>().into_iter();
         Group {
             name: group.name.clone(),
             incarnation: group.incarnation.0,
@@ -226,9 +228,9 @@ impl NodeAdmin {
             ended: hosted.is_empty(),
             placement: Some(hosted.placement()),
             drain: drain_status(&self.node, hosted),
-            following: Vec::new(),
-            takeovers: Vec::new(),
-            remote_tenants: Vec::new(),
+            following: self.placement.following(hosted),
+            takeovers: takeovers.map(|record| record.takeover).collect(),
+            remote_tenants: self.placement.remote_tenants(hosted),
         }
     }
 }
@@ -428,7 +430,7 @@ impl Admin for NodeAdmin {
         Ok(GroupList {
             groups: self
                 .node
-                .hosted()
+                .all_hosted()
                 .iter()
                 .inspect(|hosted| self.node.probe_store(hosted))
                 .map(|hosted| self.group(hosted))

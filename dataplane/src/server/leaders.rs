@@ -21,7 +21,7 @@ impl NodeLeaders {
 #[async_trait]
 impl Leaders for NodeLeaders {
     fn groups(&self) -> Vec<GroupName> {
-        let groups = self.node.groups.all();
+        let groups = self.node.groups.live();
         groups.iter().map(|group| group.name.clone()).collect()
     }
 

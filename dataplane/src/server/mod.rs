@@ -96,7 +96,9 @@ impl Error {
             Error::Node(N::Owner(error)) => of_store(error.kind()),
             Error::Node(N::StoreSilent(_)) => exit::OBJECT_STORE_UNAVAILABLE,
             Error::Node(N::Store(ConfigError::Credentials(_))) => exit::OBJECT_STORE_DENIED,
-            Error::Node(N::OtherFounder { .. } | N::OtherStore(_) | N::Over { .. }) => exit::GROUP_ELSEWHERE,
+            Error::Node(N::OtherFounder { .. } | N::OtherStore(_) | N::Over { .. } | N::TakenOver { .. }) => {
+                exit::GROUP_ELSEWHERE
+            }
             _ => OTHER_FAILURE,
         }
     }
@@ -213,7 +215,7 @@ impl Server {
             Some(_) => ClientTransport::Tls,
             None => ClientTransport::Plain,
         };
-        let placement = Placement::new(Arc::clone(&node), auth.clone(), clients);
+        let placement = Placement::new(Arc::clone(&node), auth.clone(), clients, url.clone());
         tokio::spawn(Arc::clone(&placement).run(stop.clone()));
         let admin = NodeAdmin::new(
             Arc::clone(&node),
@@ -302,7 +304,7 @@ impl Server {
                 self.config.group, cluster.advertise
             ),
         }
-        for hosted in &self.node.hosted()[1..] {
+        for hosted in &self.node.all_hosted()[1..] {
             println!("                {}", hosted.group.name);
         }
         if let Some(name) = &self.config.default_database {

@@ -30,7 +30,7 @@ pub use moves::{
 pub use object::{AppliedObject, ObjectList, Outcome};
 pub use placement::{
     CONCURRENT_MOVES_MAX, ChangePlacement, CreateGroup, DrainStatus, GroupPlacement, MemberSettings,
-    PlacementMode, Topology,
+    PlacementMode, REGION_BYTES_MAX, Topology,
 };
 pub use standby::{
     DEFAULT_MAX_STALENESS_MS, DeclareStandby, FAILOVER_MS_MIN, FailoverSettings, FollowedGroup, Promotion,

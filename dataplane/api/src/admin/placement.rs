@@ -9,6 +9,9 @@ use utoipa::ToSchema;
 /// The largest value of [`GroupPlacement::concurrent_moves`].
 pub const CONCURRENT_MOVES_MAX: u32 = 64;
 
+/// The longest name of a region.
+pub const REGION_BYTES_MAX: usize = 63;
+
 /// Placement settings of a group: how databases move in and out, and which member is the preferred leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]

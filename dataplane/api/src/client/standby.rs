@@ -31,7 +31,8 @@ impl Client {
     /// Removes the declaration of a standby, if there is one. Returns the database's remaining standbys.
     pub async fn remove_standby(&self, name: &DatabaseName, group: &GroupName) -> Result<StandbyList, Error> {
         let url = self.admin_url(&format!("/databases/{name}/standbys/{group}"));
-        self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>).await
+        self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
+            .await
     }
 
     /// Makes all standbys of the server catch up at once, and returns them.

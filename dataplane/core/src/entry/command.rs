@@ -9,7 +9,7 @@ pub struct Command {
     /// What to do.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
     )]
     pub kind: Option<Kind>,
 }
@@ -71,6 +71,9 @@ pub enum Kind {
     /// A new database whose pages are in its base already. Since level 5.
     #[prost(message, boxed, tag = "18")]
     Import(Box<Import>),
+    /// Changes nothing. In the archive it shows standbys that the group is alive. Since level 5.
+    #[prost(message, tag = "19")]
+    Heartbeat(()),
 }
 
 impl Kind {
@@ -95,6 +98,7 @@ impl Kind {
             Kind::Forget(_) => "forget",
             Kind::Move(_) => "move",
             Kind::Import(_) => "import",
+            Kind::Heartbeat(()) => "heartbeat",
         }
     }
 }

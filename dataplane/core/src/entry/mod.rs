@@ -25,16 +25,16 @@ pub use command::{
 };
 pub use commit::{Commit, CommitBody, PageChange, PageContent, Record};
 pub use limits::Limits;
-pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer};
+pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer, Promotion};
 pub use policy::Policy;
-pub use token_keys::TokenKeys;
+pub use token_keys::{TokenKeys, keys_at_target};
 
 use crate::page::{Image, PageNo};
 
 /// The newest format level that this release proposes. It reads all earlier ones too.
 ///
 /// Level 2 added token keys of databases, level 3 their policies and the end of groups, level 4 the removal
-/// of old tombstones, and level 5 imports and moves between groups.
+/// of old tombstones, and level 5 imports, moves between groups and failover.
 pub const FORMAT_LEVEL: u32 = orion_api::admin::MOVE_FORMAT;
 
 /// The level since which tombstones leave the catalog.

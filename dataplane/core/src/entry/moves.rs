@@ -75,6 +75,21 @@ pub struct MoveTerms {
     /// How long the move may take.
     #[prost(uint64, tag = "6")]
     pub timeout_ms: u64,
+    /// Present if the target takes the database from a dead group. The target has written the offer itself,
+    /// so its record starts as if it had logged [`MoveStep::Claim`].
+    #[prost(message, optional, tag = "7")]
+    pub promotion: Option<Promotion>,
+}
+
+/// See [`MoveTerms::promotion`].
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Promotion {
+    /// Whether automatic failover started it.
+    #[prost(bool, tag = "1")]
+    pub automatic: bool,
+    /// The database has every write that was acknowledged before this Unix time in milliseconds.
+    #[prost(uint64, optional, tag = "2")]
+    pub complete_until_ms: Option<u64>,
 }
 
 /// The client address of a group.

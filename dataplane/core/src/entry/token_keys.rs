@@ -1,6 +1,7 @@
 //! Per-database token keys, which move with the database.
 
 use bytes::Bytes;
+use orion_api::PublicKey;
 
 /// The keys that verify tokens for one database.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -11,4 +12,33 @@ pub struct TokenKeys {
     /// Whether the group's keys are accepted too.
     #[prost(bool, tag = "2")]
     pub with_group: bool,
+}
+
+/// The token keys that keep every token valid that was valid for the database at the source.
+///
+/// The source group's keys become keys of the database, which gives them no rights on anything else at the
+/// target. Keys that the target group has itself are left out, so that its own rotation can revoke them.
+pub fn keys_at_target(own: Option<&TokenKeys>, source: &[String], target: &[String]) -> Option<TokenKeys> {
+    if source.is_empty() || own.is_some_and(|own| !own.with_group) {
+        return own.cloned();
+    }
+    let decode = |keys: &[String]| -> Vec<Bytes> {
+        let keys = keys.iter().filter_map(|key| PublicKey::parse(key).ok());
+        keys.map(|key| Bytes::copy_from_slice(key.as_bytes())).collect()
+    };
+    let target = decode(target);
+    let mut keys = Vec::new();
+    for key in own
+        .into_iter()
+        .flat_map(|own| own.own.clone())
+        .chain(decode(source))
+    {
+        if !keys.contains(&key) && !target.contains(&key) {
+            keys.push(key);
+        }
+    }
+    (!keys.is_empty()).then_some(TokenKeys {
+        own: keys,
+        with_group: true,
+    })
 }

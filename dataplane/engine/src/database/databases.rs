@@ -9,6 +9,7 @@ use super::handle::Database;
 use super::hints::Hints;
 use super::threads::SqlThreads;
 use super::{Error, ForwardTo, Options, Redirect};
+use crate::standby::{Readable, Standbys};
 use futures::future::try_join_all;
 use orion_api::{Code, DatabaseId, Epoch};
 use orion_core::durable;
@@ -31,8 +32,17 @@ pub struct Databases {
     options: Arc<Options>,
     tasks: TaskTracker,
     counters: Arc<Counters>,
-    open: Mutex<HashMap<(DatabaseId, Epoch), Arc<Database>>>,
+    open: Mutex<HashMap<Key, Arc<Database>>>,
     views: OnceLock<Arc<Database>>,
+    /// The groups that this node follows as a standby.
+    pub standbys: Standbys,
+}
+
+/// Identifies an open database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Key {
+    Owned(DatabaseId, Epoch),
+    Standby(DatabaseId),
 }
 
 /// The idle time after which a database's readers or writer are closed while the node is near its limit on
@@ -61,6 +71,7 @@ impl Databases {
             counters: Arc::new(counters),
             open: Mutex::default(),
             views: OnceLock::new(),
+            standbys: Standbys::default(),
         })
     }
 
@@ -76,17 +87,36 @@ impl Databases {
             return Err(Error::moving());
         }
         // A group may have attached it between the two lookups above.
-        match self.groups.find(name) {
-            Some((group, entry)) => Ok(self.open(group, &entry)),
-            None => Err(self.missing(name)),
+        if let Some((group, entry)) = self.groups.find(name) {
+            return Ok(self.open(group, &entry));
         }
+        // The clients of a database that has moved away expect to write, so forwarding comes first.
+        let missing = self.missing(name);
+        let standby = (missing.elsewhere.is_none()).then(|| self.standbys.readable(&self.groups, name));
+        standby.flatten().map(|it| self.open_standby(it)).ok_or(missing)
+    }
+
+    /// The read-only handle of a standby. A follower that reloads its source's archive has new entries.
+    fn open_standby(&self, standby: Readable) -> Arc<Database> {
+        let (key, mut open) = (Key::Standby(standby.entry.id), self.open.lock());
+        if let Some(database) = open.get(&key).filter(|it| Arc::ptr_eq(&it.entry, &standby.entry)) {
+            return Arc::clone(database);
+        }
+        let database = self.database(Arc::clone(&standby.group), &standby.entry);
+        database.set_standby(standby);
+        let replaced = open.insert(key, Arc::clone(&database));
+        drop(open);
+        if let Some(replaced) = replaced {
+            replaced.close_connections();
+        }
+        database
     }
 
     /// The handle of a catalog entry. Each epoch has its own, because a move changes the group.
     pub fn open(&self, group: Arc<Group>, entry: &Arc<group::Database>) -> Arc<Database> {
         let mut open = self.open.lock();
         let database = open
-            .entry((entry.id, entry.epoch))
+            .entry(Key::Owned(entry.id, entry.epoch))
             .or_insert_with(|| self.database(group, entry));
         Arc::clone(database)
     }
@@ -129,7 +159,7 @@ impl Databases {
 
     /// Fails until the node has joined all of its groups. Before that, it may lack databases and token keys.
     pub fn check_joined(&self) -> Result<(), Error> {
-        let groups = self.groups.all();
+        let groups = self.groups.live();
         if groups.iter().all(|group| group.catalog.secret().is_known()) {
             return Ok(());
         }
@@ -145,7 +175,7 @@ impl Databases {
     /// Waits until this node knows all catalog changes, in all groups, that were acknowledged before the
     /// call.
     pub async fn catch_up(&self) -> Result<(), Error> {
-        try_join_all(self.groups.all().iter().map(Databases::catch_up_with))
+        try_join_all(self.groups.live().iter().map(Databases::catch_up_with))
             .await
             .map(drop)
     }
@@ -154,6 +184,7 @@ impl Databases {
     pub async fn catch_up_with(group: &Arc<Group>) -> Result<(), Error> {
         match tokio::time::timeout(RequestOptions::READ_TIMEOUT, group.catch_up(false)).await {
             Ok(Ok(())) => Ok(()),
+            _ if group.serves() && !group.has_lease() => Err(Error::no_lease()),
             Ok(Err(_)) | Err(_) => {
                 let name = &group.name;
                 let message =
@@ -192,7 +223,12 @@ impl Databases {
     /// The name of the database with this id, unless it was dropped.
     pub fn name_of(&self, id: DatabaseId) -> Option<String> {
         let groups = self.groups.all();
-        let mut found = groups.iter().filter_map(|group| group.catalog.get(id));
+        let followed = self.standbys.all().into_iter();
+        let followed = followed.filter_map(|it| it.progress().archive.as_ref()?.catalog.get(id));
+        let mut found = groups
+            .iter()
+            .filter_map(|group| group.catalog.get(id))
+            .chain(followed);
         Some(found.find(|database| !database.is_dropped())?.name.to_string())
     }
 

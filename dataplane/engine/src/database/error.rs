@@ -45,6 +45,12 @@ impl Error {
         }
     }
 
+    /// The group's failover lease has expired, and nothing was done.
+    pub(super) fn no_lease() -> Error {
+        let why = orion_group::group::Error::NoLease;
+        Error::new(Code::Unavailable, format!("{why}; nothing was done"))
+    }
+
     /// The wait for the write lock timed out.
     pub(super) fn busy() -> Error {
         let message = "timed out waiting for the write lock: other writers took too long, or the node is too busy; nothing was done, try again";

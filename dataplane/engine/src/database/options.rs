@@ -38,6 +38,8 @@ pub struct RequestOptions {
     pub admission: Admission,
     /// Bytes of the body that it came in, which its database pays for.
     pub body_bytes: u64,
+    /// The region that the request comes from, as its client or a proxy names it.
+    pub region: Option<Arc<str>>,
 }
 
 impl RequestOptions {
@@ -62,6 +64,7 @@ impl Default for RequestOptions {
             access: Access::Write,
             admission: Admission::Within,
             body_bytes: 0,
+            region: None,
         }
     }
 }

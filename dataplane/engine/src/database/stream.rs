@@ -202,7 +202,12 @@ impl Stream {
             }
             (session, work, progress) = self.step(Some(session), work).await?;
         }
-        self.finish(session, work, staleness).await
+        let has_written = session.holds_write_lock();
+        let finished = self.finish(session, work, staleness).await?;
+        if has_written {
+            self.database.acknowledge_write(options).await?;
+        }
+        Ok(finished)
     }
 
     /// INVARIANT: a read timeout never holds the write lock or an old version for longer than the

@@ -84,6 +84,16 @@ pub enum Error {
         /// The data directory's incarnation.
         incarnation: u64,
     },
+    /// Another group has taken over this group's databases.
+    #[error(
+        "group {successor} took over the databases of group {group}, so this member serves nothing. Keep its data directory: it may hold the only copy of acknowledged writes that were not archived. To bring the group back without databases, start its members with empty data directories"
+    )]
+    TakenOver {
+        /// The group.
+        group: GroupName,
+        /// The group that owns its databases now.
+        successor: GroupName,
+    },
     /// Another process is running with this node's id.
     #[error(
         "node {node} is already running at {address}, and this data directory is a copy of that node's; start with an empty data directory to join as a new member"

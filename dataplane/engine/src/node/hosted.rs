@@ -5,7 +5,7 @@ use super::cluster::Companion;
 use super::group_deletion::Archivers;
 use super::lineage::LineageCheck;
 use super::problems::Unsettled;
-use super::{Cluster, Error, Options, created, duplicate_id, first_entries, incarnation};
+use super::{Cluster, Error, Options, created, duplicate_id, first_entries, incarnation, superseded};
 use futures::FutureExt;
 use orion_api::admin::{CreateGroup, GroupPlacement, Role};
 use orion_api::{DatabaseId, DatabaseName, GroupName, NodeId};
@@ -100,6 +100,7 @@ impl Shared {
         self.groups.add(Arc::clone(&group));
         let unsettled = Arc::<Unsettled>::default();
         match (&options.cluster, &self.peers) {
+            _ if group.superseded().is_some() => {}
             (Some(cluster), Some(peers)) => {
                 if let Some(address) = duplicate_id::find(&group, &peers.links, cluster).await {
                     group.stop().await;
@@ -133,6 +134,10 @@ impl Shared {
             let insists =
                 lineage.verify_until_answered(Arc::clone(&group), self.chains.clone(), Arc::clone(&trusted));
             tasks.spawn(stop.clone().run_until_cancelled_owned(insists));
+        }
+        if group.superseded().is_none() {
+            let watches = superseded::watch(Arc::clone(&group), self.chains.clone());
+            tasks.spawn(stop.clone().run_until_cancelled_owned(watches));
         }
         tasks.spawn(first_entries::keep_secret(Arc::clone(&group), stop.clone()));
         tasks.spawn(first_entries::end_changes(Arc::clone(&group), stop.clone()));
@@ -234,7 +239,15 @@ impl Shared {
             is_new: self.is_new,
             is_begun: log.is_begun(),
         };
-        let (incarnation, lineage) = start.incarnation().await?;
+        let (incarnation, lineage, ending) = start.incarnation().await?;
+        // An ended group starts only for the sake of the node's other groups: they share its log files, and
+        // the home group's catalog lists them.
+        let is_alone = *name == self.options.group
+            && self.options.more_groups.is_empty()
+            && self.disk.unclaimed().is_empty();
+        if let Some(ending) = ending.as_ref().filter(|_| is_alone) {
+            return Err(ending.error());
+        }
         if self.peers.is_none() && incarnation == Incarnation(1) && !log.is_begun() {
             let founding = Founding::first(name.clone(), self.node);
             if let Founded::By(founder) = self.chains.begin(&founding).await? {
@@ -259,6 +272,9 @@ impl Shared {
         // Where Raft's tasks are to run.
         let started = self.raft.spawn(Group::start(start)).await;
         let group = started.unwrap_or_else(|error| Err(group::Error::Stopped(error.to_string())))?;
+        if let Some(ending) = ending {
+            ending.apply(&group);
+        }
         Ok((group, lineage))
     }
 }

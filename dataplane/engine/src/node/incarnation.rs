@@ -4,13 +4,14 @@
 //! records the number, and is written before the log starts. A log without this file belongs to the first
 //! incarnation.
 //!
-//! INVARIANT: a member of a superseded incarnation does not serve. [`Start`] refuses to start it. If the
-//! object store is unreachable at startup, the member finds the seal in the archive when it becomes leader
-//! ([`orion_group::archive`]). Tested by `old_members_of_a_recovered_group_do_not_start`.
+//! INVARIANT: a member of a superseded incarnation does not serve. [`Start`] finds that out. If the
+//! object store is unreachable at startup, the member learns it later ([`super::superseded`]). Tested by
+//! `old_members_of_a_recovered_group_do_not_start`.
 
 use super::Error;
 use super::lineage::LineageCheck;
 use super::options::Options;
+use super::superseded::Ending;
 use orion_api::admin::Role;
 use orion_api::{GroupName, NodeId};
 use orion_core::durable::NumberFile;
@@ -42,8 +43,8 @@ pub(super) struct Start<'a> {
 
 impl Start<'_> {
     /// Returns the incarnation that this node belongs to or will join. Founds a recovered incarnation if this
-    /// node is the first to claim it.
-    pub(super) async fn incarnation(&self) -> Result<(Incarnation, LineageCheck), Error> {
+    /// node is the first to claim it. The last value is present if the incarnation has ended.
+    pub(super) async fn incarnation(&self) -> Result<(Incarnation, LineageCheck, Option<Ending>), Error> {
         let group = self.group;
         let dir = self.options.group_dir(group);
         let path = dir.join("incarnation");
@@ -57,8 +58,12 @@ impl Start<'_> {
                 _ => io("read", &path)(source),
             })?;
             let own = own.map_or(Incarnation(1), Incarnation);
-            let (over, lineage) = tokio::join!(self.must_not_be_over(own), LineageCheck::query(self, own));
-            return over.map(|()| (own, lineage));
+            return Ok(
+                match tokio::join!(self.ending(own), LineageCheck::query(self, own)) {
+                    (None, lineage) => (own, lineage, None),
+                    (ending, _) => (own, LineageCheck::default(), ending),
+                },
+            );
         }
         // A starting node cannot be queried for problems, so it reports an unreachable store by exiting,
         // without waiting for all retries. Only the first start does this, so a slow store works on the
@@ -77,19 +82,13 @@ impl Start<'_> {
         if own != Incarnation(1) || path.exists() {
             file.write(own.0).map_err(io("write", &path))?;
         }
-        Ok((own, LineageCheck::default()))
+        Ok((own, LineageCheck::default(), None))
     }
 
-    async fn must_not_be_over(&self, own: Incarnation) -> Result<(), Error> {
+    async fn ending(&self, own: Incarnation) -> Option<Ending> {
         let group = self.group;
-        match tokio::time::timeout(POLL_INTERVAL, self.chains.taken(group, own)).await {
-            Ok(Ok(None)) => {}
-            Ok(Ok(Some(_))) => {
-                return Err(Error::Over {
-                    group: group.clone(),
-                    incarnation: own.0,
-                });
-            }
+        match tokio::time::timeout(POLL_INTERVAL, Ending::read(self.chains, group, own)).await {
+            Ok(Ok(ending)) => return ending,
             Ok(Err(error)) => {
                 tracing::warn!(%group, error = error_chain::text(&error), "cannot check in the object store whether the group was recovered elsewhere; starting anyway")
             }
@@ -97,7 +96,7 @@ impl Start<'_> {
                 tracing::warn!(%group, "cannot check in the object store whether the group was recovered elsewhere; starting anyway")
             }
         }
-        Ok(())
+        None
     }
 
     /// Makes this node the founder of a recovered incarnation, unless it is not a voter or another node was

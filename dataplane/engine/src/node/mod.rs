@@ -20,6 +20,9 @@ mod placement;
 mod problems;
 #[cfg(test)]
 mod simulation;
+mod standby_checks;
+mod standbys;
+mod superseded;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
@@ -203,9 +206,19 @@ impl Node {
             own_threads: Mutex::new(own_threads),
         });
         node.start_created_groups().await;
+        if let Some(ending) = superseded::Ending::of(&node.first_live().group) {
+            // Every group of the node has ended.
+            node.stop().await;
+            return Err(ending.error());
+        }
         warn_of_unclaimed(node.disk());
         let Shared { tasks, stop, .. } = &node.shared;
         tasks.spawn(created::follow(Arc::downgrade(&node), stop.clone()));
+        tasks.spawn(
+            stop.clone()
+                .run_until_cancelled_owned(standbys::supervise(Arc::downgrade(&node))),
+        );
+        node.spawn_maintenance(standby_checks::run(Arc::downgrade(&node)));
         starting.disarm();
         Ok(node)
     }
@@ -251,9 +264,24 @@ impl Node {
         &self.shared.disk
     }
 
-    /// All groups that it is a member of, its home first.
+    /// The [live](Groups::live) groups that it is a member of, its home first.
     pub fn hosted(&self) -> Vec<Arc<Hosted>> {
+        let mut all = self.all_hosted();
+        if all.iter().any(|hosted| hosted.group.superseded().is_none()) {
+            all.retain(|hosted| hosted.group.superseded().is_none());
+        }
+        all
+    }
+
+    /// All groups that it is a member of, including superseded ones.
+    pub fn all_hosted(&self) -> Vec<Arc<Hosted>> {
         self.hosted.borrow().clone()
+    }
+
+    /// The home group, or the first live group if the home is superseded.
+    fn first_live(&self) -> Arc<Hosted> {
+        let first = self.hosted().into_iter().next();
+        first.unwrap_or_else(|| Arc::clone(&self.home))
     }
 
     /// Each of its groups once: those that run now, and then each one that is created later.
@@ -297,7 +325,7 @@ impl Node {
     /// Whether every group serves strong reads and writes, locally or by forwarding, and this node is a
     /// healthy member of each.
     pub fn is_ready(&self) -> bool {
-        self.groups.all().iter().all(|group| self.is_ready_for(group)) && !self.groups.lacks_created()
+        self.groups.live().iter().all(|group| self.is_ready_for(group)) && !self.groups.lacks_created()
     }
 
     /// Like [`Self::is_ready`], for one group.
@@ -316,7 +344,7 @@ impl Node {
 
     /// Waits until its groups have the secrets that sign batons and session tokens.
     pub async fn wait_for_secrets(&self) {
-        for group in self.groups.all().iter() {
+        for group in self.groups.live() {
             group.wait_applied(|| group.catalog.secret().is_known()).await;
         }
     }
@@ -340,7 +368,7 @@ impl Node {
         {
             tracing::warn!("some tasks did not stop in time");
         }
-        for hosted in self.hosted() {
+        for hosted in self.all_hosted() {
             hosted.tell_what_is_not_archived();
             // Where there are others, they wait for this leader to go.
             if self.peers().is_none() {

@@ -32,7 +32,7 @@ impl Hosted {
         change(&mut after);
         if after != before {
             self.check_format("a placement setting", MOVE_FORMAT)?;
-            self.group.set_placement(one, &after).await?;
+            self.group.set_setting(Some(one), "", Some(&after)).await?;
         }
         Ok(())
     }
@@ -63,7 +63,7 @@ impl Node {
     /// node has that.
     pub fn operations(&self) -> Vec<Operation> {
         let mut operations = Vec::new();
-        for group in self.groups.all().iter() {
+        for group in self.groups.live() {
             let records = group.catalog.moves.all();
             operations.extend(records.iter().map(|record| record.describe(&group.name)));
         }

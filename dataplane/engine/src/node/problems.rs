@@ -3,6 +3,7 @@
 
 use super::{Hosted, Node};
 use orion_api::admin::{Problem, ProblemKind};
+use orion_group::group;
 use orion_storage::store::{Kind, Probe};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -98,12 +99,21 @@ impl Node {
             )
         };
         let of_disk = of_disk.or_else(|| self.disk().hangs().then(hangs));
-        let retired = hosted
-            .group
-            .retired()
-            .map(|why| problem(ProblemKind::NotInGroup, why));
+        let group = &hosted.group;
+        let kind = match group.superseded().is_some_and(|it| it.successor.is_some()) {
+            true => ProblemKind::TakenOver,
+            false => ProblemKind::NotInGroup,
+        };
+        let retired = group.retired().map(|why| problem(kind, why));
+        let of_lease = (group.serves() && !group.has_lease())
+            .then(|| problem(ProblemKind::LeaseExpired, &group::Error::NoLease.to_string()));
         let of_group = retired.or_else(|| hosted.unsettled.problem(Instant::now()));
-        of_store.into_iter().chain(of_disk).chain(of_group).collect()
+        of_store
+            .into_iter()
+            .chain(of_disk)
+            .chain(of_group)
+            .chain(of_lease)
+            .collect()
     }
 }
 

@@ -9,6 +9,7 @@
 mod databases;
 mod placement;
 mod raft;
+mod standbys;
 mod statements;
 mod storage;
 #[cfg(test)]
@@ -24,12 +25,15 @@ use std::sync::Arc;
 type Rows = fn(&Node, &str) -> Vec<Vec<Value>>;
 
 /// Name, columns and rows of each.
-const VIEWS: [(&str, &str, Rows); 8] = [
+const VIEWS: [(&str, &str, Rows); 9] = [
     ("database_catalog", databases::CATALOG, |node, _| {
         databases::catalog(node)
     }),
     ("database_placement", databases::PLACEMENT, |node, _| {
         databases::placement(node)
+    }),
+    ("database_standbys", standbys::COLUMNS, |node, _| {
+        standbys::rows(node)
     }),
     ("idempotency_metrics", statements::KEYS, |node, _| {
         statements::keys(node)

@@ -31,6 +31,15 @@ pub struct Part {
     pub bytes: u64,
 }
 
+/// The outcome of a conditional write to the chain.
+pub(super) enum Put {
+    Created,
+    /// An object with the same content was there.
+    Identical,
+    /// Another object was there.
+    Exists(Object),
+}
+
 /// The first index of an object, and the result of decoding the object.
 pub type Found = (u64, Result<Object, Error>);
 
@@ -108,14 +117,20 @@ impl Chain {
 
     /// Puts an object at `first` if absent. Returns the existing object if a different one is there.
     pub async fn put(&self, first: u64, content: Bytes) -> Result<Option<Object>, Error> {
-        match self
-            .store
-            .put_if_absent(&self.archive_id.object(first), content)
-            .await?
-        {
-            PutOutcome::Created | PutOutcome::Ours => Ok(None),
-            PutOutcome::Exists(found) => self.decode(first, found).await.map(Some),
-        }
+        Ok(match self.create(first, content).await? {
+            Put::Created | Put::Identical => None,
+            Put::Exists(found) => Some(found),
+        })
+    }
+
+    /// Like [`Chain::put`], but also tells whether this call created the object.
+    pub(super) async fn create(&self, first: u64, content: Bytes) -> Result<Put, Error> {
+        let path = self.archive_id.object(first);
+        Ok(match self.store.put_if_absent(&path, content).await? {
+            PutOutcome::Created => Put::Created,
+            PutOutcome::Ours => Put::Identical,
+            PutOutcome::Exists(found) => Put::Exists(self.decode(first, found).await?),
+        })
     }
 
     /// Decodes on the blocking pool: checksums over megabytes would stall a thread that serves connections.

@@ -16,7 +16,8 @@
 //! - A *snapshot* is the state machine at an index: a copy of a leader's local snapshot.
 //!
 //! A recovery restores the newest snapshot and the chain after it. Without a snapshot, it replays the chain
-//! from index 0.
+//! from index 0. A standby does the same continuously ([`Tail`]), and can then take the group's databases
+//! ([`Takeover`]).
 //!
 //! # Writing ([`Archiver`], on the leader)
 //! 1. A new leader lists the chain once, from the index that the log records as archived, and continues after
@@ -48,6 +49,8 @@ mod retention;
 mod seal;
 mod snapshots;
 mod snapshotter;
+mod tail;
+mod takeover;
 mod writer;
 
 use crate::materialize;
@@ -68,6 +71,8 @@ pub(crate) use recover::starting_point;
 pub use replayed::{End, Replayed};
 #[cfg(any(test, feature = "testing"))]
 pub use snapshots::older as snapshots_before;
+pub use tail::Tail;
+pub use takeover::Takeover;
 pub use writer::Options;
 pub use writer::{Archiver, Counters};
 

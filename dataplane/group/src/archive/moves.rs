@@ -24,7 +24,7 @@ pub(super) async fn attach_claimed(
     for record in replayed.state.running_moves() {
         let next = chains.owner_in(record.database, record.epoch.next()).await?;
         let is_claimed_here = next.is_some_and(|owner| {
-            matches!(owner.cause, Cause::Moved | Cause::Cancelled)
+            matches!(owner.cause, Cause::Moved | Cause::Cancelled | Cause::Promoted)
                 && (owner.operation, &owner.group) == (record.id, group)
                 && owner.incarnation <= incarnation
         });

@@ -275,6 +275,7 @@ fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
             | Kind::Archived(_)
             | Kind::SetObject(_)
             | Kind::End(_)
+            | Kind::Heartbeat(())
             | Kind::Forget(_),
         )
         | None => (None, None),

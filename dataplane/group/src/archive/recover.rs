@@ -35,7 +35,7 @@ use super::chain::Chain;
 use super::object::ArchiveId;
 use super::replayed::{self, End, Replayed};
 use super::{Error, Lost, moves, snapshots};
-use crate::group::Database;
+use crate::group::{Database, State};
 use crate::materialize;
 use futures::future::OptionFuture;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -233,7 +233,7 @@ impl Recovery {
         })
     }
 
-    fn chain(&self, incarnation: Incarnation) -> Chain {
+    pub(super) fn chain(&self, incarnation: Incarnation) -> Chain {
         Chain {
             store: self.store.clone(),
             archive_id: ArchiveId {
@@ -243,7 +243,7 @@ impl Recovery {
         }
     }
 
-    fn must_be_archived(&self, replayed: &Replayed) -> Result<(), Error> {
+    pub(super) fn must_be_archived(&self, replayed: &Replayed) -> Result<(), Error> {
         match replayed.next {
             0 => Err(Error::NothingArchived(self.group.clone())),
             _ => Ok(()),
@@ -278,7 +278,12 @@ impl Recovery {
     }
 
     /// Step 3. Returns the existing plan if another attempt has written one.
-    async fn plan(&self, replayed: &Replayed, new: Incarnation, operation: Uuid) -> Result<Plan, Error> {
+    pub(super) async fn plan(
+        &self,
+        replayed: &Replayed,
+        new: Incarnation,
+        operation: Uuid,
+    ) -> Result<Plan, Error> {
         if let Some(plan) = self.chains.planned(&self.group, new).await? {
             return Ok(plan);
         }
@@ -294,7 +299,10 @@ impl Recovery {
 
     /// Returns the checkpoints that the next epochs start from, and the lost databases. Fails if a lost
     /// database is not in `may_drop`.
-    async fn choose_all(&self, replayed: &Replayed) -> Result<(Vec<Checkpoint>, Vec<Lost>), Error> {
+    pub(super) async fn choose_all(
+        &self,
+        replayed: &Replayed,
+    ) -> Result<(Vec<Checkpoint>, Vec<Lost>), Error> {
         let mut active = replayed.state.databases();
         active.retain(|database| database.is_owned());
         let choose = |database: Arc<Database>| async move { self.choose(&database).await };
@@ -383,7 +391,7 @@ impl Recovery {
     }
 
     /// Step 4 for all databases.
-    async fn carry_all(
+    pub(super) async fn carry_all(
         &self,
         replayed: &Replayed,
         plan: &Plan,
@@ -395,21 +403,20 @@ impl Recovery {
             .map(|checkpoint| (checkpoint.database, *checkpoint))
             .collect();
         let carry = |database: Arc<Database>| {
-            // A database that was attached after the plan was made starts from its offer.
-            let offered = || database.published.load().checkpoint.as_deref().copied();
-            let is_attached_late = database.stored_below.load(Ordering::Relaxed) >= replayed.next;
-            let from = chosen.get(&database.id).copied();
-            let from = from.or_else(|| offered().filter(|_| is_attached_late));
+            let from = Recovery::start_of(&database, replayed, &chosen);
             let is_lost = plan.dropped.contains(&database.id);
             async move {
                 let carried = match database.is_owned() {
                     true if is_lost => self.give_up(&database, new, plan.operation).await,
                     true => self.carry_or_give_up(&database, from, new, plan.operation).await,
-                    false => return Ok(database),
+                    false => match self.promoted_after_release(&database).await? {
+                        Some(owner) => Err(Error::OwnedByOtherGroup(Box::new(owner))),
+                        None => return Ok(database),
+                    },
                 };
                 match carried {
                     Err(Error::OwnedByOtherGroup(owner)) if owner.group != self.group => {
-                        replayed.state.note_moved(&database, &owner.group)?;
+                        replayed.state.note_moved(&database, &owner)?;
                         Ok(database)
                     }
                     carried => carried.inspect(|_| replayed.state.fail_departure(database.id)),
@@ -422,6 +429,28 @@ impl Recovery {
             carry,
         )
         .await
+    }
+
+    /// The checkpoint that a database's next epoch starts from, given the checkpoints of the plan.
+    pub(super) fn start_of(
+        database: &Database,
+        replayed: &Replayed,
+        chosen: &HashMap<DatabaseId, Checkpoint>,
+    ) -> Option<Checkpoint> {
+        // A database that was attached after the plan was made starts from its offer.
+        let offered = || database.published.load().checkpoint.as_deref().copied();
+        let is_attached_late = database.stored_below.load(Ordering::Relaxed) >= replayed.next;
+        let from = chosen.get(&database.id).copied();
+        from.or_else(|| offered().filter(|_| is_attached_late))
+    }
+
+    /// The standby that took a database which a move had released. That move cannot resume.
+    async fn promoted_after_release(&self, database: &Database) -> Result<Option<Owner>, Error> {
+        if database.state() != State::Released {
+            return Ok(None);
+        }
+        let next = self.chains.owner_in(database.id, database.epoch.next()).await?;
+        Ok(next.filter(|owner| owner.cause == Cause::Promoted))
     }
 
     /// Step 4 for a database whose pages were intact at planning time, but may have been lost since.
@@ -502,7 +531,7 @@ impl Recovery {
                 return Err(Error::BasesLost(vec![lost]));
             }
             Some(owner) if owner.epoch == epoch && owner.operation == operation => {
-                return self.carried(database, &owner).await;
+                return self.carried(database, epoch, owner.checkpoint).await;
             }
             Some(owner) if owner.epoch != database.epoch => {
                 return Err(Error::OwnedByOtherGroup(Box::new(owner)));
@@ -530,11 +559,11 @@ impl Recovery {
         };
         fail::fail_point!("recover::before_claim");
         match self.chains.claim(&next).await? {
-            Claim::Won => self.carried(database, &next).await,
+            Claim::Won => self.carried(database, epoch, stored).await,
             Claim::AlreadyOurs(owner) | Claim::Lost(owner) if owner.is_dropped() => {
                 Ok(database.as_dropped(now_ms()))
             }
-            Claim::AlreadyOurs(owner) => self.carried(database, &owner).await,
+            Claim::AlreadyOurs(owner) => self.carried(database, epoch, owner.checkpoint).await,
             Claim::Lost(owner) => Err(Error::OwnedByOtherGroup(Box::new(owner))),
         }
     }
@@ -575,7 +604,7 @@ impl Recovery {
     ///
     /// INVARIANT: the checkpoint is never older than the one that the state names, because the state no
     /// longer has the changes between the two.
-    async fn at_checkpoint(
+    pub(super) async fn at_checkpoint(
         &self,
         snapshot: &Arc<Snapshot>,
         from: Option<Checkpoint>,
@@ -609,7 +638,7 @@ impl Recovery {
     /// INVARIANT: nothing is written to a base that may already be in use. An attempt that claims the epoch
     /// after the check here writes the same pages. A leader that then serves the database fences this writer
     /// before it writes different pages. Tested by `a_recovery_that_comes_late_changes_no_page`.
-    async fn store_in(
+    pub(super) async fn store_in(
         &self,
         epoch: Epoch,
         snapshot: &Arc<Snapshot>,
@@ -635,19 +664,24 @@ impl Recovery {
         Ok(Some(stored))
     }
 
-    /// Returns the database in the epoch and at the checkpoint that `owner` records.
-    async fn carried(&self, database: &Arc<Database>, owner: &Owner) -> Result<Arc<Database>, Error> {
-        let Some(checkpoint) = owner.checkpoint else {
-            return Ok(database.in_epoch(owner.epoch, Snapshot::empty(database.id, owner.epoch)));
+    /// Returns the database at the start of `epoch`, whose base has `checkpoint`.
+    pub(super) async fn carried(
+        &self,
+        database: &Database,
+        epoch: Epoch,
+        checkpoint: Option<Checkpoint>,
+    ) -> Result<Arc<Database>, Error> {
+        let Some(checkpoint) = checkpoint else {
+            return Ok(database.in_epoch(epoch, Snapshot::empty(database.id, epoch)));
         };
         let header = self.bases().header(&checkpoint).await?;
         let expiries = database.published.load().expiries.clone();
-        let snapshot = Snapshot::at_checkpoint(owner.epoch, Arc::new(checkpoint), &header, expiries);
-        Ok(database.in_epoch(owner.epoch, snapshot))
+        let snapshot = Snapshot::at_checkpoint(epoch, Arc::new(checkpoint), &header, expiries);
+        Ok(database.in_epoch(epoch, snapshot))
     }
 
     /// Steps 5 and 6.
-    async fn seed(
+    pub(super) async fn seed(
         &self,
         replayed: &Replayed,
         databases: &[Arc<Database>],
@@ -750,7 +784,7 @@ async fn until_confirmed<F: Future>(
 }
 
 /// INVARIANT: the recovery restores every entry that was ever read from the archive, or it fails.
-fn must_reach(replayed: &Replayed, next: u64) -> Result<(), Error> {
+pub(super) fn must_reach(replayed: &Replayed, next: u64) -> Result<(), Error> {
     match replayed.next < next {
         true => Err(Error::Shorter {
             known: next,

@@ -57,6 +57,17 @@ pub enum End {
     Planned,
 }
 
+impl End {
+    /// Describes a gap or damage, for a standby of the archive's group.
+    pub fn defect(&self) -> Option<String> {
+        match self {
+            End::Gap { found } => Some(format!("the source's log archive has a gap before index {found}")),
+            End::Damaged(what) => Some(format!("the source's log archive is damaged: {what}")),
+            End::Newest | End::Seal(_) | End::Planned => None,
+        }
+    }
+}
+
 /// Replays the newest intact snapshot and the chain after it, up to the first gap or to index `upto`
 /// (exclusive). The snapshot is downloaded into `dir`.
 ///
@@ -109,7 +120,7 @@ async fn list(chain: &Chain, upto: u64) -> Result<Vec<Stored>, Error> {
 ///
 /// Objects may be merged during the replay. A listed object is then gone, and its bundle is not in the
 /// listing. So a replay that missed an object ends only when a second pass stops at the same place.
-async fn go_on(chain: &Chain, replayed: &mut Replayed) -> Result<(), Error> {
+pub(super) async fn go_on(chain: &Chain, replayed: &mut Replayed) -> Result<(), Error> {
     let mut seen = None;
     loop {
         let is_whole = read(chain, replayed).await?;
@@ -193,7 +204,7 @@ fn take(
     Ok(ControlFlow::Continue(()))
 }
 
-fn apply(replayed: &mut Replayed, object: &object::Entries) -> Result<(), Error> {
+pub(super) fn apply(replayed: &mut Replayed, object: &object::Entries) -> Result<(), Error> {
     let mut is_new = false;
     for entry in &object.entries {
         if entry.index() == replayed.next && replayed.next < replayed.upto {
@@ -296,7 +307,7 @@ pub(super) mod tests {
     }
 
     /// An object with two entries. Its `complete_until_ms` equals the index after them.
-    fn two(first: u64) -> Bytes {
+    pub(in crate::archive) fn two(first: u64) -> Bytes {
         let entry = |index| Entry::new(log::log_id(1, 1, index), EntryPayload::Blank);
         let entries: Vec<Entry> = (first..first + 2).map(entry).collect();
         object::encode(&archive_id(), &entries, first + 2)

@@ -43,7 +43,7 @@ impl Chain {
     }
 
     /// Puts a seal at `index`. Returns false if an object with entries is already there.
-    async fn seal_at(&self, index: u64, operation: Uuid) -> Result<bool, Error> {
+    pub(super) async fn seal_at(&self, index: u64, operation: Uuid) -> Result<bool, Error> {
         let seal = encode_seal(&self.archive_id, index, operation);
         let found = self.put(index, seal).await?;
         Ok(!matches!(found, Some(Object::Entries(_))))
@@ -61,7 +61,7 @@ impl Chain {
     }
 
     /// Returns the index after the newest snapshot, or 0 if there is none.
-    async fn held(&self) -> Result<u64, Error> {
+    pub(super) async fn held(&self) -> Result<u64, Error> {
         let snapshots = snapshots::list(&self.store, &self.archive_id).await?;
         Ok(snapshots.last().map_or(0, |newest| newest.index + 1))
     }

@@ -2,7 +2,7 @@
 //! tracks the *loss window*: the age of the oldest unarchived entry. The [parent module](super) describes the
 //! protocol.
 
-use super::chain::Chain;
+use super::chain::{Chain, Put};
 use super::maintenance::Maintenance;
 use super::object::{self, ArchiveId, OBJECT_BYTES, Object};
 use super::snapshotter::Snapshotter;
@@ -471,7 +471,7 @@ impl Archiver {
 
     /// Archives as many entries as fit into one object. Returns true if more may be pending.
     async fn one(&mut self, lead: &mut Lead) -> Result<bool, Error> {
-        let (now, until_ms) = (Instant::now(), now_ms());
+        let (now, until_ms, sent) = (Instant::now(), now_ms(), self.group.now());
         let applied = self.group.applied_index().0;
         if applied < lead.next {
             self.complete(lead, now);
@@ -513,11 +513,15 @@ impl Archiver {
         let encoded = encoded.await.map_err(|_| Error::Stopped)?;
         let bytes = encoded.len() as u64;
         fail::fail_point!("archive::before_put");
-        let found = self.chain.put(lead.next, encoded).await?;
+        let put = self.chain.create(lead.next, encoded).await?;
         fail::fail_point!("archive::after_put");
-        lead.next = match found {
-            Some(found) => self.behind(lead.next, &found).await?,
-            None => {
+        lead.next = match put {
+            Put::Exists(found) => self.behind(lead.next, &found).await?,
+            Put::Created | Put::Identical => {
+                // An identical object may be older than this attempt, so it renews nothing.
+                if matches!(put, Put::Created) && last == applied {
+                    self.group.renew_lease(sent, last);
+                }
                 self.counters.objects.fetch_add(1, Relaxed);
                 self.counters.bytes.fetch_add(bytes, Relaxed);
                 if is_own {

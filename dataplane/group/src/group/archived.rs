@@ -5,6 +5,7 @@ use super::snapshot_file::Opened;
 use super::{Error, Group};
 use crate::group::snapshot_file::ReadSnapshot;
 use openraft::entry::RaftEntry;
+use orion_api::GroupName;
 use orion_raft::log;
 use orion_raft::raft::{Entry, SnapshotFile};
 use std::fs::File;
@@ -12,6 +13,15 @@ use std::sync::atomic::Ordering;
 
 /// How many bytes of entries are read at a time. Appends wait while the entries are looked up.
 const READ_BYTES: usize = 256 << 10;
+
+/// What a member has learned about the end of its incarnation.
+#[derive(Clone, Debug)]
+pub struct Superseded {
+    /// The group that took over the databases. `None` if the group was recovered.
+    pub successor: Option<GroupName>,
+    /// What happened, and what the operator should do.
+    pub message: String,
+}
 
 impl Group {
     /// Reads the entries from `first` to `last` inclusive from disk. Returns at most `bytes_max` bytes, but
@@ -49,6 +59,7 @@ impl Group {
     /// Records that the entries before `below` are archived, so the log need not keep them for the archive.
     pub(crate) fn note_archived(&self, below: u64) {
         self.catalog.archived_below.fetch_max(below, Ordering::Relaxed);
+        self.note_lease_change();
     }
 
     /// Opens the newest local snapshot, and returns it with its last index. The open file is unaffected if a
@@ -75,13 +86,29 @@ impl Group {
 
     /// [Retires](Group::retire) this member because a later incarnation exists.
     pub fn retire_as_recovered(&self) {
-        let why = "the group was recovered, so this incarnation has ended; stop its members and restart them with empty data directories";
+        let why = "the group was recovered or taken over, so this incarnation has ended; keep its data directories, and restart its members with empty ones";
         self.retire(why.to_owned());
+    }
+
+    /// [Retires](Group::retire) this member because the object store records the end of its incarnation. The
+    /// node's other groups then no longer depend on this one.
+    pub fn supersede(&self, superseded: Superseded) {
+        let message = superseded.message.clone();
+        if self.superseded.set(superseded).is_ok() {
+            tracing::error!(group = %self.name, "{message}");
+            self.leadership.retire(message);
+        }
+    }
+
+    /// Whether this member knows that its incarnation has ended, and how.
+    pub fn superseded(&self) -> Option<&Superseded> {
+        self.superseded.get()
     }
 
     /// Why this member has [retired](Group::retire), and what the operator should do.
     pub fn retired(&self) -> Option<&str> {
-        self.leadership.retired()
+        let superseded = self.superseded().map(|superseded| superseded.message.as_str());
+        superseded.or_else(|| self.leadership.retired())
     }
 }
 

@@ -58,6 +58,8 @@ pub struct Catalog {
     pub(super) archived_below: AtomicU64,
     /// Whether the group has ended. An ended group has no databases and accepts none.
     pub(super) has_ended: AtomicBool,
+    /// `None` if the group has never had automatic failover.
+    pub(super) lease: arc_swap::ArcSwapOption<super::lease::Terms>,
     secret: Secret,
     /// The manifest objects of the group and its databases.
     pub objects: Objects,

@@ -1,6 +1,7 @@
 //! A [`Database`] is one entry of the catalog: its replicated settings and its newest version. Its
 //! connections and its commit queue are in `orion_engine::database`.
 
+use super::WriteRegions;
 use super::moves::Destination;
 use super::parts::Parts;
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -75,6 +76,8 @@ pub struct Database {
     /// Whether the leader found the base damaged or missing. Nothing can be materialized on top of such a
     /// base.
     pub is_corrupt: AtomicBool,
+    /// The regions that its writes come from. Only the leader counts them.
+    pub write_regions: WriteRegions,
     /// The highest page count of the base since it last shrank by half.
     pub(crate) most_pages: AtomicU32,
     /// The index after the newest entry that records a checkpoint of this database. 0 if a snapshot covers
@@ -124,6 +127,7 @@ impl Database {
             policy: ArcSwapOption::empty(),
             published: ArcSwap::from_pointee(Snapshot::empty(id, epoch)),
             is_corrupt: AtomicBool::new(false),
+            write_regions: WriteRegions::default(),
             most_pages: AtomicU32::new(0),
             stored_below: 0.into(),
             parts: Mutex::default(),

@@ -34,15 +34,25 @@ impl Groups {
         self.all.load_full()
     }
 
+    /// The groups that are not [superseded](Group::superseded), or all groups if every one of them is.
+    pub fn live(&self) -> Vec<Arc<Group>> {
+        live(&self.all.load()).cloned().collect()
+    }
+
     /// A served database by name, and its group. Near the end of a move two groups have it, and the later
-    /// epoch counts.
+    /// epoch counts. A superseded group counts only while no other group has a later entry for the name.
     pub fn find(&self, name: &str) -> Option<(Arc<Group>, Arc<Database>)> {
         let all = self.all.load();
         let found = all
             .iter()
             .filter_map(|group| Some((group, group.catalog.find(name)?)));
         let (group, database) = found.max_by_key(|(_, database)| database.recency())?;
-        Some((Arc::clone(group), database))
+        let knows = |other: &Arc<Group>| {
+            let named = other.catalog.named(name);
+            named.iter().any(|known| known.recency() > database.recency())
+        };
+        let is_replaced = group.superseded().is_some() && all.iter().any(knows);
+        (!is_replaced).then(|| (Arc::clone(group), database))
     }
 
     /// Whether one of the groups is about to attach a database of this name.
@@ -99,7 +109,7 @@ impl Groups {
 
     /// See [`Group::is_current`].
     pub fn are_current(&self) -> bool {
-        self.all.load().iter().all(|group| group.is_current())
+        live(&self.all.load()).all(|group| group.is_current())
     }
 
     /// A group by name.
@@ -157,4 +167,10 @@ impl Groups {
             .map(|group| Box::pin(group.wait_applied_for_client(&condition)));
         future::select_all(waits).await;
     }
+}
+
+fn live(all: &[Arc<Group>]) -> impl Iterator<Item = &Arc<Group>> {
+    let is_live = |group: &Arc<Group>| group.superseded().is_none();
+    let has_live = all.iter().any(is_live);
+    all.iter().filter(move |group| !has_live || is_live(group))
 }

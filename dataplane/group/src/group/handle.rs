@@ -4,8 +4,9 @@
 use super::deferred::{Deferred, outcome};
 use super::fencing::FencingCheck;
 use super::leadership::{Changes, Leadership};
+use super::lease::Renewals;
 use super::read_index::ReadIndexes;
-use super::{Catalog, Change, ChangeLock, Error, Machine, Options, snapshot_file};
+use super::{Catalog, Change, ChangeLock, Error, Machine, Options, Superseded, snapshot_file};
 use futures::FutureExt;
 use openraft::storage::RaftLogStorage;
 use openraft::{Raft, SnapshotPolicy};
@@ -23,8 +24,8 @@ use orion_storage::overlay::Pages;
 use orion_storage::owner::Incarnation;
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::Instant;
@@ -121,6 +122,8 @@ pub struct Group {
     deferred: Option<Arc<Deferred>>,
     pub(super) options: Options,
     pub(super) read_indexes: ReadIndexes,
+    pub(super) renewals: Renewals,
+    pub(super) superseded: OnceLock<Superseded>,
     /// When a read last had to wait for an entry to be applied.
     pub(super) awaited: parking_lot::Mutex<Option<Instant>>,
     pub(super) calls: Arc<super::contact::Calls>,
@@ -250,6 +253,8 @@ impl Group {
             clock,
             leadership,
             read_indexes: ReadIndexes::default(),
+            renewals: Renewals::default(),
+            superseded: OnceLock::new(),
             awaited: parking_lot::Mutex::default(),
             refused_for_full_disk: Notify::new(),
             has_led_until_stop: AtomicBool::new(false),
@@ -610,6 +615,8 @@ fn frees_space(proposal: &Proposal) -> bool {
         Some(
             Kind::Materialized(_) | Kind::Unpin(_) | Kind::Drop(_) | Kind::Purged(_) | Kind::Archived(_),
         ) => true,
+        // Without heartbeats, a full disk would also end the group's lease, and with it all strong reads.
+        Some(Kind::Heartbeat(())) => true,
         // A move that has begun must be able to end, or its database would stay fenced.
         Some(Kind::Move(step)) => !matches!(step.step, Some(MoveStep::Expect(_) | MoveStep::Retry(_))),
         // Drops the chunks of a failed transaction.

@@ -94,6 +94,7 @@ impl Machine {
         *self.catalog.departed.write() = loaded.departed;
         self.catalog.replace(loaded.databases);
         self.catalog.objects.replace(loaded.objects);
+        self.catalog.load_lease();
         self.catalog.moves.replace(loaded.moves);
         if let Some(key) = loaded.signing_key {
             self.catalog.secret().set(key);
@@ -230,6 +231,7 @@ impl Machine {
                     .fetch_max(archived.below, Ordering::Relaxed);
                 Ok(None)
             }
+            Kind::Heartbeat(()) => Ok(None),
             Kind::SetObject(set) => self.set_object(set).map(|()| None),
             Kind::SetSigningKey(set) => {
                 let key = set.key.as_ref().try_into().map_err(|_| Refused::Malformed)?;
@@ -250,7 +252,8 @@ impl Machine {
         if !self.catalog.objects.set(set, self.index()) {
             return Err(Refused::Object);
         }
-        if settings::is_setting(&set.kind) {
+        if settings::affects_placement(&set.kind) {
+            self.catalog.derive_lease(self.index());
             self.catalog.note_placement_change();
         }
         Ok(())

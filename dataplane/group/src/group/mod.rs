@@ -21,6 +21,7 @@ mod handle;
 mod hung_disk;
 mod imports;
 mod leadership;
+mod lease;
 mod machine;
 mod member;
 mod membership;
@@ -36,21 +37,27 @@ pub(crate) mod rules;
 mod settings;
 mod snapshot_file;
 mod snapshots;
+pub mod standby;
 #[cfg(test)]
 pub(crate) mod tests;
 mod without_store;
+mod write_regions;
 
+pub use archived::Superseded;
 pub use catalog::{Catalog, place};
 pub use change::{Change, ChangeLock, NameLocks, to_its_end};
 pub use database::{Database, State};
 pub use groups::Groups;
 pub use handle::{Group, NotProposed, Outcome, Start};
 pub use imports::{ImportMarker, imported_header};
+pub use lease::{lease_expiry, lease_length};
 pub(crate) use machine::Machine;
 pub use objects::{Object, ObjectKey};
 pub use parts::PartsHash;
 pub use replay::{Replay, found};
+pub use settings::Setting;
 pub use snapshots::Options;
+pub use write_regions::WriteRegions;
 
 /// Why a group cannot start or go on.
 #[derive(Debug, thiserror::Error)]
@@ -105,6 +112,11 @@ pub enum Error {
     /// This node does not lead the group: certainly not applied.
     #[error("this node does not lead the group")]
     NotLeader,
+    /// The group has automatic failover, and this leader has no lease.
+    #[error(
+        "the group's failover lease has expired because its leader cannot write to the object store; it serves no writes and no strong reads until it can"
+    )]
+    NoLease,
     /// The members could not be changed now.
     #[error("the group's members were not changed: {0}")]
     Membership(String),

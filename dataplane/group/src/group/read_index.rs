@@ -8,6 +8,8 @@
 //! apply a committed entry before the leader does, and return it to a client. So a leader with a lease also
 //! counts the commit index that it has sent to followers. Tested by
 //! `the_leader_shows_all_that_a_follower_showed`.
+//! INVARIANT: with automatic failover, the leader also needs the group's [lease](super::lease) at some time
+//! after the read arrives. No other group can then have acknowledged a write before the read.
 
 use super::{Error, Group};
 use orion_api::LogIndex;
@@ -85,7 +87,7 @@ pub(super) fn newest(applied: LogIndex, told: LogIndex) -> LogIndex {
 impl Group {
     /// True if a strong read may be answered from what is applied here, at once.
     pub fn is_current(&self) -> bool {
-        self.leadership.is_certain() && self.applied_index() >= self.leadership.told()
+        self.leadership.is_certain() && self.applied_index() >= self.leadership.told() && self.has_lease()
     }
 
     /// The term in which this node leads, if its lease rules out another leader.
@@ -114,10 +116,11 @@ impl Group {
         if !by_quorum && self.leadership.is_certain() {
             let told = self.leadership.told();
             self.wait_applied(|| self.applied_index() >= told).await;
-            return Ok(());
+            return self.wait_for_lease().await;
         }
         if self.serves() {
-            return self.barrier().await;
+            self.barrier().await?;
+            return self.wait_for_lease().await;
         }
         let confirmed = match by_quorum {
             true => self.ask_leader(ReadIndex { by_quorum }).await,
@@ -207,12 +210,14 @@ impl Group {
             // Read the index after the lease check. Just before it, this node may have been a new leader that
             // had not applied all acknowledged writes.
             let index = newest(self.applied_index(), self.leadership.told());
+            self.wait_for_lease().await?;
             return Ok(ReadAt { index: index.0 });
         }
         if !self.serves() {
             return Err(Error::NotLeader);
         }
         self.barrier().await?;
+        self.wait_for_lease().await?;
         Ok(ReadAt {
             index: self.applied_index().0,
         })

@@ -1,4 +1,5 @@
-//! [`Replay`] runs the group's state machine outside of Raft, so that a recovery can replay the archive.
+//! [`Replay`] runs the group's state machine outside of Raft, so that a recovery or a standby can replay
+//! the archive.
 //!
 //! INVARIANT: it uses the same `Machine` as the members. Epoch, base version, hash chain and chunks of each
 //! entry are checked exactly as when the entry was first applied. Tested by `a_replay_is_the_state_machine`.
@@ -8,15 +9,16 @@ use super::database::{Database, Origin, State};
 use super::machine::Machine;
 use super::moves::{Destination, MoveRecord};
 use super::snapshot_file::{Captured, Loaded};
-use super::{Error, snapshot_file};
+use super::{Error, WriteRegions, snapshot_file};
 use crate::group::snapshot_file::ReadSnapshot;
 use openraft::Membership;
-use orion_api::{DatabaseId, Epoch, GroupName, NodeId};
+use orion_api::{DatabaseId, Epoch, NodeId};
 use orion_core::clock::now_ms;
 use orion_core::entry::{FORMAT_LEVEL, Offer};
 use orion_raft::log::log_id;
 use orion_raft::raft::{Applied, Entry, LogId, Place, SnapshotFile, StoredMembership};
 use orion_storage::overlay::{Pages, Snapshot};
+use orion_storage::owner::{Cause, Owner};
 use parking_lot::RwLock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -57,6 +59,11 @@ impl Replay {
         Ok(self.machine.apply_entry(entry))
     }
 
+    /// The replayed state. It changes with each entry that is applied.
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        &self.catalog
+    }
+
     /// Returns all databases and tombstones, sorted by id.
     pub fn databases(&self) -> Vec<Arc<Database>> {
         let mut all = self.catalog.all();
@@ -74,12 +81,16 @@ impl Replay {
         Ok(self.catalog.recover_attach(record, offer, (index, now_ms()))?)
     }
 
-    /// Records that another group now owns `database`, and completes its running move if it has one.
-    pub(crate) fn note_moved(&self, database: &Database, owner: &GroupName) -> Result<(), Error> {
+    /// Records that another group now owns `database`, and ends its running move if it has one.
+    pub(crate) fn note_moved(&self, database: &Database, owner: &Owner) -> Result<(), Error> {
+        if owner.cause == Cause::Promoted {
+            let reason = format!("group \"{}\" took over from the source group", owner.group);
+            self.catalog.fail_departure(database.id, &reason, now_ms());
+        }
         match self.catalog.moves.departure_of(database.id) {
             Some(record) => self.catalog.recover_complete(&record, now_ms())?,
             None => {
-                let (group, endpoint) = (owner.clone(), None);
+                let (group, endpoint) = (owner.group.clone(), None);
                 self.catalog
                     .mark_moved(database, Destination { group, endpoint }, now_ms());
             }
@@ -151,6 +162,7 @@ impl Database {
             policy: arc_swap::ArcSwapOption::from(self.policy.load_full()),
             published: arc_swap::ArcSwap::from_pointee(snapshot),
             is_corrupt: AtomicBool::new(false),
+            write_regions: WriteRegions::default(),
             most_pages: 0.into(),
             stored_below: 0.into(),
             parts: parking_lot::Mutex::default(),

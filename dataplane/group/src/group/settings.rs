@@ -1,73 +1,107 @@
-//! Placement settings in a group's catalog: the group's own, and, in a home group, the list of groups that
-//! were created at run time. Since level 5.
+//! Placement settings in a group's catalog: the group's own, those of its [standbys](super::standby), and,
+//! in a home group, the list of groups that were created at run time. Since level 5.
 //!
-//! Both are JSON in [`Objects`](super::objects::Objects), under kinds that no manifest can have.
+//! Each [`Setting`] is JSON in [`Objects`](super::objects::Objects), under a kind that no manifest can have.
 
+use super::standby::{Declaration, Profile, TakeoverRecord};
 use super::{Catalog, Change, Error, Group, ObjectKey};
+use bytes::Bytes;
 use orion_api::admin::{CreateGroup, GroupPlacement};
 use orion_core::entry::{Kind, SetObject};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-const PLACEMENT: &str = "_placement";
-const CREATED_GROUPS: &str = "_groups";
-
-/// Whether objects of this kind are placement settings.
-pub(super) fn is_setting(kind: &str) -> bool {
-    kind == PLACEMENT || kind == CREATED_GROUPS
+/// A type whose values the catalog stores by name.
+pub trait Setting: Serialize + DeserializeOwned {
+    /// The kind of its objects.
+    const KIND: &str;
 }
 
-fn key(kind: &str, name: &str) -> ObjectKey {
+impl Setting for GroupPlacement {
+    const KIND: &str = "_placement";
+}
+
+impl Setting for CreateGroup {
+    const KIND: &str = "_groups";
+}
+
+/// Whether a change to an object of this kind is a [placement change](Catalog::placement_changes).
+pub(super) fn affects_placement(kind: &str) -> bool {
+    [
+        GroupPlacement::KIND,
+        CreateGroup::KIND,
+        Profile::KIND,
+        Declaration::KIND,
+        TakeoverRecord::KIND,
+    ]
+    .contains(&kind)
+}
+
+fn key<T: Setting>(name: &str) -> ObjectKey {
     ObjectKey {
-        kind: kind.to_owned(),
+        kind: T::KIND.to_owned(),
         name: name.to_owned(),
     }
 }
 
 impl Catalog {
-    /// The group's placement settings, if they were ever changed.
-    pub fn placement(&self) -> Option<GroupPlacement> {
-        serde_json::from_slice(&self.objects.get(&key(PLACEMENT, ""))?.json).ok()
+    /// The setting with this name.
+    pub fn setting<T: Setting>(&self, name: &str) -> Option<T> {
+        serde_json::from_slice(&self.objects.get(&key::<T>(name))?.json).ok()
     }
 
-    /// The groups that were created at run time on the members of this group.
-    pub fn created_groups(&self) -> Vec<CreateGroup> {
-        let objects = self.objects.of_kind(CREATED_GROUPS).into_iter();
+    /// All settings of a type, by name.
+    pub fn settings<T: Setting>(&self) -> Vec<T> {
+        let objects = self.objects.of_kind(T::KIND).into_iter();
         objects
             .filter_map(|object| serde_json::from_slice(&object.json).ok())
             .collect()
     }
+
+    /// The group's placement settings, if they were ever changed.
+    pub fn placement(&self) -> Option<GroupPlacement> {
+        self.setting("")
+    }
+
+    /// The groups that were created at run time on the members of this group.
+    pub fn created_groups(&self) -> Vec<CreateGroup> {
+        self.settings()
+    }
 }
 
 impl Group {
-    /// Replaces the group's placement settings.
-    pub async fn set_placement(&self, change: Change, placement: &GroupPlacement) -> Result<(), Error> {
-        let key = key(PLACEMENT, "");
+    /// Replaces a setting, or deletes it if `value` is `None`. Holds `change` until the outcome is known.
+    pub async fn set_setting<T: Setting>(
+        &self,
+        change: Option<Change>,
+        name: &str,
+        value: Option<&T>,
+    ) -> Result<(), Error> {
+        let key = key::<T>(name);
         let before = self.catalog.objects.get(&key).map_or(0, |object| object.version);
-        self.write_setting(change, key, before, placement).await
+        self.write_setting(change, key, before, value).await
     }
 
     /// Records a new group that every member of this one is to start. Refused if the name is recorded.
     pub async fn record_created(&self, change: Change, group: &CreateGroup) -> Result<(), Error> {
-        let key = key(CREATED_GROUPS, group.name.as_str());
-        self.write_setting(change, key, 0, group).await
+        let key = key::<CreateGroup>(group.name.as_str());
+        self.write_setting(Some(change), key, 0, Some(group)).await
     }
 
     async fn write_setting(
         &self,
-        change: Change,
+        change: Option<Change>,
         ObjectKey { kind, name }: ObjectKey,
         before: u64,
-        value: &impl Serialize,
+        value: Option<&impl Serialize>,
     ) -> Result<(), Error> {
-        let json = serde_json::to_vec(value).expect("settings consist of names and numbers");
+        let json = |value| serde_json::to_vec(value).expect("settings consist of names and numbers");
         let set = SetObject {
             kind,
             name,
             before,
-            object: json.into(),
+            object: value.map(json).map_or_else(Bytes::new, Bytes::from),
         };
-        self.write_within(Some(change), Kind::SetObject(set))
-            .await
-            .map(drop)
+        self.write_within(change, Kind::SetObject(set)).await.map(drop)
     }
 }

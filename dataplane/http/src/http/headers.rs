@@ -3,11 +3,13 @@
 use super::status::HttpError;
 use crate::hrana::token::{self, TokenError};
 use http::{HeaderMap, HeaderName};
+use orion_api::admin::REGION_BYTES_MAX;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId, NodeId, Version};
 use orion_core::secret::Secret;
 use orion_engine::database::{Access, ForwardTo, RequestOptions};
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 const READ_POLICY: HeaderName = HeaderName::from_static("x-orion-read-policy");
@@ -15,6 +17,7 @@ const SESSION_TOKEN: HeaderName = HeaderName::from_static("x-orion-session-token
 const MIN_APPLIED: HeaderName = HeaderName::from_static("x-orion-min-applied-index");
 const READ_TIMEOUT: HeaderName = HeaderName::from_static("x-orion-read-timeout-ms");
 const MAX_STALENESS: HeaderName = HeaderName::from_static("x-orion-max-staleness-ms");
+const REGION: HeaderName = HeaderName::from_static("x-orion-region");
 pub(super) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("x-orion-idempotency-key");
 
 /// The maximum read timeout that a request can set.
@@ -96,6 +99,7 @@ pub fn parse(
             Duration::from_millis(ms).min(READ_TIMEOUT_MAX)
         }),
         max_staleness: max_staleness.or(unsaid.max_staleness),
+        region: region(headers)?,
         ..unsaid
     };
     Ok(Asked {
@@ -147,6 +151,16 @@ fn check(policy: Option<ReadPolicy>, has_session: bool, has_bound: bool) -> Resu
             "is required by the read policy bounded_staleness",
         )),
         _ => Ok(()),
+    }
+}
+
+fn region(headers: &HeaderMap) -> Result<Option<Arc<str>>, HttpError> {
+    match text(headers, &REGION)? {
+        Some(name) if name.len() > REGION_BYTES_MAX => Err(invalid(
+            &REGION,
+            format!("must have at most {REGION_BYTES_MAX} characters"),
+        )),
+        name => Ok(name.filter(|name| !name.is_empty()).map(Arc::from)),
     }
 }
 

@@ -1,7 +1,7 @@
 //! `orion db groups`: replication groups and their members.
 
-use super::drain;
 use super::tables::{groups, members, runtime};
+use super::{drain, settings};
 use crate::cli::output::Format;
 use orion_api::admin::{ChangeMembers, CreateGroup, MemberSettings, PlacementMode, Role};
 use orion_api::client::Client;
@@ -33,7 +33,8 @@ pub(super) enum Command {
         /// configuration.
         #[arg(long = "member", value_parser = member, value_name = "NODE[:ROLE[:PRIORITY]]")]
         members: Vec<(NodeId, MemberSettings)>,
-        /// The groups that a drain moves the databases to, comma-separated and in order of preference.
+        /// The groups that are its standbys and that a drain moves the databases to, comma-separated and in
+        /// order of preference.
         #[arg(long, value_delimiter = ',', value_name = "GROUPS")]
         standby_targets: Vec<GroupName>,
     },
@@ -52,6 +53,8 @@ pub(super) enum Command {
     },
     /// Move all databases out of a group, and keep new ones out.
     Drain(drain::Options),
+    #[command(flatten)]
+    Settings(settings::Command),
     /// List a group's members with their roles, reachability and replication lag.
     Members {
         /// The name of the group.
@@ -141,6 +144,7 @@ pub(super) async fn ask(
             format.print(&group, members, out)
         }
         Command::Drain(options) => drain::run(client, options, format, out).await,
+        Command::Settings(command) => settings::ask(client, command, format, out).await,
         Command::Members { name } => format.print(&client.get_group(name).await?, members, out),
         Command::SetMembers { name, roles } => {
             let change = change_of_members(roles)?;
@@ -198,7 +202,7 @@ fn role(text: &str) -> Result<Role, String> {
     }
 }
 
-fn mode(text: &str) -> Result<PlacementMode, String> {
+pub(super) fn mode(text: &str) -> Result<PlacementMode, String> {
     let found = PlacementMode::ALL.into_iter().find(|mode| mode.as_str() == text);
     found.ok_or_else(|| {
         format!(

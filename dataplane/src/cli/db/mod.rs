@@ -4,6 +4,8 @@ mod drain;
 mod groups;
 mod limits;
 mod moves;
+mod settings;
+mod standbys;
 pub(super) mod tables;
 #[cfg(test)]
 mod tests;
@@ -149,6 +151,8 @@ enum Command {
     },
     #[command(flatten)]
     Moves(moves::Command),
+    #[command(flatten)]
+    Standbys(standbys::Command),
     /// Manage replication groups and their members.
     #[command(subcommand)]
     Groups(groups::Command),
@@ -278,6 +282,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
         }
         Command::Drop { name } => format.print(&drop_database(client, name).await?, fields, out),
         Command::Moves(command) => moves::ask(client, command, format, out).await,
+        Command::Standbys(command) => standbys::ask(client, command, format, out).await,
         Command::Groups(command) => groups::ask(client, command, format, out).await,
         Command::Nodes => format.print(&client.list_nodes().await?, nodes, out),
         Command::Metrics => format.print(&client.metrics().await?, metrics, out),

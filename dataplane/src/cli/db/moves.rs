@@ -114,6 +114,11 @@ impl Target {
         self.target_url.is_some()
     }
 
+    /// The URL at which the source's servers reach the target, if the options name one.
+    fn forward_url(&self) -> Option<&String> {
+        self.forward_url.as_ref().or(self.target_url.as_ref())
+    }
+
     /// The request for a move to `group`, and a client of the target if it runs on other servers.
     pub(super) fn connect(&self, group: &GroupName) -> anyhow::Result<(StartMove, Option<Client>)> {
         let mut request = StartMove::to(group.clone());
@@ -127,7 +132,7 @@ impl Target {
             trust = Trust::with_pem(text.as_bytes()).with_context(context)?;
             request.target_ca = Some(certificates_in(&text));
         }
-        request.target_url = Some(self.forward_url.as_ref().unwrap_or(url).clone());
+        request.target_url = self.forward_url().cloned();
         let client = Client::trusting(url, self.target_token.as_deref(), &trust)?;
         Ok((request, Some(client.of_server())))
     }
@@ -345,13 +350,14 @@ pub(super) fn check_outcome(operation: &Operation) -> anyhow::Result<()> {
     )
 }
 
-fn show_phase(operation: &Operation) {
+pub(super) fn show_phase(operation: &Operation) {
     if !std::io::stderr().is_terminal() {
         return;
     }
     let doing = match operation.phase {
         MovePhase::Planned => "the groups prepare while the database serves",
         MovePhase::Fenced => "writes wait while the last changes are flushed",
+        MovePhase::Cloning => "the target recovers the databases of the lost group",
         _ => "ownership passes to the target group",
     };
     let reason = operation
@@ -392,7 +398,7 @@ fn plan_table(plan: &MovePlan) -> Rows {
     rows.then(notes)
 }
 
-fn operations(all: &[Operation]) -> Rows {
+pub(super) fn operations(all: &[Operation]) -> Rows {
     let mut rows = Rows::new(&[
         "OPERATION",
         "DATABASE",

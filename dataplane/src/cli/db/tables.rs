@@ -2,7 +2,7 @@
 
 use crate::cli::output::{Rows, size};
 use orion_api::GroupName;
-use orion_api::admin::{Database, Group, Metrics, NodeList};
+use orion_api::admin::{Database, Group, Metrics, NodeList, ProblemKind};
 
 /// A line for each database.
 pub(in crate::cli) fn databases(all: &[Database]) -> Rows {
@@ -63,6 +63,7 @@ pub(in crate::cli) fn groups(all: &[Group]) -> Rows {
 fn state(group: &Group) -> String {
     match group.ended {
         true => "ended".to_owned(),
+        false if group.troubles.iter().any(|it| it.kind == ProblemKind::TakenOver) => "taken over".to_owned(),
         false if group.drain.is_some() => format!("{:?},draining", group.state).to_lowercase(),
         false => format!("{:?}", group.state).to_lowercase(),
     }

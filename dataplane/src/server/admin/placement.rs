@@ -1,12 +1,12 @@
-//! The admin API's operations for moves, drains and group creation.
+//! The admin API's operations for moves, drains, standbys and group creation.
 
 use super::{NodeAdmin, error};
 use crate::placement::no_operation;
 use async_trait::async_trait;
 use orion_api::admin::{
-    Arrival, ArrivalCheck, CancelOperation, ChangeMembers, ChangePlacement, CreateGroup, Group, MOVE_FORMAT,
-    MemberSettings, MovePlan, Operation, OperationId, OperationList, OperationStatus, RepairOperation,
-    StartMove,
+    Arrival, ArrivalCheck, CancelOperation, ChangeMembers, ChangePlacement, CreateGroup, DeclareStandby,
+    Group, MOVE_FORMAT, MemberSettings, MovePlan, Operation, OperationId, OperationList, OperationStatus,
+    RepairOperation, Standby, StandbyList, StartMove, StartPromotion,
 };
 use orion_api::{Code, DatabaseName, GroupName, NodeId};
 use orion_engine::database::Databases;
@@ -25,7 +25,7 @@ impl NodeAdmin {
     /// node lags.
     async fn catch_up_with_move(&self, name: &DatabaseName, id: OperationId) -> Result<(), Error> {
         match self.placement.operation(name, id) {
-            Some(found) if found.recorded_by == found.source_group => Ok(()),
+            Some(found) if found.recorded_by == found.source_group || found.promotion.is_some() => Ok(()),
             Some(found) if self.node.groups.get(&found.source_group).is_none() => Ok(()),
             _ => Ok(self.node.databases.catch_up().await?),
         }
@@ -176,6 +176,44 @@ impl PlacementAdmin for NodeAdmin {
     async fn change_placement(&self, group: GroupName, change: ChangePlacement) -> Result<Group, Error> {
         self.placement.change_placement(&group, &change).await?;
         Ok(self.group(&*self.hosted(&group)?))
+    }
+
+    async fn all_standbys(&self) -> Result<StandbyList, Error> {
+        let standbys = self.node.standbys(None);
+        Ok(StandbyList { standbys })
+    }
+
+    async fn list_standbys(&self, name: DatabaseName) -> Result<StandbyList, Error> {
+        let standbys = self.node.standbys(Some(name.as_str()));
+        Ok(StandbyList { standbys })
+    }
+
+    async fn declare_standby(
+        &self,
+        name: DatabaseName,
+        group: GroupName,
+        request: DeclareStandby,
+    ) -> Result<Standby, Error> {
+        self.placement.declare_standby(&name, &group, &request).await
+    }
+
+    async fn remove_standby(&self, name: DatabaseName, group: GroupName) -> Result<StandbyList, Error> {
+        self.placement.remove_standby(&name, &group).await?;
+        self.list_standbys(name).await
+    }
+
+    async fn reconcile_standbys(&self) -> Result<StandbyList, Error> {
+        self.placement.refresh_standbys().await;
+        self.all_standbys().await
+    }
+
+    async fn start_promotion(
+        &self,
+        name: DatabaseName,
+        id: OperationId,
+        request: StartPromotion,
+    ) -> Result<Operation, Error> {
+        self.placement.promote(&name, id, &request).await
     }
 }
 

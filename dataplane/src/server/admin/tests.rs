@@ -22,6 +22,7 @@ async fn start_with(options: Options) -> (Arc<Node>, Arc<NodeAdmin>) {
         Arc::clone(&node),
         auth.clone(),
         crate::placement::ClientTransport::Plain,
+        "http://here".into(),
     );
     let admin = NodeAdmin::new(
         Arc::clone(&node),

@@ -26,6 +26,7 @@ mod cold;
 mod disk_cache;
 mod expiries;
 mod pages;
+mod preload;
 mod read_ahead;
 mod slot;
 mod snapshot;

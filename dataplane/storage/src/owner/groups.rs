@@ -265,7 +265,11 @@ impl Chains {
         self.group(group, "recovered").get(of.0).await
     }
 
-    fn group<T: Serialize + DeserializeOwned>(&self, group: &GroupName, what: &str) -> Sequence<'_, T> {
+    pub(super) fn group<T: Serialize + DeserializeOwned>(
+        &self,
+        group: &GroupName,
+        what: &str,
+    ) -> Sequence<'_, T> {
         Sequence::new(self.store(), Path::from(format!("groups/{group}/{what}")))
     }
 }

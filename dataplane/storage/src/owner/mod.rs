@@ -5,6 +5,7 @@
 //! db/<database id>/moves/…          messages between the two groups of a move; see `moves`
 //! names/<name>/<n>                  the database that the name refers to, or none; the highest counts
 //! groups/<group>/begun/<n>          the founder of a group's n-th incarnation; see `groups`
+//! groups/<group>/successor/…        the group that takes over from a lost one; see `failover`
 //! groups/<group>/forgotten/<id>     a database that the group had, and whose tombstone has left its catalog
 //! ```
 //! Numbers start at 1 and have no gaps. They have 20 digits, so that listings are sorted. Objects are never
@@ -29,6 +30,7 @@
 
 mod chains;
 mod deprecated;
+mod failover;
 mod forgotten;
 mod groups;
 #[cfg(test)]
@@ -46,6 +48,7 @@ use orion_api::{DatabaseId, Epoch};
 pub use chains::{Chains, Created};
 #[allow(deprecated, reason = "re-exports the former names")]
 pub use deprecated::{Life, Wish};
+pub use failover::Handover;
 pub use groups::{Founded, Founding, GroupHistory, Plan, Recovered, RecoveryRequest, Taking};
 pub use moves::{Answer, Mailbox};
 pub use names::{NameClaim, NameRelease};

@@ -14,6 +14,11 @@ impl Database {
         &self,
         options: &RequestOptions,
     ) -> Result<Duration, Error> {
+        if let Some(standby) = self.standby.get() {
+            let staleness = Box::pin(standby.wait_for_policy(options)).await?;
+            return self.check_admission(options).map(|()| staleness);
+        }
+        self.check_not_superseded()?;
         self.wait_for_confirmation(options.read_policy, options).await?;
         self.wait_for_position(options).await?;
         if self.entry.has_left() {
@@ -38,6 +43,19 @@ impl Database {
         }
     }
 
+    /// Must be called before a committed write is acknowledged.
+    ///
+    /// INVARIANT: with automatic failover, the group holds its lease after the commit. A standby may
+    /// otherwise have taken over, and two groups would acknowledge writes. Tested by
+    /// `a_partitioned_source_and_its_successor_never_serve_at_the_same_time`.
+    pub(in crate::database) async fn acknowledge_write(&self, options: &RequestOptions) -> Result<(), Error> {
+        self.entry.write_regions.count(options.region.as_deref());
+        self.group.wait_for_lease().await.map_err(|why| {
+            let message = format!("{why}; this write is lost if a standby takes over, and applied otherwise");
+            Error::new(Code::CommitUnknown, message)
+        })
+    }
+
     /// Checks the request's token again after a wait.
     ///
     /// INVARIANT: a token never reads data that was written after it became invalid. A lagging replica may
@@ -49,7 +67,7 @@ impl Database {
         let Admission::Token { keys, recheck } = &options.admission else {
             return Ok(());
         };
-        if *keys != *self.entry.token_keys.load() {
+        if *keys != self.token_keys() {
             return Err(Error {
                 elsewhere: Some(ForwardTo::Leader(self.group.name.clone())),
                 ..Error::new(
@@ -87,6 +105,7 @@ impl Database {
         let caught_up = tokio::time::timeout(options.read_timeout, self.group.catch_up(by_quorum)).await;
         match caught_up {
             Ok(Ok(())) => Ok(()),
+            _ if self.group.serves() && !self.group.has_lease() => Err(Error::no_lease()),
             Ok(Err(_)) => Err(Error::not_leader(
                 &self.group,
                 "no leader of the database's group confirmed that this replica is up to date",

@@ -6,6 +6,7 @@ mod fence;
 mod freshness;
 mod read;
 mod readers;
+mod standby;
 mod write;
 
 use super::counters::Counters;
@@ -16,6 +17,7 @@ use super::session::IdleSessions;
 use super::stream::Stream;
 use super::threads::SqlThreads;
 use super::{Access, Error, Finished, ForwardTo, Options, Position, RequestOptions, Work, WorkResult};
+use crate::standby::Readable;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId};
 use orion_core::entry::TokenKeys;
@@ -53,6 +55,8 @@ pub struct Database {
     pub(super) counters: Arc<Counters>,
     /// The virtual tables of the system views. Only `_orion` has them.
     tables: OnceLock<Arc<[Table]>>,
+    /// Set if the entry belongs to another group, which `group` follows as a standby.
+    standby: OnceLock<Readable>,
 }
 
 impl std::fmt::Debug for Database {
@@ -96,6 +100,7 @@ impl Database {
             used: Mutex::new(Instant::now()),
             counters,
             tables: OnceLock::new(),
+            standby: OnceLock::new(),
             options,
         })
     }
@@ -118,17 +123,24 @@ impl Database {
 
     /// What signs its batons and session tokens.
     pub fn secret(&self) -> &Secret {
-        self.entry.secret.as_ref().unwrap_or(self.group.catalog.secret())
+        let catalog = self.standby.get().map_or(&self.group.catalog, |it| &it.source);
+        self.entry.secret.as_ref().unwrap_or(catalog.secret())
     }
 
     /// The database's own keys for verifying tokens. With `None`, the group's keys apply.
     pub fn token_keys(&self) -> Option<Arc<TokenKeys>> {
-        self.entry.token_keys.load_full()
+        match self.standby.get() {
+            Some(standby) => standby.token_keys(),
+            None => self.entry.token_keys.load_full(),
+        }
     }
 
     /// The default read policy.
     pub fn read_policy(&self) -> ReadPolicy {
-        self.entry.policy().reads()
+        match self.standby.get() {
+            Some(_) => ReadPolicy::Local,
+            None => self.entry.policy().reads(),
+        }
     }
 
     /// Its name.
@@ -203,7 +215,9 @@ impl Database {
                 "this token may only read; use one that may write",
             ));
         }
-        self.write(work, unit, options).await
+        let finished = self.write(work, unit, options).await?;
+        self.acknowledge_write(options).await?;
+        Ok(finished)
     }
 
     /// A stream of its own: a connection whose state lasts between units.
@@ -217,12 +231,22 @@ impl Database {
     /// INVARIANT: nothing new is read after the release, because the target may have committed since. Tested
     /// by `a_released_database_answers_no_read`.
     fn check_served(&self) -> Result<(), Error> {
+        self.check_not_superseded()?;
         match self.entry.state() {
             State::Active | State::Fenced => Ok(()),
             State::Released | State::Moved { .. } => Err(Error::moving()),
             State::Dropped { .. } | State::Purged { .. } => {
                 Err(Error::new(Code::DatabaseNotFound, "the database was dropped"))
             }
+        }
+    }
+
+    /// INVARIANT: a member that knows that its incarnation has ended answers no read, whatever its policy.
+    /// Tested by `an_old_group_serves_nothing_and_lets_the_other_groups_of_its_server_start`.
+    fn check_not_superseded(&self) -> Result<(), Error> {
+        match self.group.superseded().filter(|_| self.tables.get().is_none()) {
+            Some(superseded) => Err(Error::new(Code::Unavailable, superseded.message.clone())),
+            None => Ok(()),
         }
     }
 
@@ -255,6 +279,9 @@ impl Database {
 
     /// Fails unless this node is the leader, which runs all writes and all streams that may write.
     fn check_leads(&self) -> Result<(), Error> {
+        if let Some(standby) = self.standby.get() {
+            return Err(standby.refusal());
+        }
         if self.entry.is_leaving() {
             return Err(Error::moving());
         }

@@ -6,6 +6,7 @@ use orion_api::admin::{DatabaseState, OperationId};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use orion_core::entry::{Limits, Policy, TokenKeys};
 use orion_core::page::Checksum;
+use orion_group::group::moves::Destination;
 use orion_group::group::{self, State};
 use orion_storage::overlay::{self, Snapshot, Walk, WalkError};
 use std::sync::Arc;
@@ -109,6 +110,9 @@ impl Hosted {
 
     /// See [`Catalog::after`](group::Catalog::after).
     pub(in crate::node) fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<DatabaseInfo> {
+        if !with_dropped && self.successor().is_some() {
+            return Vec::new();
+        }
         let some = self.group.catalog.after(place, with_dropped, most);
         some.iter().map(|database| self.info(database)).collect()
     }
@@ -173,6 +177,7 @@ impl Hosted {
     pub(in crate::node) async fn copy(&self, name: &str) -> Result<(Walk, u64), LifecycleError> {
         self.group.check_leads()?;
         self.group.barrier().await?;
+        self.group.wait_for_lease().await?;
         let database = self.find_owned(name)?;
         let snapshot = database
             .newest()
@@ -180,10 +185,23 @@ impl Hosted {
         Ok((Walk::new(&self.group.pages, &snapshot), snapshot.extent.bytes()))
     }
 
+    /// The group that has taken over this group's databases.
+    fn successor(&self) -> Option<&GroupName> {
+        self.group.superseded()?.successor.as_ref()
+    }
+
     pub(super) fn info(&self, database: &group::Database) -> DatabaseInfo {
         let snapshot = database.published.load();
-        let state = database.state();
-        let destination = database.destination.load_full();
+        let (state, destination) = match self.successor().filter(|_| database.holds_name()) {
+            Some(group) => {
+                let (group, endpoint) = (group.clone(), None);
+                (
+                    State::Moved { at_ms: 0 },
+                    Some(Arc::new(Destination { group, endpoint })),
+                )
+            }
+            None => (database.state(), database.destination.load_full()),
+        };
         let (dropped_at_ms, purged_at_ms) = match state {
             State::Active | State::Fenced | State::Released | State::Moved { .. } => (None, None),
             State::Dropped { at_ms } => (Some(at_ms), None),

@@ -33,7 +33,11 @@ impl Node {
 
     /// Merges the lists of all groups, by name and id. A database that has moved is shown in its last epoch.
     fn gather(&self, of_group: impl Fn(&Hosted) -> Vec<DatabaseInfo>) -> Vec<DatabaseInfo> {
-        let mut infos: Vec<_> = self.hosted().iter().flat_map(|hosted| of_group(hosted)).collect();
+        let mut infos: Vec<_> = self
+            .all_hosted()
+            .iter()
+            .flat_map(|hosted| of_group(hosted))
+            .collect();
         infos.sort_by(|a, b| (&a.name, a.id, b.epoch).cmp(&(&b.name, b.id, a.epoch)));
         infos.dedup_by_key(|info| info.id);
         infos
@@ -159,7 +163,7 @@ impl Node {
         let targets = placement.standby_targets.iter().filter(|_| placement.drain);
         let mut targets = targets.filter_map(|name| self.hosted_named(name));
         let open = targets.find(|target| !target.placement().drain && !target.group.catalog.has_ended());
-        open.unwrap_or_else(|| Arc::clone(&self.home))
+        open.unwrap_or_else(|| self.first_live())
     }
 
     /// The database that a name means, by the object store.
@@ -176,6 +180,6 @@ impl Node {
             .groups
             .find(name)
             .and_then(|(group, _)| self.hosted_named(&group.name));
-        its.unwrap_or_else(|| Arc::clone(&self.home))
+        its.unwrap_or_else(|| self.first_live())
     }
 }

@@ -76,7 +76,7 @@ impl Hosted {
     }
 
     /// INVARIANT: nothing is proposed that a member may not know: it would apply the entry as something else.
-    pub(crate) fn check_format(&self, what: &'static str, needs: u32) -> Result<(), LifecycleError> {
+    pub fn check_format(&self, what: &'static str, needs: u32) -> Result<(), LifecycleError> {
         match self.group.catalog.format_level() {
             level if level < needs => Err(LifecycleError::Format { what, level, needs }),
             _ => Ok(()),

@@ -1,6 +1,6 @@
 //! Converts a released database to its offer, and an offer to the database in its next epoch.
 
-use super::{DATABASE_OBJECTS, MoveRecord, Side};
+use super::{DATABASE_OBJECTS, Side};
 use crate::group::database::Origin;
 use crate::group::{Catalog, Database, ObjectKey};
 use bytes::Bytes;
@@ -13,16 +13,17 @@ use orion_storage::overlay::{Expiries, Snapshot};
 use std::sync::Arc;
 
 impl Catalog {
-    /// The offer for the database that `record` has released. None if the group has no secret yet.
+    /// The offer for a released database and the manifest `object` that travels with it. None if the group
+    /// has no secret yet.
     pub fn offer(
         &self,
-        record: &MoveRecord,
+        object: Option<String>,
         database: &Database,
         target_token_keys: Option<TokenKeys>,
     ) -> Option<Offer> {
         let snapshot = database.published.load();
         let secret = database.secret.as_ref().unwrap_or(self.secret()).bytes()?;
-        let object = record.object.clone().and_then(|name| {
+        let object = object.and_then(|name| {
             let kind = DATABASE_OBJECTS.to_owned();
             self.objects.get(&ObjectKey { kind, name })
         });

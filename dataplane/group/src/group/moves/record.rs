@@ -2,7 +2,7 @@
 
 use super::{Side, Stage};
 use bytes::Bytes;
-use orion_api::admin::{MovePhase, Operation, OperationId, OperationStatus, PhaseChange};
+use orion_api::admin::{MovePhase, Operation, OperationId, OperationStatus, PhaseChange, Promotion};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use orion_core::entry::{self, Endpoint, Kind, MoveStep};
 use std::time::Duration;
@@ -34,6 +34,8 @@ pub struct MoveRecord {
     pub drain_timeout: Duration,
     /// How long the move may take.
     pub timeout: Duration,
+    /// Present if this group takes the database from a dead one.
+    pub promotion: Option<entry::Promotion>,
     /// The name of the manifest object that travels with the database.
     pub object: Option<String>,
     pub(crate) fenced_version: Option<Version>,
@@ -66,12 +68,16 @@ impl MoveRecord {
         terms: &entry::MoveTerms,
         (index, at_ms): (u64, u64),
     ) -> Option<MoveRecord> {
+        let stage = match terms.promotion {
+            Some(_) => Stage::Switching,
+            None => Stage::Planned,
+        };
         Some(MoveRecord {
             id,
             index,
             sequence: 0,
             side,
-            stage: Stage::Planned,
+            stage,
             database,
             name: terms.name.parse().ok()?,
             epoch: Epoch(terms.epoch),
@@ -79,12 +85,13 @@ impl MoveRecord {
             endpoint: terms.endpoint.clone(),
             drain_timeout: Duration::from_millis(terms.drain_timeout_ms),
             timeout: Duration::from_millis(terms.timeout_ms),
+            promotion: terms.promotion,
             object: None,
             fenced_version: None,
             abort: None,
             error: None,
             attempts: 1,
-            history: vec![(Stage::Planned, at_ms)],
+            history: vec![(stage, at_ms)],
             updated_at_ms: at_ms,
         })
     }
@@ -98,6 +105,7 @@ impl MoveRecord {
             endpoint: self.endpoint.clone(),
             drain_timeout_ms: self.drain_timeout.as_millis() as u64,
             timeout_ms: self.timeout.as_millis() as u64,
+            promotion: self.promotion,
         }
     }
 
@@ -168,7 +176,10 @@ impl MoveRecord {
             created_at_ms: self.created_at_ms(),
             updated_at_ms: self.updated_at_ms,
             history: history.collect(),
-            promotion: None,
+            promotion: self.promotion.map(|promotion| Promotion {
+                automatic: promotion.automatic,
+                complete_until_ms: promotion.complete_until_ms,
+            }),
         }
     }
 }

@@ -8,6 +8,8 @@
 //!             └─Abort→ Aborted ←┘ (only after it has lost the epoch)
 //! ```
 //!
+//! The record of a promotion exists only in the target, and starts at `Switching`.
+//!
 //! INVARIANT: after `Release` the source cannot serve again by its own log alone, and after `Claim` the
 //! target cannot withdraw by its own log alone. From there the owner chain decides. Tested by the model's
 //! injected bugs `UnfencesAfterRelease` and `WithdrawsAfterClaim`.

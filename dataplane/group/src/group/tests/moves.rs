@@ -81,7 +81,7 @@ impl Member {
         let record = self.catalog.moves.get(operation).expect("recorded");
         Box::new(
             self.catalog
-                .offer(&record, &self.database(), None)
+                .offer(record.object.clone(), &self.database(), None)
                 .expect("an offer"),
         )
     }

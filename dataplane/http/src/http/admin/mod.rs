@@ -8,6 +8,7 @@ mod imports;
 mod openapi;
 mod placement;
 mod reply;
+mod standbys;
 #[cfg(test)]
 mod tests;
 

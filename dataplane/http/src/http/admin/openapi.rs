@@ -49,12 +49,19 @@ use utoipa::{Modify, OpenApi};
         super::placement::expect_arrival,
         super::placement::create_group,
         super::placement::set_member,
-        super::placement::change_placement
+        super::placement::change_placement,
+        super::standbys::all_standbys,
+        super::standbys::list_standbys,
+        super::standbys::declare_standby,
+        super::standbys::remove_standby,
+        super::standbys::reconcile_standbys,
+        super::standbys::start_promotion
     ),
     tags(
         (name = "databases", description = "SQLite databases"),
         (name = "groups", description = "Raft groups: sets of nodes that replicate databases"),
         (name = "placement", description = "Moves of databases between groups"),
+        (name = "standbys", description = "Standbys of databases in other groups, and their promotion"),
         (name = "objects", description = "Resources created from manifests, and their status"),
         (name = "nodes", description = "Server processes")
     )

@@ -10,8 +10,9 @@ use axum::extract::State;
 use axum::routing::{get, patch, post, put};
 use http::HeaderMap;
 use orion_api::admin::{
-    Arrival, ArrivalCheck, CancelOperation, ChangePlacement, CreateGroup, Group, MemberSettings, MovePlan,
-    Operation, OperationId, OperationList, RepairOperation, StartMove,
+    Arrival, ArrivalCheck, CancelOperation, ChangePlacement, CreateGroup, DeclareStandby, Group,
+    MemberSettings, MovePlan, Operation, OperationId, OperationList, RepairOperation, Standby, StandbyList,
+    StartMove, StartPromotion,
 };
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseName, GroupName, NodeId};
@@ -69,6 +70,28 @@ pub trait PlacementAdmin: Send + Sync {
     ) -> Result<Group, Error>;
     /// Changes the placement settings of a group.
     async fn change_placement(&self, group: GroupName, change: ChangePlacement) -> Result<Group, Error>;
+    /// The standbys that this node's groups hold.
+    async fn all_standbys(&self) -> Result<StandbyList, Error>;
+    /// The standbys of one database that this node's groups hold.
+    async fn list_standbys(&self, name: DatabaseName) -> Result<StandbyList, Error>;
+    /// Declares or refreshes the standby of a database in a group.
+    async fn declare_standby(
+        &self,
+        name: DatabaseName,
+        group: GroupName,
+        request: DeclareStandby,
+    ) -> Result<Standby, Error>;
+    /// Removes the declaration of a standby, and returns the database's remaining standbys.
+    async fn remove_standby(&self, name: DatabaseName, group: GroupName) -> Result<StandbyList, Error>;
+    /// Makes all standbys catch up at once, and returns them.
+    async fn reconcile_standbys(&self) -> Result<StandbyList, Error>;
+    /// Starts a promotion at its target.
+    async fn start_promotion(
+        &self,
+        name: DatabaseName,
+        id: OperationId,
+        request: StartPromotion,
+    ) -> Result<Operation, Error>;
 }
 
 pub(super) fn routes() -> Router<Arc<dyn Admin>> {
@@ -93,6 +116,7 @@ pub(super) fn routes() -> Router<Arc<dyn Admin>> {
         .route("/groups/{name}/placement", patch(change_placement))
         .route("/groups/{name}/arrivals/check", post(check_arrival))
         .route("/groups/{name}/arrivals/{operation}", put(expect_arrival))
+        .merge(super::standbys::routes())
 }
 
 /// Plan a move: show what it would do, or why it cannot start. Nothing is changed.
@@ -283,12 +307,12 @@ async fn change_placement(
     Ok(Json(placement(&admin)?.change_placement(name, change).await?))
 }
 
-fn placement(admin: &Arc<dyn Admin>) -> Result<&dyn PlacementAdmin, Error> {
+pub(super) fn placement(admin: &Arc<dyn Admin>) -> Result<&dyn PlacementAdmin, Error> {
     let placement = admin.placement();
     placement.ok_or_else(|| Error::new(Code::NotFound, "this server does not move databases"))
 }
 
-fn parse_id(text: &str) -> Result<OperationId, Error> {
+pub(super) fn parse_id(text: &str) -> Result<OperationId, Error> {
     text.parse()
         .map_err(|_| invalid(format!("the operation id {text:?} is not a UUID")))
 }

@@ -1,0 +1,80 @@
+//! Reads from a standby. Its handle reads the follower's catalog entry, and refuses everything that needs the
+//! database's owner.
+
+use super::Database;
+use crate::database::{Error, ForwardTo, RequestOptions};
+use crate::standby::Readable;
+use orion_api::Code;
+use orion_api::hrana::ReadPolicy;
+use orion_core::entry::{TokenKeys, keys_at_target};
+use std::sync::Arc;
+use std::time::Duration;
+
+impl Database {
+    /// Makes this the read-only handle of a standby.
+    pub(in crate::database) fn set_standby(&self, standby: Readable) {
+        // Once, before any request uses the handle.
+        let _ = self.standby.set(standby);
+    }
+}
+
+impl Readable {
+    /// The keys that accept the same tokens here as at the source.
+    pub(super) fn token_keys(&self) -> Option<Arc<TokenKeys>> {
+        let of_source = self.source.profile().unwrap_or_default().token_keys;
+        keys_at_target(self.entry.token_keys.load().as_deref(), &of_source, &[]).map(Arc::new)
+    }
+
+    /// The error for a write, a stream or a strong read.
+    pub(super) fn refusal(&self) -> Error {
+        let message = format!(
+            "this is a read-only standby of database \"{}\"; send writes, interactive transactions and strong reads to group \"{}\"",
+            self.entry.name,
+            self.follower.source()
+        );
+        Error {
+            // The group's leader may already have promoted the database.
+            elsewhere: (!self.group.serves()).then(|| ForwardTo::Leader(self.group.name.clone())),
+            ..Error::new(Code::Moved, message)
+        }
+    }
+
+    /// Waits until the standby is as fresh as requested, and returns its staleness.
+    ///
+    /// LIMIT: the staleness compares the source's wall clock with this node's.
+    pub(super) async fn wait_for_policy(&self, options: &RequestOptions) -> Result<Duration, Error> {
+        if options.read_policy.is_linearizable() {
+            return Err(self.refusal());
+        }
+        let staleness = || {
+            let progress = self.follower.progress();
+            let archive = progress.archive.as_ref();
+            let current = archive.filter(|archive| Arc::ptr_eq(&archive.catalog, &self.source));
+            let lag_ms = current.and_then(|archive| archive.lag_ms());
+            lag_ms.map_or(Duration::MAX, Duration::from_millis)
+        };
+        let bound = match options.read_policy {
+            ReadPolicy::BoundedStaleness => options.max_staleness.unwrap_or_default(),
+            _ => Duration::MAX,
+        };
+        let has_position = || {
+            let (entry, version) = (&self.entry, self.entry.published.load().version);
+            let has_session = options.session.is_none_or(|seen| {
+                seen.epoch <= entry.epoch && seen.version <= version && entry.has(seen.epoch, seen.version)
+            });
+            has_session && options.min_applied.is_none_or(|wanted| wanted <= version)
+        };
+        let fresh = async {
+            while staleness() > bound || !has_position() {
+                self.follower.polled().await;
+            }
+        };
+        match tokio::time::timeout(options.read_timeout, fresh).await {
+            Ok(()) => Ok(staleness()),
+            Err(_) => Err(Error::new(
+                Code::StaleRead,
+                "the standby did not reach the requested freshness within the read timeout",
+            )),
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! A [`Takeover`] is a [recovery](super::recover) whose databases go to another group.
+//!
+//! It uses the recovery's `taken` record, seal and plan, and clones each base into the next epoch in the same
+//! way. It then produces an offer for each database, as the source of a move would. The taking group claims
+//! the epoch and attaches the database as the target of a move. Last, the ordinary recovery runs to its end.
+//! It finds that the databases have left, so the old group can start again as an empty incarnation.
+//!
+//! INVARIANT: takers and recoveries may run at the same time. They share one plan, so they write the same
+//! pages, and the owner chain gives each database to exactly one of them.
+//! CRASH: every step may be repeated.
+
+use super::recover::must_reach;
+use super::replayed::{self, Replayed};
+use super::{Error, Recovery, Tail, moves};
+use crate::group::{Database, State};
+use orion_api::DatabaseId;
+use orion_core::entry::{Offer, TokenKeys};
+use orion_storage::base::Checkpoint;
+use orion_storage::owner::{Incarnation, Plan, Taking};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// An ended incarnation whose final state is fixed.
+pub struct Takeover<'a> {
+    /// The final state.
+    pub replayed: &'a Replayed,
+    /// When the archive was last seen to grow. No lease of the group began later.
+    pub grew_at: Instant,
+    recovery: &'a Recovery,
+    taking: Taking,
+    plan: Plan,
+    chosen: HashMap<DatabaseId, Checkpoint>,
+}
+
+impl<'a> Takeover<'a> {
+    /// Checks that a takeover could complete, without changing anything.
+    pub async fn check(recovery: &Recovery, tail: &Tail) -> Result<(), Error> {
+        recovery.must_be_archived(&tail.replayed)?;
+        recovery.choose_all(&tail.replayed).await.map(drop)
+    }
+
+    /// Seals the archive of an incarnation that `taking` has ended, reads it to its end, and fixes the plan.
+    pub async fn begin(recovery: &'a Recovery, tail: &'a mut Tail, taking: Taking) -> Result<Self, Error> {
+        let (old, group) = (taking.incarnation, &recovery.group);
+        tail.chain.seal(taking.operation).await?;
+        tail.audit().await?;
+        moves::attach_claimed(&recovery.chains, (group, old), &tail.replayed).await?;
+        let plan = (recovery.plan(&tail.replayed, Incarnation(old.0 + 1), taking.operation)).await?;
+        if let Some(next) = plan.next.filter(|next| *next != tail.replayed.next) {
+            // Another attempt wrote the plan from a shorter or longer replay.
+            tail.replayed = replayed::replay(&tail.chain, Arc::clone(&tail.pages), &tail.dir, next).await?;
+            must_reach(&tail.replayed, next)?;
+            moves::attach_claimed(&recovery.chains, (group, old), &tail.replayed).await?;
+        }
+        Ok(Takeover {
+            replayed: &tail.replayed,
+            grew_at: tail.grew_at,
+            recovery,
+            taking,
+            chosen: plan.checkpoints.iter().map(|at| (at.database, *at)).collect(),
+            plan,
+        })
+    }
+
+    /// The databases that may still be taken. They include those that a move had released: that move's
+    /// target may never have received the offer.
+    pub fn databases(&self) -> Vec<Arc<Database>> {
+        let mut databases = self.replayed.state.databases();
+        databases.retain(|database| database.holds_name() && !self.plan.dropped.contains(&database.id));
+        databases
+    }
+
+    /// Stores a database in the base of its next epoch, and returns the offer that hands it over with the
+    /// manifest `object` and these token keys. Returns `None` if that epoch already has an owner.
+    pub async fn offer(
+        &self,
+        database: &Database,
+        object: Option<String>,
+        token_keys: Option<TokenKeys>,
+    ) -> Result<Option<Offer>, Error> {
+        let (recovery, epoch) = (self.recovery, database.epoch.next());
+        let is_unclaimed = async || {
+            let owner = recovery.chains.current(database.id).await?;
+            Ok::<_, Error>(owner.is_some_and(|owner| owner.epoch == database.epoch))
+        };
+        if !is_unclaimed().await? {
+            return Ok(None);
+        }
+        let published = database.published.load_full();
+        let from = match database.state() {
+            State::Released => published.checkpoint.as_deref().copied(),
+            _ => Recovery::start_of(database, self.replayed, &self.chosen),
+        };
+        let snapshot = recovery.at_checkpoint(&published, from).await?;
+        let stored = recovery.store_in(epoch, &snapshot, from).await?;
+        if stored.is_none() && !is_unclaimed().await? {
+            return Ok(None);
+        }
+        let carried = recovery.carried(database, epoch, stored).await?;
+        let offer = self.replayed.state.catalog().offer(object, &carried, token_keys);
+        let mut offer = offer.ok_or_else(|| Error::NothingArchived(recovery.group.clone()))?;
+        if let Some(released) = &mut offer.create {
+            released.epoch = database.epoch.0;
+        }
+        Ok(Some(offer))
+    }
+
+    /// Prepares the old group's next incarnation. It keeps the tombstones, and any database that was not
+    /// taken.
+    pub async fn finish(self) -> Result<(), Error> {
+        let (recovery, new) = (self.recovery, Incarnation(self.taking.incarnation.0 + 1));
+        let databases = recovery.carry_all(self.replayed, &self.plan, new).await?;
+        let seeded = recovery.seed(self.replayed, &databases, new, self.taking.operation);
+        seeded.await.map(drop)
+    }
+}

@@ -1,0 +1,306 @@
+//! `orion db standbys`, `refresh-standby`, `promote` and `standby-reconcile`.
+//!
+//! These commands address the standby's group, because the source may be gone. `--url` names a server of that
+//! group, unless `--target-url` does. `--url` then names the source, as it does for a move.
+
+use super::moves::{self, POLL, Target};
+use crate::cli::output::{Format, Rows};
+use anyhow::{Context, bail};
+use k8s_openapi::jiff::Timestamp;
+use orion_api::admin::{
+    ChangePlacement, DatabaseState, DeclareStandby, Operation, OperationId, OperationStatus, Standby,
+    StandbyState, StartMove, StartPromotion,
+};
+use orion_api::client::{Client, Error};
+use orion_api::{Code, DatabaseName, GroupName, Kind};
+use std::io::Write;
+use std::time::{Duration, Instant};
+
+/// How long a command waits for a standby to load its source's archive.
+const SEEDING: Duration = Duration::from_secs(600);
+
+/// How long a source may take to show that it is healthy.
+const SOURCE_ANSWER: Duration = Duration::from_secs(5);
+
+/// After this time, a waiting command says what it waits for.
+const QUIET: Duration = Duration::from_secs(10);
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Command {
+    /// List the standbys that the server's groups hold, with their lag and their last check.
+    Standbys {
+        /// The name of the database [default: all databases].
+        name: Option<DatabaseName>,
+    },
+    /// Declare a standby of a database in another group, or make an existing one catch up.
+    ///
+    /// Both groups must share an object-store root. The standby keeps following the database from then on.
+    /// Send the command to a server of the target group. Or send it to the source and pass --target-url,
+    /// which also turns the source's heartbeats on.
+    RefreshStandby {
+        /// The name of the database.
+        name: DatabaseName,
+        /// The group that holds the standby.
+        #[arg(long)]
+        target_group: GroupName,
+        /// Whether the standby answers local and bounded_staleness reads [default: unchanged, at first
+        /// false].
+        #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        read_service: Option<bool>,
+        /// Remove the standby instead.
+        #[arg(long, conflicts_with = "read_service")]
+        remove: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Make another group the owner of a database, even if its present group is lost.
+    ///
+    /// From a healthy source this is a move, which loses nothing. From a dead source the target takes all
+    /// databases of that group, as far as its log archive has them. Send the command to a server of the
+    /// target group, or pass --target-url.
+    Promote {
+        /// The name of the database.
+        name: DatabaseName,
+        /// The group that will own the database.
+        #[arg(long)]
+        target_group: GroupName,
+        /// Refuse if more than this many milliseconds of acknowledged writes may be lost [default: the source
+        /// group's setting].
+        #[arg(long)]
+        max_staleness_ms: Option<u64>,
+        /// Accept that other databases go along, that the data is too stale, or that the archive has a gap or
+        /// damage.
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Make all standbys of the server catch up at once, and list them. They also catch up by themselves.
+    StandbyReconcile,
+}
+
+pub(super) async fn ask(
+    client: &Client,
+    command: &Command,
+    format: Format,
+    out: &mut impl Write,
+) -> anyhow::Result<()> {
+    let standbys = match command {
+        Command::Standbys { name: None } => client.all_standbys().await?.standbys,
+        Command::Standbys { name: Some(name) } => client.list_standbys(name).await?.standbys,
+        Command::StandbyReconcile => client.reconcile_standbys().await?.standbys,
+        Command::RefreshStandby {
+            name,
+            target_group,
+            read_service,
+            remove,
+            target,
+        } => {
+            let (_, remote) = target.connect(target_group)?;
+            let holder = holder(client, remote.as_ref(), target_group).await?;
+            if *remove {
+                holder.remove_standby(name, target_group).await?.standbys
+            } else {
+                let request = DeclareStandby {
+                    database_id: None,
+                    read_service: *read_service,
+                };
+                let standby = refresh(
+                    holder,
+                    remote.as_ref().map(|_| client),
+                    name,
+                    target_group,
+                    &request,
+                )
+                .await?;
+                format.print(&standby, |it| table(std::slice::from_ref(it)), out)?;
+                return match standby.error.filter(|_| standby.state == StandbyState::Failed) {
+                    Some(error) => bail!("the standby is declared, but cannot be used: {error}"),
+                    None => Ok(()),
+                };
+            }
+        }
+        Command::Promote {
+            name,
+            target_group,
+            max_staleness_ms,
+            force,
+            target,
+        } => {
+            let (start, remote) = target.connect(target_group)?;
+            let holder = holder(client, remote.as_ref(), target_group).await?;
+            let request = StartPromotion {
+                max_staleness_ms: *max_staleness_ms,
+                force: *force,
+                target_url: start.target_url.clone(),
+                target_ca: start.target_ca.clone(),
+                ..StartPromotion::to(target_group.clone())
+            };
+            let Some(operation) =
+                promote(holder, remote.as_ref().map(|_| (client, &start)), name, &request).await?
+            else {
+                eprintln!("Database \"{name}\" is in group \"{target_group}\" already.");
+                let database = holder.get_database(name).await?;
+                return format.print(
+                    &database,
+                    |it| super::tables::databases(std::slice::from_ref(it)),
+                    out,
+                );
+            };
+            format.print(&operation, promotion_table, out)?;
+            if operation.promotion.is_some() && operation.status == OperationStatus::Failed {
+                bail!(
+                    "the promotion of database \"{name}\" failed: {}",
+                    operation.reason.unwrap_or_default()
+                );
+            }
+            return moves::check_outcome(&operation);
+        }
+    };
+    format.print(&standbys, |all| table(all), out)
+}
+
+/// The client of the server that runs the standby's group.
+async fn holder<'a>(
+    client: &'a Client,
+    remote: Option<&'a Client>,
+    group: &GroupName,
+) -> anyhow::Result<&'a Client> {
+    moves::check_reachable(remote).await?;
+    let holder = remote.unwrap_or(client);
+    match holder.get_group(group).await {
+        Err(error) if error.code() == Some(Code::NotFound) => bail!(
+            "the server at {} has no group \"{group}\"\nhelp: name a server of that group with --target-url",
+            holder.root()
+        ),
+        found => Ok(found.map(|_| holder)?),
+    }
+}
+
+/// Declares a standby and waits until it has loaded.
+async fn refresh(
+    holder: &Client,
+    source: Option<&Client>,
+    name: &DatabaseName,
+    group: &GroupName,
+    request: &DeclareStandby,
+) -> anyhow::Result<Standby> {
+    let began = Instant::now();
+    let mut standby = holder.declare_standby(name, group, request).await?;
+    if let Some(source) = source {
+        let change = ChangePlacement {
+            heartbeats: Some(true),
+            ..ChangePlacement::default()
+        };
+        let changed = source.change_placement(&standby.source_group, &change).await;
+        changed.context("the standby is declared, but the source's heartbeats could not be turned on")?;
+    }
+    while standby.state == StandbyState::Seeding && began.elapsed() < SEEDING {
+        tokio::time::sleep(POLL * 4).await;
+        standby = holder.declare_standby(name, group, request).await?;
+    }
+    Ok(standby)
+}
+
+/// Runs a promotion to its end. Returns `None` if the target has the database already.
+async fn promote(
+    target: &Client,
+    source: Option<(&Client, &StartMove)>,
+    name: &DatabaseName,
+    request: &StartPromotion,
+) -> anyhow::Result<Option<Operation>> {
+    let is_there = async || {
+        let found = target.get_database(name).await;
+        found.is_ok_and(|it| it.group == request.target_group && it.state == DatabaseState::Active)
+    };
+    if is_there().await {
+        return Ok(None);
+    }
+    if let Some((source, start)) = source {
+        let planned = source
+            .clone()
+            .within(SOURCE_ANSWER)
+            .plan_move(None, name, start)
+            .await;
+        match planned {
+            Err(error) if matches!(error.kind(), Kind::Unauthenticated | Kind::Forbidden) => {
+                return Err(error.into());
+            }
+            Err(_) => {}
+            Ok(_) => {
+                let running = source.get_database(name).await?.operation;
+                let operation = moves::start(source, Some(target), name, running, start).await?;
+                return moves::wait(source, operation, moves::show_phase).await.map(Some);
+            }
+        }
+    }
+    match start_promotion(target, name, request).await {
+        Ok(operation) => moves::wait(target, operation, moves::show_phase).await.map(Some),
+        // Automatic failover, or another promotion, was faster.
+        Err(_) if is_there().await => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Repeats the request while the target is examining the source.
+async fn start_promotion(
+    target: &Client,
+    name: &DatabaseName,
+    request: &StartPromotion,
+) -> Result<Operation, Error> {
+    let (id, began, mut shown) = (OperationId::new_v4(), Instant::now(), String::new());
+    loop {
+        match target.start_promotion(name, id, request).await {
+            Err(error) if error.code() == Some(Code::Unavailable) && began.elapsed() < SEEDING => {
+                if began.elapsed() >= QUIET && error.to_string() != shown {
+                    shown = error.to_string();
+                    eprintln!("waiting: {shown}");
+                }
+                tokio::time::sleep(POLL).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+fn time(at_ms: Option<u64>) -> String {
+    or_dash(at_ms.and_then(|at_ms| Timestamp::from_millisecond(i64::try_from(at_ms).ok()?).ok()))
+}
+
+fn table(all: &[Standby]) -> Rows {
+    let mut rows = Rows::new(&[
+        "DATABASE", "FROM", "TO", "STATE", "VERSION", "LAG", "READS", "CHECKED", "ERROR",
+    ]);
+    for standby in all {
+        rows.add(vec![
+            standby.database.to_string(),
+            standby.source_group.to_string(),
+            standby.target_group.to_string(),
+            standby.state.as_str().to_owned(),
+            or_dash(standby.target_version),
+            or_dash(standby.lag_ms.map(|ms| format!("{:.1} s", ms as f64 / 1000.0))),
+            if standby.read_service { "yes" } else { "no" }.to_owned(),
+            time(standby.checked_at_ms.map(|at_ms| at_ms / 1000 * 1000)),
+            or_dash(standby.error.as_ref()),
+        ]);
+    }
+    rows
+}
+
+fn promotion_table(operation: &Operation) -> Rows {
+    let rows = moves::operations(std::slice::from_ref(operation));
+    if operation.status != OperationStatus::Completed {
+        return rows;
+    }
+    let mut data = Rows::new(&["LAST VERSION", "COMPLETE UNTIL"]);
+    let until = match operation.promotion {
+        Some(promotion) => time(promotion.complete_until_ms),
+        None => "now: the source was healthy, and nothing was lost".to_owned(),
+    };
+    data.add(vec![or_dash(operation.fenced_version), until]);
+    rows.then(data)
+}

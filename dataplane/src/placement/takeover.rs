@@ -1,0 +1,402 @@
+//! Carries out a takeover: this group takes all databases of a dead one. The group's leader works from the
+//! [`TakeoverRecord`] in its catalog, and a new leader starts again from the first step.
+//!
+//! 1. Wait until the source's archive is silent, and check that its databases can be recovered.
+//! 2. Seal the archive, unless it has grown. Up to here, a source that shows up again is left alone.
+//! 3. End the source's incarnation with the `taken` record. Of several takers, only the first goes on.
+//! 4. Wait until any lease of the source has expired.
+//! 5. Store each database in its next epoch, write its offer, and record a move that only has to claim the
+//!    epoch and attach the database (`target.rs`). The database is served from then on.
+//! 6. Prepare the source's next, empty incarnation.
+//!
+//! [`orion_group::archive::Takeover`] has the steps that it shares with a recovery.
+
+use super::driver::wait_for_record;
+use super::promotion::DEAD_AFTER;
+use super::{Error, Placement, failed, failover, manifest_objects, shortened};
+use futures::{FutureExt, StreamExt, stream};
+use orion_api::admin::{OperationId, OperationStatus, Takeover as Shown};
+use orion_api::{DatabaseId, GroupName};
+use orion_core::clock::now_ms;
+use orion_core::entry::{self, MoveStep, MoveTerms, Offer, keys_at_target};
+use orion_engine::node::Hosted;
+use orion_engine::standby::{Archive, Follower};
+use orion_group::archive::{self, End, Tail, Takeover};
+use orion_group::group::moves::MoveRecord;
+use orion_group::group::standby::TakeoverRecord;
+use orion_group::group::{self, Database, lease_expiry};
+use orion_storage::owner::{self, Incarnation, Taking};
+use orion_storage::store::Error as StoreError;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, sleep_until};
+
+/// The pause after an attempt has failed.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// LIMIT: the databases that are taken at the same time. Each needs about seventy sequential requests, and
+/// up to 50 MiB of memory.
+const AT_ONCE: usize = 32;
+
+/// Why an attempt ended early.
+#[derive(Debug, thiserror::Error)]
+enum Stop {
+    /// The takeover fails, before it has taken any database.
+    #[error("{0}")]
+    GiveUp(String),
+    #[error("the source's log archive cannot be read: {0}")]
+    Unreadable(String),
+    #[error(transparent)]
+    Archive(#[from] archive::Error),
+    #[error(transparent)]
+    Store(#[from] owner::Error),
+    #[error(transparent)]
+    Group(#[from] group::Error),
+}
+
+/// The record of a manual, unforced takeover that starts now.
+pub(super) fn new_record(id: OperationId, source: &GroupName, archive: &Archive) -> TakeoverRecord {
+    TakeoverRecord {
+        takeover: Shown {
+            id,
+            source_group: source.clone(),
+            source_incarnation: archive.incarnation.0,
+            status: OperationStatus::Running,
+            automatic: false,
+            complete_until_ms: archive.complete_until_ms,
+            databases: 0,
+            reason: None,
+            created_at_ms: now_ms(),
+            updated_at_ms: now_ms(),
+        },
+        force: false,
+        requested: None,
+    }
+}
+
+/// The takeovers that a group has not finished.
+pub(super) fn running(target: &Hosted) -> Vec<TakeoverRecord> {
+    let mut records = target.group.catalog.settings::<TakeoverRecord>();
+    records.retain(|record| record.takeover.status == OperationStatus::Running);
+    records
+}
+
+impl Placement {
+    /// Records a new takeover. Returns false if another one of the same source is running.
+    pub(super) async fn record_takeover(
+        &self,
+        target: &Hosted,
+        record: &TakeoverRecord,
+    ) -> Result<bool, Error> {
+        let (_one, source) = (self.reserving.lock().await, &record.takeover.source_group);
+        if running(target)
+            .iter()
+            .any(|other| other.takeover.source_group == *source)
+        {
+            return Ok(false);
+        }
+        let set = target.group.set_setting(None, source.as_str(), Some(record));
+        set.await.map_err(|why| failed(target, why))?;
+        let automatic = record.takeover.automatic;
+        tracing::warn!(group = %target.group.name, %source, automatic, "the source group is silent; taking over its databases");
+        Ok(true)
+    }
+}
+
+/// Runs one takeover until it has ended.
+pub(super) async fn run(placement: Arc<Placement>, target: Arc<Hosted>, record: TakeoverRecord) {
+    let follower = placement.node.follow(&record.takeover.source_group);
+    let mut job = Job {
+        placement,
+        target,
+        follower: Arc::clone(&follower),
+        record,
+    };
+    loop {
+        let result = job.attempt().await;
+        let shown = &mut job.record.takeover;
+        let before = (shown.status, shown.reason.take());
+        match &result {
+            Ok(()) => shown.status = OperationStatus::Completed,
+            Err(Stop::GiveUp(_)) => shown.status = OperationStatus::Failed,
+            Err(_) => {}
+        }
+        shown.reason = result
+            .err()
+            .map(|stop| shortened(StoreError::lasting_text(&stop)));
+        if (shown.status, &shown.reason) != (before.0, &before.1) {
+            job.log();
+            while job.save().await.is_err() {
+                sleep(RETRY_AFTER).await;
+            }
+        }
+        if job.record.takeover.status != OperationStatus::Running {
+            follower.refresh().await;
+            return;
+        }
+        sleep(RETRY_AFTER).await;
+    }
+}
+
+struct Job {
+    placement: Arc<Placement>,
+    target: Arc<Hosted>,
+    follower: Arc<Follower>,
+    record: TakeoverRecord,
+}
+
+impl Job {
+    fn source(&self) -> &GroupName {
+        &self.record.takeover.source_group
+    }
+
+    fn log(&self) {
+        let Shown {
+            status,
+            databases,
+            complete_until_ms,
+            reason,
+            ..
+        } = &self.record.takeover;
+        let (group, source) = (&self.target.group.name, self.source());
+        match status {
+            OperationStatus::Running => {
+                tracing::warn!(%group, %source, error = reason, "a step of a takeover failed; retrying")
+            }
+            OperationStatus::Completed => {
+                tracing::warn!(%group, %source, databases, complete_until_ms, "a takeover has completed")
+            }
+            _ => tracing::error!(%group, %source, reason, "a takeover has failed"),
+        }
+    }
+
+    async fn save(&mut self) -> Result<(), group::Error> {
+        self.record.takeover.updated_at_ms = now_ms();
+        let name = self.source().as_str();
+        self.target
+            .group
+            .set_setting(None, name, Some(&self.record))
+            .await
+    }
+
+    fn is_alive(&self) -> Stop {
+        Stop::GiveUp(format!(
+            "group \"{}\" is alive again, and keeps its databases",
+            self.source()
+        ))
+    }
+
+    async fn attempt(&mut self) -> Result<(), Stop> {
+        let incarnation = Incarnation(self.record.takeover.source_incarnation);
+        let archive = self.await_silence(incarnation).await?;
+        let taking = Taking {
+            group: self.source().clone(),
+            incarnation,
+            operation: self.record.takeover.id,
+        };
+        if archive.incarnation != incarnation {
+            // Either the last step has completed, or others were faster.
+            let ended = self.target.chains.taken(self.source(), incarnation).await?;
+            return self
+                .must_be_successor(&ended.ok_or_else(|| self.is_alive())?)
+                .await;
+        }
+        let follower = Arc::clone(&self.follower);
+        let mut tail = follower.tail.lock().await;
+        let tail = tail.as_mut().filter(|tail| tail.incarnation() == incarnation);
+        let tail = tail.ok_or_else(|| Stop::Unreadable("it is being reloaded".to_owned()))?;
+        let taking = self.end_source(tail, &archive, taking).await?;
+        fail::fail_point!("takeover::after_take");
+        let takeover = Takeover::begin(&follower.recovery, tail, taking).await?;
+        fail::fail_point!("takeover::after_plan");
+        // INVARIANT: no database is served here while the source may still hold its lease. For automatic
+        // failover this time has passed already.
+        if let Some(length) = takeover.replayed.state.catalog().lease_length() {
+            sleep_until((takeover.grew_at + lease_expiry(length)).into()).await;
+        }
+        let complete_until_ms = takeover.replayed.complete_until_ms;
+        self.record.takeover.complete_until_ms = (complete_until_ms > 0).then_some(complete_until_ms);
+        self.record.takeover.databases = self.take_all(&takeover).await?;
+        self.save().await?;
+        fail::fail_point!("takeover::before_seed");
+        takeover.finish().await?;
+        fail::fail_point!("takeover::after_seed");
+        Ok(())
+    }
+
+    /// Step 1. A new leader must watch the silence again if its own follower has not.
+    async fn await_silence(&self, incarnation: Incarnation) -> Result<Archive, Stop> {
+        let (mut progress, mut before) = (self.follower.refresh().await, None);
+        loop {
+            let (Some(archive), None) = (progress.archive.clone(), &progress.error) else {
+                return Err(Stop::Unreadable(progress.error.clone().unwrap_or_default()));
+            };
+            if archive.incarnation != incarnation || archive.is_taken || matches!(archive.end, End::Seal(_)) {
+                return Ok(archive);
+            }
+            let patience = match self.record.takeover.automatic {
+                true => failover::patience(&archive, &self.target.group.name),
+                false => Some(DEAD_AFTER),
+            };
+            let is_unchanged = *before.get_or_insert(archive.grew_at) == archive.grew_at;
+            match patience.filter(|_| is_unchanged) {
+                None => return Err(self.is_alive()),
+                Some(patience) if archive.silence() >= patience => return Ok(archive),
+                Some(_) => progress = self.follower.polled().await,
+            }
+        }
+    }
+
+    /// Steps 2 and 3. Returns the record that ends the incarnation.
+    async fn end_source(&self, tail: &mut Tail, archive: &Archive, taking: Taking) -> Result<Taking, Stop> {
+        let chains = &self.target.chains;
+        if !archive.is_taken {
+            self.must_be_whole(tail)?;
+            match Takeover::check(&self.follower.recovery, tail).await {
+                Err(error @ (archive::Error::BasesLost(_) | archive::Error::NothingArchived(_))) => {
+                    let why = format!("group \"{}\" needs `orion recover`: {error}", self.source());
+                    return Err(Stop::GiveUp(why));
+                }
+                checked => checked?,
+            }
+            chains.name_successor(&taking, &self.target.group.name).await?;
+            fail::fail_point!("takeover::before_seal");
+            if tail.grew_at != archive.grew_at || !tail.seal_if_unchanged(taking.operation).await? {
+                return Err(self.is_alive());
+            }
+            fail::fail_point!("takeover::after_seal");
+        }
+        let taking = chains.take(&taking).await?;
+        self.must_be_successor(&taking).await?;
+        // Once there is a plan, it decides what is recovered, and databases may have been taken.
+        let next = Incarnation(taking.incarnation.0 + 1);
+        if chains.planned(self.source(), next).await?.is_none() {
+            tail.audit().await?;
+            self.must_be_whole(tail)?;
+        }
+        Ok(taking)
+    }
+
+    /// INVARIANT: only a forced takeover accepts a gap or damage. Tested by
+    /// `automatic_failover_waits_for_a_person_if_the_archive_is_damaged`.
+    fn must_be_whole(&self, tail: &Tail) -> Result<(), Stop> {
+        match tail.replayed.end.defect().filter(|_| !self.record.force) {
+            Some(defect) => Err(Stop::GiveUp(format!(
+                "{defect}; only a forced promotion accepts that"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    async fn must_be_successor(&self, taking: &Taking) -> Result<(), Stop> {
+        let source = self.source();
+        match self.target.chains.successor(taking).await? {
+            Some(successor) if successor == self.target.group.name => Ok(()),
+            Some(other) => Err(Stop::GiveUp(format!(
+                "group \"{other}\" took over from group \"{source}\" first"
+            ))),
+            None => Err(Stop::GiveUp(format!(
+                "group \"{source}\" is being recovered, or has been"
+            ))),
+        }
+    }
+
+    /// Step 5. Returns how many databases this group has taken. One that fails does not delay the others.
+    async fn take_all(&self, takeover: &Takeover<'_>) -> Result<u64, Stop> {
+        let objects = manifest_objects(takeover.replayed.state.catalog());
+        let each = takeover.databases().into_iter().map(|database| {
+            let object = objects.get(&database.id).map(|object| object.name.clone());
+            self.take(takeover, database, object).boxed()
+        });
+        let results: Vec<_> = stream::iter(each.collect::<Vec<_>>())
+            .buffer_unordered(AT_ONCE)
+            .collect()
+            .await;
+        results.into_iter().map(|taken| taken.map(u64::from)).sum()
+    }
+
+    async fn take(
+        &self,
+        takeover: &Takeover<'_>,
+        database: Arc<Database>,
+        object: Option<String>,
+    ) -> Result<bool, Stop> {
+        let (group, id) = (&self.target.group, self.operation_of(&database));
+        let attached = || {
+            group
+                .catalog
+                .get(database.id)
+                .filter(|own| own.epoch > database.epoch)
+        };
+        if attached().is_none() && group.catalog.moves.get(id).is_none() {
+            if !self.put_offer(takeover, &database, object).await? {
+                return Ok(false);
+            }
+            fail::fail_point!("takeover::after_offer");
+            let terms = MoveTerms {
+                name: database.name.to_string(),
+                epoch: database.epoch.0,
+                peer: self.source().to_string(),
+                promotion: Some(entry::Promotion {
+                    automatic: self.record.takeover.automatic,
+                    complete_until_ms: self.record.takeover.complete_until_ms,
+                }),
+                ..MoveTerms::default()
+            };
+            match group
+                .write(MoveRecord::entry_of(id, database.id, MoveStep::Expect(terms)))
+                .await
+            {
+                // A refused database stays with the source's next incarnation.
+                Ok(_) | Err(group::Error::Refused(_)) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        wait_for_record(group, id, |record| !record.stage.is_running()).await;
+        let Some(own) = attached() else { return Ok(false) };
+        let (pages, before, after) = (
+            Arc::clone(&group.pages),
+            database.published.load_full(),
+            own.published.load_full(),
+        );
+        // If this does not run, the database only starts with a cold cache.
+        let _ = tokio::task::spawn_blocking(move || pages.carry_over(&before, &after)).await;
+        Ok(true)
+    }
+
+    /// Returns false if the database's next epoch already has an owner.
+    async fn put_offer(
+        &self,
+        takeover: &Takeover<'_>,
+        database: &Database,
+        object: Option<String>,
+    ) -> Result<bool, Stop> {
+        let mailbox = (self.target.chains).mailbox(database.id, database.epoch, self.operation_of(database));
+        if mailbox.offer::<Offer>().await?.is_some() {
+            return Ok(true);
+        }
+        let of_source = takeover
+            .replayed
+            .state
+            .catalog()
+            .profile()
+            .unwrap_or_default()
+            .token_keys;
+        let of_target = self.placement.auth.public_keys().unwrap_or_default();
+        let keys = keys_at_target(database.token_keys.load().as_deref(), &of_source, &of_target);
+        let Some(offer) = takeover.offer(database, object, keys).await? else {
+            return Ok(false);
+        };
+        mailbox.put_offer(offer).await?;
+        Ok(true)
+    }
+
+    /// The id of a database's move. Every attempt derives the same one.
+    fn operation_of(&self, database: &Database) -> OperationId {
+        let id = self.record.takeover.id;
+        match &self.record.requested {
+            Some((_, requested, _)) if *requested == database.id => id,
+            _ => OperationId::from_bytes(*DatabaseId::of_key(&database.name, &id.to_string()).as_bytes()),
+        }
+    }
+}
