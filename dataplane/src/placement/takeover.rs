@@ -113,7 +113,15 @@ pub(super) async fn run(placement: Arc<Placement>, target: Arc<Hosted>, record: 
         record,
     };
     loop {
-        let result = job.attempt().await;
+        let result = job
+            .attempt()
+            .await
+            .and_then(|()| match job.record.takeover.databases {
+                0 => Err(Stop::GiveUp(
+                    "a recovery took the databases first, or they were dropped".to_owned(),
+                )),
+                _ => Ok(()),
+            });
         let shown = &mut job.record.takeover;
         let before = (shown.status, shown.reason.take());
         match &result {

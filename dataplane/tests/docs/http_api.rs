@@ -95,6 +95,10 @@ const HEADERS: [[&str; 2]; 11] = [
         "How long a read waits for recent enough data. The default is 1,000 and the maximum 60,000.",
     ],
     [
+        "x-orion-region",
+        "The client's region, for [follow the tenant](../placement-modes.md#follow-the-tenant).",
+    ],
+    [
         "x-orion-idempotency-key",
         "Makes a pipeline safe to [retry](../transactions.md): it is applied once.",
     ],

@@ -22,6 +22,8 @@ pub struct SqlOptions {
     pub max_staleness: Option<Duration>,
     /// The same key and request are never applied twice.
     pub idempotency_key: Option<String>,
+    /// The region that the request comes from, for groups with the mode `follow_the_tenant`.
+    pub region: Option<String>,
 }
 
 impl SqlOptions {
@@ -35,6 +37,7 @@ impl SqlOptions {
             ),
             ("x-orion-session-token", self.session_token.as_deref()),
             ("x-orion-idempotency-key", self.idempotency_key.as_deref()),
+            ("x-orion-region", self.region.as_deref()),
         ];
         let mut headers = HeaderMap::new();
         for (name, value) in fields {

@@ -20,7 +20,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
+use tokio::runtime::Handle;
 use tokio::sync::SetOnce;
+use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
 /// Settings of the archiver.
@@ -112,6 +114,7 @@ pub struct Archiver {
     doubt: Doubt,
     /// The last logged failure, so that a persistent failure is logged once.
     said: Option<String>,
+    foreground: Handle,
 }
 
 /// Tracks since when a member has applied entries without learning of archive progress. This may overestimate
@@ -210,6 +213,7 @@ impl Archiver {
             follows: (0, Instant::now()),
             doubt: Doubt::default(),
             said: None,
+            foreground: Handle::current(),
         }
     }
 
@@ -253,11 +257,30 @@ impl Archiver {
     ///
     /// INVARIANT: a leader that has handed over in order to stop does that too, because its successor may
     /// also be stopping. Tested by `a_leader_that_stops_archives_what_it_acknowledged`.
+    ///
+    /// INVARIANT: a group's lease does not depend on low-priority threads, or a busy node would lose it. Once
+    /// the group has automatic failover, the archiver moves to the runtime that created it.
     async fn run(mut self, stop: CancellationToken) {
+        self.group.fencing.give_below(0);
+        let has_lease = |archiver: &Archiver| archiver.group.catalog.lease_length().is_some();
+        self.poll_until(&stop, has_lease).await;
+        if stop.is_cancelled() {
+            return self.finish().await;
+        }
+        let moved = self.foreground.clone().spawn(async move {
+            self.poll_until(&stop, |_| false).await;
+            self.finish().await;
+        });
+        if let Err(Ok(panic)) = moved.await.map_err(JoinError::try_into_panic) {
+            std::panic::resume_unwind(panic);
+        }
+    }
+
+    /// Polls until `stop` is cancelled or `is_done` holds.
+    async fn poll_until(&mut self, stop: &CancellationToken, is_done: fn(&Archiver) -> bool) {
         let mut ticks = tokio::time::interval(self.options.interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        self.group.fencing.give_below(0);
-        loop {
+        while !is_done(self) {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
@@ -272,6 +295,9 @@ impl Archiver {
                 stop.run_until_cancelled(tokio::time::sleep(RETRY_AFTER)).await;
             }
         }
+    }
+
+    async fn finish(&mut self) {
         // Entries that this misses stay in the loss window, which the node checks after it has stopped.
         let _ = tokio::time::timeout(LAST, self.poll_once(self.has_led())).await;
         self.group.fencing.give_below(u64::MAX);

@@ -1,6 +1,5 @@
-//! Models the lease that a group with automatic failover would hold in the object store. Without the lease,
-//! the group acknowledges no write and serves no strong read. No node holds such a lease yet, so this is a
-//! specification.
+//! Models the lease that a group with automatic failover holds in the object store (`group/lease.rs`).
+//! Without the lease, the group acknowledges no write and serves no strong read.
 //!
 //! Each side uses its own clock. The holder counts from before it sent a renewal. The taker counts from when
 //! it first saw the current value. Both use compare-and-swap. Requests and replies may take any time.

@@ -9,7 +9,7 @@
 //! | [`takeover`] | `archive::starting_point` |
 //! | [`store`] | `owner::follows`, `owner::outcome` |
 //! | [`group`], [`materializer`] | none: it copies the order of steps in `materialize` |
-//! | [`lease`] | none: it specifies what automatic failover must do |
+//! | [`lease`] | none: it specifies `group/lease.rs` |
 //!
 //! A page's content is the number of commits that changed it. Each commit reads the number and increments it,
 //! so a lost or misapplied commit is visible.
@@ -17,11 +17,12 @@
 //! Some single steps of this model have a more detailed model next to their code: `group/read_model.rs`,
 //! `raft/lease_model.rs` in `orion_raft`, and `owner/model.rs` in `orion_storage`.
 //!
-//! A move between groups has its own model: [`moves`].
+//! A move between groups has its own model, [`moves`], and so have competing takers: [`failover`].
 //!
 //! To model a new protocol, add a file with its steps, a bound to [`Scope`], and an [`InjectedBug`] for each
 //! of its rules.
 
+mod failover;
 mod group;
 mod lease;
 mod machine;

@@ -21,6 +21,7 @@ fn terms(epoch: u64, peer: &str) -> MoveTerms {
         }),
         drain_timeout_ms: 5,
         timeout_ms: 6,
+        promotion: None,
     }
 }
 

@@ -1,0 +1,356 @@
+//! A [`Root`] is one bucket. A [`Site`] is one group of server processes, with its own endpoint of that
+//! bucket, so that a test can cut one group off.
+
+use crate::s3::{BUCKET, FaultRates, KEY_ID, S3Server, SECRET};
+use orion_api::Value;
+use orion_api::admin::{CreateDatabase, Group, MOVE_FORMAT, OperationStatus, StandbyState, Takeover};
+use orion_api::client::{Client, Error, SqlOptions};
+use orion_api::hrana::Statement;
+use orion_core::port::free_address;
+use rustix::process::{Pid, Signal, kill_process};
+use std::fmt::Debug;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+use tokio::net::TcpListener;
+
+/// How long anything that is waited for may take.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub fn name<T: std::str::FromStr<Err: Debug>>(text: &str) -> T {
+    text.parse().expect("a name")
+}
+
+/// Repeats `attempt` until it succeeds.
+pub async fn eventually<T, E: Debug>(what: &str, mut attempt: impl AsyncFnMut() -> Result<T, E>) -> T {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        match attempt().await {
+            Ok(value) => return value,
+            Err(error) => assert!(Instant::now() < deadline, "it did not happen: {what}: {error:?}"),
+        }
+        tokio::time::sleep(Duration::from_millis(25)).await;
+    }
+}
+
+/// Repeats `read` until its result is as `wanted`, and returns that.
+pub async fn until<T: Debug>(
+    what: &str,
+    read: impl AsyncFn() -> Result<T, Error>,
+    wanted: impl Fn(&T) -> bool,
+) -> T {
+    eventually(what, async || match read().await {
+        Ok(found) if wanted(&found) => Ok(found),
+        other => Err(other),
+    })
+    .await
+}
+
+/// The first value of a statement's result.
+pub async fn value(database: &Client, sql: &str, options: &SqlOptions) -> Result<Value, Error> {
+    let result = database.execute(Statement::new(sql), options).await?;
+    Ok(result.rows.into_iter().flatten().next().unwrap_or(Value::Null))
+}
+
+pub struct Root {
+    dir: TempDir,
+    store: S3Server,
+}
+
+async fn listener() -> TcpListener {
+    TcpListener::bind("127.0.0.1:0").await.expect("a port")
+}
+
+impl Root {
+    pub async fn new() -> Root {
+        let dir = tempfile::tempdir().expect("a folder");
+        let store = S3Server::serve(1, listener().await, &dir.path().join("s3")).expect("a store");
+        Root { dir, store }
+    }
+
+    /// The file or folder of an object path.
+    pub fn object(&self, path: &str) -> PathBuf {
+        self.dir.path().join("s3").join(BUCKET).join("root").join(path)
+    }
+
+    /// Starts a group of one server.
+    pub async fn site(&self, group: &str) -> Site {
+        self.site_with(group, 1, "", None).await
+    }
+
+    /// Starts a group of `nodes` servers with `more` lines of configuration. `token` is an admin token.
+    pub async fn site_with(&self, group: &str, nodes: usize, more: &str, token: Option<String>) -> Site {
+        let store = self
+            .store
+            .another_endpoint(1, listener().await)
+            .expect("an endpoint");
+        let peers: Vec<String> = (0..nodes).map(|_| free_address().to_string()).collect();
+        let node = |(number, peer): (usize, &String)| {
+            let (data, address) = (self.dir.path().join(format!("{group}{number}")), free_address());
+            let cluster = match nodes {
+                1 => String::new(),
+                _ => format!("cluster: {{listen: '{peer}', peers: {peers:?}}}\n"),
+            };
+            let text = format!(
+                "data_dir: {}\nlisten: {address}\ngroup: {group}\ndefault_database: ''\n\
+                 object_store: {{url: 's3://{BUCKET}/root', endpoint: '{}', path_style: true, allow_http: true}}\n\
+                 log: {{filter: 'warn,openraft=off'}}\n{cluster}{more}",
+                data.display(),
+                store.endpoint()
+            );
+            let config = data.with_extension("yaml");
+            std::fs::write(&config, text).expect("written");
+            Process {
+                url: format!("http://{address}"),
+                data,
+                config,
+                child: None,
+            }
+        };
+        let mut site = Site {
+            group: group.to_owned(),
+            nodes: peers.iter().enumerate().map(node).collect(),
+            store,
+            token,
+        };
+        site.start().await;
+        let is_whole = |it: &Group| {
+            let voters = it.members.iter().filter(|member| member.votes).count();
+            it.format_level >= MOVE_FORMAT && voters == nodes && !it.changes_voters
+        };
+        site.until("the group is complete", is_whole).await;
+        site
+    }
+}
+
+pub struct Process {
+    pub url: String,
+    pub data: PathBuf,
+    config: PathBuf,
+    child: Option<Child>,
+}
+
+impl Process {
+    /// `orion <command>` with this server's configuration.
+    pub fn command(&self, command: &str) -> Command {
+        let mut orion = Command::new(env!("CARGO_BIN_EXE_orion"));
+        orion.arg(command).arg("--config").arg(&self.config);
+        orion
+            .env("AWS_ACCESS_KEY_ID", KEY_ID)
+            .env("AWS_SECRET_ACCESS_KEY", SECRET)
+            .env("AWS_REGION", "us-east-1");
+        orion
+    }
+
+    /// Starts the server. With a failpoint, it kills itself when it first passes that.
+    pub fn spawn(&mut self, dies_at: Option<&str>) {
+        let mut command = self.command("server");
+        command.envs(dies_at.map(|point| ("ORION_DIE_AT", format!("{point}:1"))));
+        self.child = Some(command.stdout(Stdio::null()).spawn().expect("the server starts"));
+    }
+
+    pub fn kill(&mut self) {
+        if let Some(mut child) = self.child.take() {
+            // It may have exited already.
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        let child = self.child.as_ref().expect("it runs");
+        kill_process(Pid::from_child(child), signal).expect("signalled");
+    }
+
+    /// Waits until the server has exited by itself.
+    pub async fn exited(&mut self) {
+        let child = self.child.as_mut().expect("it was started");
+        eventually("the server exits", async || {
+            child.try_wait().expect("its state").ok_or(())
+        })
+        .await;
+        self.child = None;
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+pub struct Site {
+    pub group: String,
+    pub nodes: Vec<Process>,
+    pub store: S3Server,
+    token: Option<String>,
+}
+
+/// Runs a command to its end. Returns its standard output or, if it fails, its standard error.
+pub async fn output(mut command: Command) -> Result<String, String> {
+    let run = tokio::task::spawn_blocking(move || command.output().expect("it runs"));
+    let output = tokio::time::timeout(TIMEOUT, run)
+        .await
+        .expect("it ends")
+        .expect("no panic");
+    let text = |bytes| String::from_utf8(bytes).expect("text");
+    match output.status.success() {
+        true => Ok(text(output.stdout)),
+        false => Err(text(output.stderr)),
+    }
+}
+
+impl Site {
+    /// Starts the servers that do not run, and waits until all are ready.
+    pub async fn start(&mut self) {
+        for node in self.nodes.iter_mut().filter(|node| node.child.is_none()) {
+            node.spawn(None);
+        }
+        for node in &self.nodes {
+            let client = Client::new(&node.url, None).expect("a client");
+            eventually("the server is ready", async || client.text("/readyz").await).await;
+        }
+    }
+
+    pub fn kill(&mut self) {
+        self.nodes.iter_mut().for_each(Process::kill);
+    }
+
+    /// Kills all servers and deletes their disks.
+    pub fn destroy(&mut self) {
+        self.kill();
+        for node in &self.nodes {
+            std::fs::remove_dir_all(&node.data).expect("deleted");
+        }
+    }
+
+    /// Makes all requests of this group to the object store fail.
+    pub fn cut_off(&self) {
+        self.store.make(FaultRates {
+            lost_request: 1000,
+            ..FaultRates::default()
+        });
+    }
+
+    pub fn reconnect(&self) {
+        self.store.make(FaultRates::default());
+    }
+
+    pub fn url(&self) -> &str {
+        &self.nodes[0].url
+    }
+
+    pub fn token(&self) -> &str {
+        self.token.as_deref().expect("the group requires tokens")
+    }
+
+    pub fn admin(&self) -> Client {
+        Client::new(self.url(), self.token.as_deref()).expect("a client")
+    }
+
+    /// Runs `orion db` against the first server.
+    pub async fn db(&self, arguments: &str) -> Result<String, String> {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_orion"));
+        command
+            .args(["db", "--url", self.url()])
+            .args(arguments.split(' '));
+        command.envs(self.token.as_ref().map(|token| ("ORION_AUTH_TOKEN", token)));
+        output(command).await
+    }
+
+    /// Runs one statement with the database's default policy.
+    pub async fn sql(&self, database: &str, sql: &str) -> Result<Value, Error> {
+        value(&self.admin().with_database(database), sql, &SqlOptions::default()).await
+    }
+
+    /// Creates a database with a table `t` of `rows` rows.
+    pub async fn create(&self, database: &str, rows: u32) {
+        let request = CreateDatabase::named(name(database));
+        self.admin().create_database(&request).await.expect("created");
+        self.sql(database, "CREATE TABLE t (id INTEGER PRIMARY KEY, filler BLOB)")
+            .await
+            .expect("a table");
+        self.insert(database, rows).await;
+    }
+
+    pub async fn insert(&self, database: &str, rows: u32) {
+        let sql = format!(
+            "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {rows}) \
+             INSERT INTO t (filler) SELECT randomblob(300) FROM n"
+        );
+        self.sql(database, &sql).await.expect("inserted");
+    }
+
+    /// Asserts that a database is intact, has this many rows and accepts one more.
+    pub async fn owns(&self, database: &str, rows: i64) {
+        assert_eq!(
+            self.sql(database, "SELECT count(*) FROM t").await.expect("read"),
+            Value::Integer(rows)
+        );
+        let checked = self
+            .sql(database, "PRAGMA integrity_check")
+            .await
+            .expect("checked");
+        assert_eq!(checked, Value::Text("ok".into()));
+        self.insert(database, 1).await;
+    }
+
+    /// Waits until the group's state is as `wanted`.
+    pub async fn until(&self, what: &str, wanted: impl Fn(&Group) -> bool) -> Group {
+        until(
+            what,
+            async || self.admin().get_group(&name(&self.group)).await,
+            wanted,
+        )
+        .await
+    }
+
+    /// Waits until the archive has every write so far.
+    pub async fn archived(&self) {
+        tokio::time::sleep(Duration::from_millis(1200)).await;
+        let is_complete = |text: &String| text.contains("\norion_archive_loss_window_milliseconds 0\n");
+        until(
+            "the archive is complete",
+            async || self.admin().text("/metrics").await,
+            is_complete,
+        )
+        .await;
+    }
+
+    /// Turns automatic failover on, and waits until the `standbys` have everything so far.
+    pub async fn fail_over_to(&self, standbys: &[&Site], promote_after_ms: u64) {
+        let (group, names) = (
+            &self.group,
+            Vec::from_iter(standbys.iter().map(|it| it.group.as_str())),
+        );
+        let set = format!(
+            "groups set-failover {group} --standby-targets {} --automatic --promote-after-ms {promote_after_ms}",
+            names.join(",")
+        );
+        self.db(&set).await.expect("set");
+        let set_at_ms = orion_core::clock::now_ms();
+        for standby in standbys {
+            let set = format!("groups set-failover {} --standby-for {group}", standby.group);
+            standby.db(&set).await.expect("set");
+            let is_current = |it: &Group| {
+                let mut sources = it.following.iter();
+                sources.any(|it| it.state == StandbyState::Fresh && it.complete_until_ms > Some(set_at_ms))
+            };
+            standby.until("the standby is fresh", is_current).await;
+        }
+    }
+
+    /// Waits until this group has completed a takeover.
+    pub async fn took_over(&self) -> Takeover {
+        let is_done = |it: &Group| {
+            it.takeovers
+                .iter()
+                .any(|it| it.status == OperationStatus::Completed)
+        };
+        self.until("the standby takes over", is_done)
+            .await
+            .takeovers
+            .remove(0)
+    }
+}
