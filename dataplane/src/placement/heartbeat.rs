@@ -26,11 +26,13 @@ impl Placement {
     }
 
     fn profile(&self, hosted: &Hosted) -> Profile {
+        let heartbeats = self.needs_heartbeats(hosted);
         Profile {
             requires_tokens: self.auth.needs_tokens(),
             uses_tls: self.clients == ClientTransport::Tls,
             token_keys: self.auth.public_keys().unwrap_or_default(),
-            heartbeats: self.needs_heartbeats(hosted),
+            heartbeats,
+            url: (!heartbeats).then(|| self.url.clone()),
         }
     }
 }
@@ -47,17 +49,20 @@ pub(super) async fn run(placement: Arc<Placement>, hosted: Arc<Hosted>) {
             // After a failure, the next round tries again.
             let _ = group.set_setting(None, "", Some(&profile)).await;
         }
-        let is_due = !group.has_lease() || group.since_renewal().is_none_or(|age| age >= interval / 2);
-        if profile.heartbeats && is_due {
+        let fresh_for = group.since_renewal().and_then(|age| interval.checked_sub(age));
+        let fresh_for = fresh_for.filter(|_| profile.heartbeats && group.has_lease());
+        if profile.heartbeats && fresh_for.is_none() {
             // During an outage of the store, one unarchived heartbeat is enough.
             let is_archived = last_beat.is_none_or(|index| group.archived_below() > index);
+            // The heartbeat gets this index or a later one. A still later entry may stay unarchived for long.
+            let index = group.applied_index().0 + 1;
             if is_archived && group.write(Kind::Heartbeat(())).await.is_ok() {
-                last_beat = Some(group.applied_index().0);
+                last_beat = Some(index);
             }
             group.fencing.wake_archiver();
         }
         // The catalog outlives this task, so the channel is open.
-        let _ = timeout(interval, changes.changed()).await;
+        let _ = timeout(fresh_for.unwrap_or(interval), changes.changed()).await;
     }
 }
 

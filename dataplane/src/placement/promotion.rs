@@ -9,6 +9,7 @@ use orion_api::admin::{
     Arrival, MovePhase, Operation, OperationId, OperationStatus, PhaseChange, Promotion, RefusalReason,
     StartMove, StartPromotion,
 };
+use orion_api::client::Client;
 use orion_api::{Code, DatabaseName, GroupName};
 use orion_engine::database::Databases;
 use orion_engine::node::Hosted;
@@ -22,6 +23,9 @@ use tokio::time::timeout;
 
 /// A source counts as dead for a manual promotion when its archive has been silent for this long.
 pub(super) const DEAD_AFTER: Duration = HEARTBEAT.saturating_add(Duration::from_secs(2));
+
+/// How long a source without heartbeats has to show that it is ready.
+const PROBE: Duration = Duration::from_millis(900);
 
 /// How many other databases a refusal names.
 const NAMES_SHOWN: usize = 5;
@@ -105,6 +109,9 @@ impl Placement {
                     .await
             }
             Ok(Verdict::Dead(archive)) => {
+                if let Some(url) = ready_at(&archive).await {
+                    return Err(not_listening(name, &owner.group, &target.group.name, &url));
+                }
                 self.check_promotion(&target, name, &owner, &archive, request)?;
                 let record = TakeoverRecord {
                     force: request.force,
@@ -129,14 +136,20 @@ impl Placement {
         request: &StartPromotion,
     ) -> Result<Operation, Error> {
         let source = &owner.group;
-        let Some(profile) = archive.catalog.profile().filter(|profile| profile.heartbeats) else {
+        let profile = archive.catalog.profile().unwrap_or_default();
+        if !profile.heartbeats {
+            let url = profile.url.filter(|url| !is_wildcard(url));
+            let url = url.as_deref().unwrap_or("<the source's URL>");
+            return Err(not_listening(name, source, &request.target_group, url));
+        }
+        let url = request.target_url.clone().unwrap_or_else(|| self.url.clone());
+        if is_wildcard(&url) {
             let message = format!(
-                "group \"{source}\" is alive, and knows of no standby; move the database with `orion db move` \
-                 at a server of that group"
+                "group \"{source}\" is alive and would forward its clients to {url}; set this server's \
+                 `public_url`, or send the command to the source and name this server with --target-url"
             );
             return Err(refused(name, &message));
-        };
-        let url = request.target_url.clone().unwrap_or_else(|| self.url.clone());
+        }
         endpoint(&StartMove {
             target_url: Some(url.clone()),
             target_ca: request.target_ca.clone(),
@@ -214,7 +227,7 @@ impl Placement {
                 .collect();
             let more = if others.len() > NAMES_SHOWN { ", …" } else { "" };
             obstacles.push(Obstacle::forcible(format!(
-                "group \"{source}\" is not responding, so all of its databases would be taken, including {} more ({}{more})",
+                "group \"{source}\" is silent, so all of its databases would be taken, including {} more ({}{more})",
                 others.len(),
                 names.join(", ")
             )));
@@ -230,7 +243,10 @@ impl Placement {
 
     /// Why `target` should not take the databases of `source`, whoever asks for it.
     pub(super) fn obstacles(&self, target: &Hosted, source: &GroupName, archive: &Archive) -> Vec<Obstacle> {
-        let (name, arriving) = (&target.group.name, archive.catalog.served());
+        let (name, arriving) = (
+            &target.group.name,
+            archive.catalog.served() + archive.catalog.moves.arrivals(),
+        );
         if arriving == 0 {
             return Vec::new();
         }
@@ -251,11 +267,16 @@ impl Placement {
             );
             obstacles.push(Obstacle::forcible(message));
         }
+        let exposes = self.node.databases.standbys.would_expose(&archive.catalog);
         let Some(profile) = archive.catalog.profile() else {
-            let message = format!(
-                "group \"{source}\" is below format level 5, so its token settings are unknown, and those of group \"{name}\" will apply"
-            );
-            obstacles.push(Obstacle::forcible(message));
+            let consequence = match exposes {
+                true => format!("group \"{name}\" requires no tokens (use `orion recover` instead)"),
+                false => format!("only the tokens of group \"{name}\" will be valid"),
+            };
+            obstacles.push(Obstacle {
+                message: format!("group \"{source}\" is below format level 5, so its token settings are unknown, and {consequence}"),
+                is_forcible: !exposes,
+            });
             return obstacles;
         };
         let differences = [
@@ -270,7 +291,6 @@ impl Placement {
                 "serves clients over TLS",
             ),
         ];
-        let exposes = self.node.databases.standbys.would_expose(&archive.catalog);
         for (at_source, _, what) in differences.into_iter().filter(|(there, here, _)| there != here) {
             let (with, without) = if at_source { (source, name) } else { (name, source) };
             obstacles.push(Obstacle {
@@ -351,6 +371,34 @@ async fn judge(follower: &Follower) -> Verdict {
         }
         progress = follower.polled().await;
     }
+}
+
+/// The URL at which a member of the source is ready. Without heartbeats, only this tells an idle group from a
+/// dead one. No token is sent.
+///
+/// LIMIT: the URL must be reachable from here, with a publicly trusted certificate if it uses TLS.
+async fn ready_at(archive: &Archive) -> Option<String> {
+    let url = archive.catalog.profile()?.url?;
+    let client = Client::new(&url, None).ok()?.of_server().within(PROBE);
+    let (version, _) = tokio::try_join!(client.text("/version"), client.text("/readyz")).ok()?;
+    // Another server may have the address by now.
+    let version: serde_json::Value = serde_json::from_str(&version).ok()?;
+    let node = version["node"].as_str()?.parse().ok()?;
+    archive.members.contains(&node).then_some(url)
+}
+
+/// Whether a URL names a listening address that stands for all interfaces.
+fn is_wildcard(url: &str) -> bool {
+    url.contains("://0.0.0.0:") || url.contains("://[::]:")
+}
+
+/// The refusal for a living source that reads no handover requests.
+fn not_listening(name: &DatabaseName, source: &GroupName, target: &GroupName, url: &str) -> Error {
+    let message = format!(
+        "group \"{source}\" is alive, but knows of no standby; ask it to move the database with `orion db move \
+         {name} --target-group {target} --url {url} --target-url <this server's URL>`"
+    );
+    refused(name, &message)
 }
 
 fn refused(name: &DatabaseName, why: &str) -> Error {

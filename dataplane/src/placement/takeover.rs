@@ -28,14 +28,16 @@ use orion_group::group::{self, Database, lease_expiry};
 use orion_storage::owner::{self, Incarnation, Taking};
 use orion_storage::store::Error as StoreError;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::time::{sleep, sleep_until};
 
 /// The pause after an attempt has failed.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// LIMIT: the databases that are taken at the same time. Each needs about seventy sequential requests, and
-/// up to 50 MiB of memory.
+/// A write that takes longer than this suggests that the store was refusing writes until just now.
+const SLOW_WRITE: Duration = Duration::from_secs(2);
+
+/// LIMIT: the databases that are taken at the same time. Each needs about seventy sequential requests.
 const AT_ONCE: usize = 32;
 
 /// Why an attempt ended early.
@@ -111,6 +113,7 @@ pub(super) async fn run(placement: Arc<Placement>, target: Arc<Hosted>, record: 
         target,
         follower: Arc::clone(&follower),
         record,
+        has_seen_outage: false,
     };
     loop {
         let result = job
@@ -127,7 +130,7 @@ pub(super) async fn run(placement: Arc<Placement>, target: Arc<Hosted>, record: 
         match &result {
             Ok(()) => shown.status = OperationStatus::Completed,
             Err(Stop::GiveUp(_)) => shown.status = OperationStatus::Failed,
-            Err(_) => {}
+            Err(_) => job.has_seen_outage = true,
         }
         shown.reason = result
             .err()
@@ -151,6 +154,8 @@ struct Job {
     target: Arc<Hosted>,
     follower: Arc<Follower>,
     record: TakeoverRecord,
+    /// Whether the object store has failed this takeover. The source may then be silent for the same reason.
+    has_seen_outage: bool,
 }
 
 impl Job {
@@ -196,12 +201,22 @@ impl Job {
 
     async fn attempt(&mut self) -> Result<(), Stop> {
         let incarnation = Incarnation(self.record.takeover.source_incarnation);
-        let archive = self.await_silence(incarnation).await?;
         let taking = Taking {
             group: self.source().clone(),
             incarnation,
             operation: self.record.takeover.id,
         };
+        let began = Instant::now();
+        self.target
+            .chains
+            .name_successor(&taking, &self.target.group.name)
+            .await?;
+        // INVARIANT: a source gets a full period to renew its lease after the store has refused writes. Tested
+        // by `a_store_that_refuses_only_writes_causes_no_failover`.
+        let was_out = self.has_seen_outage || began.elapsed() > SLOW_WRITE;
+        let archive = self
+            .await_silence(incarnation, was_out.then(Instant::now))
+            .await?;
         if archive.incarnation != incarnation {
             // Either the last step has completed, or others were faster.
             let ended = self.target.chains.taken(self.source(), incarnation).await?;
@@ -224,7 +239,11 @@ impl Job {
         }
         let complete_until_ms = takeover.replayed.complete_until_ms;
         self.record.takeover.complete_until_ms = (complete_until_ms > 0).then_some(complete_until_ms);
-        self.record.takeover.databases = self.take_all(&takeover).await?;
+        // An attempt that failed in the last step has marked the databases as moved, so they are not counted.
+        self.record.takeover.databases = self
+            .take_all(&takeover)
+            .await?
+            .max(self.record.takeover.databases);
         self.save().await?;
         fail::fail_point!("takeover::before_seed");
         takeover.finish().await?;
@@ -232,8 +251,9 @@ impl Job {
         Ok(())
     }
 
-    /// Step 1. A new leader must watch the silence again if its own follower has not.
-    async fn await_silence(&self, incarnation: Incarnation) -> Result<Archive, Stop> {
+    /// Step 1. A new leader must watch the silence again if its own follower has not. Silence before `from`
+    /// does not count.
+    async fn await_silence(&self, incarnation: Incarnation, from: Option<Instant>) -> Result<Archive, Stop> {
         let (mut progress, mut before) = (self.follower.refresh().await, None);
         loop {
             let (Some(archive), None) = (progress.archive.clone(), &progress.error) else {
@@ -247,9 +267,12 @@ impl Job {
                 false => Some(DEAD_AFTER),
             };
             let is_unchanged = *before.get_or_insert(archive.grew_at) == archive.grew_at;
+            let silence = from
+                .map_or(Duration::MAX, |from| from.elapsed())
+                .min(archive.silence());
             match patience.filter(|_| is_unchanged) {
                 None => return Err(self.is_alive()),
-                Some(patience) if archive.silence() >= patience => return Ok(archive),
+                Some(patience) if silence >= patience => return Ok(archive),
                 Some(_) => progress = self.follower.polled().await,
             }
         }
@@ -267,7 +290,6 @@ impl Job {
                 }
                 checked => checked?,
             }
-            chains.name_successor(&taking, &self.target.group.name).await?;
             fail::fail_point!("takeover::before_seal");
             if tail.grew_at != archive.grew_at || !tail.seal_if_unchanged(taking.operation).await? {
                 return Err(self.is_alive());

@@ -2,7 +2,7 @@
 
 use crate::site::{Root, eventually, name, until, value};
 use orion_api::Value;
-use orion_api::admin::{Group, ProblemKind, StandbyState};
+use orion_api::admin::{Group, OperationStatus, ProblemKind, StandbyState};
 use orion_api::client::SqlOptions;
 use orion_api::hrana::ReadPolicy;
 use std::time::{Duration, Instant};
@@ -97,6 +97,28 @@ async fn an_outage_of_the_store_stops_the_group_but_causes_no_failover() {
             .takeovers,
         []
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_refuses_only_writes_causes_no_failover() {
+    let root = Root::new().await;
+    let (us, eu) = tokio::join!(root.site("us"), root.site("eu"));
+    us.create("app", 1).await;
+    us.fail_over_to(&[&eu], 8000).await;
+    for site in [&us, &eu] {
+        site.store.fail_those_with(Some("PUT "));
+    }
+    eu.until("a takeover is attempted", |it| !it.takeovers.is_empty())
+        .await;
+    sleep(Duration::from_secs(3)).await;
+    eu.store.fail_those_with(None);
+    sleep(Duration::from_secs(2)).await;
+    us.store.fail_those_with(None);
+    let ended = eu
+        .until("it ends", |it| it.takeovers[0].status != OperationStatus::Running)
+        .await;
+    assert_eq!(ended.takeovers[0].status, OperationStatus::Failed, "{ended:?}");
+    us.owns("app", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -127,6 +127,8 @@ async fn a_promotion_beyond_the_staleness_limit_needs_force() {
     let (mut us, eu) = tokio::join!(root.site("us"), root.site("eu"));
     us.create("app", 3).await;
     us.archived().await;
+    us.store.fail_those_with(Some("/archive/"));
+    us.create("late", 1).await;
     us.destroy();
     let refused = eu
         .db("promote app --target-group eu --max-staleness-ms 1000")
@@ -144,6 +146,10 @@ async fn a_promotion_beyond_the_staleness_limit_needs_force() {
         .expect("promoted");
     assert!(shown.contains("COMPLETE UNTIL"), "{shown}");
     eu.owns("app", 3).await;
+    // The archive never had this database, so its name is free again.
+    eu.took_over().await;
+    eu.create("late", 2).await;
+    eu.owns("late", 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -152,6 +158,12 @@ async fn a_promotion_from_a_living_source_is_a_move_even_if_it_is_forced() {
     let (us, eu) = tokio::join!(root.site("us"), root.site("eu"));
     us.create("app", 0).await;
     us.create("other", 1).await;
+    us.archived().await;
+    let idle = eu
+        .db("promote app --target-group eu --force")
+        .await
+        .expect_err("it is only idle");
+    assert!(idle.contains("is alive") && idle.contains(us.url()), "{idle}");
     let (stop, mut rows) = (CancellationToken::new(), 0);
     let load = async {
         while !stop.is_cancelled() {

@@ -148,7 +148,13 @@ impl Databases {
         if let Err(error) = self.check_joined() {
             return error;
         }
-        let message = format!("there is no database {name:?}; create it with `orion db create {name}`");
+        let message = match self.groups.destination(name) {
+            Some(to) => format!(
+                "database {name:?} is now in group \"{}\"; connect to a server of that group",
+                to.group
+            ),
+            None => format!("there is no database {name:?}; create it with `orion db create {name}`"),
+        };
         Error::new(Code::DatabaseNotFound, message)
     }
 

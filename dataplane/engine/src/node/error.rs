@@ -86,7 +86,7 @@ pub enum Error {
     },
     /// Another group has taken over this group's databases.
     #[error(
-        "group {successor} took over the databases of group {group}, so this member serves nothing. Keep its data directory: it may hold the only copy of acknowledged writes that were not archived. To bring the group back without databases, start its members with empty data directories"
+        "group {successor} took over the databases of group {group}, so this member serves nothing. Keep its data directory: it may hold the only copy of acknowledged writes that were not archived. To bring the group back without databases, start its members with empty data directories, after moving out the databases of any other groups that run in them"
     )]
     TakenOver {
         /// The group.

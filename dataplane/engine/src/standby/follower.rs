@@ -184,6 +184,7 @@ fn describe(tail: &Tail, records: &Records, before: &Progress, read_at: Instant)
     Archive {
         catalog: Arc::clone(tail.replayed.state.catalog()),
         incarnation: tail.incarnation(),
+        members: tail.replayed.state.members(),
         has_begun: records.founder.is_some(),
         is_taken: records.is_taken,
         end: tail.replayed.end.clone(),

@@ -1,5 +1,6 @@
 //! What a follower knows about its source, and what follows from that for a promotion.
 
+use orion_api::NodeId;
 use orion_api::admin::{DEFAULT_MAX_STALENESS_MS, GroupPlacement, StandbyState};
 use orion_core::clock::now_ms;
 use orion_group::archive::End;
@@ -26,6 +27,8 @@ pub struct Archive {
     pub catalog: Arc<Catalog>,
     /// The source's newest incarnation, or the one whose recovery or takeover is unfinished.
     pub incarnation: Incarnation,
+    /// The members of that incarnation.
+    pub members: Vec<NodeId>,
     /// Whether a member of that incarnation has ever started.
     pub has_begun: bool,
     /// Whether a recovery or a takeover has ended that incarnation.

@@ -69,7 +69,7 @@ const AT_ONCE: usize = 64;
 
 /// LIMIT: how many of those may have changes that are not [small](materialize::is_small). Each takes up to 50
 /// MiB of memory.
-const LARGE_AT_ONCE: usize = 8;
+pub(super) const LARGE_AT_ONCE: usize = 8;
 
 /// The interval between progress lines in the log.
 const PROGRESS: Duration = Duration::from_secs(10);

@@ -9,10 +9,12 @@
 //! pages, and the owner chain gives each database to exactly one of them.
 //! CRASH: every step may be repeated.
 
-use super::recover::must_reach;
+use super::recover::{LARGE_AT_ONCE, must_reach};
 use super::replayed::{self, Replayed};
 use super::{Error, Recovery, Tail, moves};
 use crate::group::{Database, State};
+use crate::materialize;
+use futures::future::OptionFuture;
 use orion_api::DatabaseId;
 use orion_core::entry::{Offer, TokenKeys};
 use orion_storage::base::Checkpoint;
@@ -20,6 +22,7 @@ use orion_storage::owner::{Incarnation, Plan, Taking};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
+use tokio::sync::Semaphore;
 
 /// An ended incarnation whose final state is fixed.
 pub struct Takeover<'a> {
@@ -31,6 +34,7 @@ pub struct Takeover<'a> {
     taking: Taking,
     plan: Plan,
     chosen: HashMap<DatabaseId, Checkpoint>,
+    large: Semaphore,
 }
 
 impl<'a> Takeover<'a> {
@@ -60,6 +64,7 @@ impl<'a> Takeover<'a> {
             taking,
             chosen: plan.checkpoints.iter().map(|at| (at.database, *at)).collect(),
             plan,
+            large: Semaphore::new(LARGE_AT_ONCE),
         })
     }
 
@@ -92,6 +97,8 @@ impl<'a> Takeover<'a> {
             State::Released => published.checkpoint.as_deref().copied(),
             _ => Recovery::start_of(database, self.replayed, &self.chosen),
         };
+        let is_large = !materialize::is_small(&published);
+        let _permit = OptionFuture::from(is_large.then(|| self.large.acquire())).await;
         let snapshot = recovery.at_checkpoint(&published, from).await?;
         let stored = recovery.store_in(epoch, &snapshot, from).await?;
         if stored.is_none() && !is_unclaimed().await? {

@@ -541,13 +541,11 @@ impl Archiver {
         fail::fail_point!("archive::before_put");
         let put = self.chain.create(lead.next, encoded).await?;
         fail::fail_point!("archive::after_put");
+        // An identical object may be older than this attempt, so it renews no lease.
+        let is_created = matches!(put, Put::Created);
         lead.next = match put {
             Put::Exists(found) => self.behind(lead.next, &found).await?,
             Put::Created | Put::Identical => {
-                // An identical object may be older than this attempt, so it renews nothing.
-                if matches!(put, Put::Created) && last == applied {
-                    self.group.renew_lease(sent, last);
-                }
                 self.counters.objects.fetch_add(1, Relaxed);
                 self.counters.bytes.fetch_add(bytes, Relaxed);
                 if is_own {
@@ -556,14 +554,18 @@ impl Archiver {
                 last + 1
             }
         };
+        lead.checks.note(applied, now);
+        let passed = lead.checks.passed(lead.next);
+        if let Some(at) = passed.filter(|_| is_created) {
+            self.group.renew_lease(sent, now - at, last);
+        }
         self.group.note_archived(lead.next);
         match are_markers {
             // Followers detect this progress themselves. Announcing it would add yet another marker.
             true => lead.told = (lead.next, Instant::now()),
             false => lead.bytes += bytes,
         }
-        lead.checks.note(applied, now);
-        match lead.checks.passed(lead.next) {
+        match passed {
             _ if lead.next > applied => self.complete(lead, now),
             Some(at) => (lead.complete, *self.counters.lacking.lock()) = (at, Some(at)),
             None => {}

@@ -86,7 +86,7 @@ impl Group {
 
     /// [Retires](Group::retire) this member because a later incarnation exists.
     pub fn retire_as_recovered(&self) {
-        let why = "the group was recovered or taken over, so this incarnation has ended; keep its data directories, and restart its members with empty ones";
+        let why = "the group was recovered or taken over, so this incarnation has ended; keep its data directories, and see docs/recovery.md or docs/failover.md";
         self.retire(why.to_owned());
     }
 

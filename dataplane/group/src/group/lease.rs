@@ -6,8 +6,8 @@
 //! moment. Without the lease, the leader acknowledges no write and confirms no read. `model/lease.rs`
 //! specifies this protocol. It is unrelated to the leader's Raft lease, which only excludes other members.
 //!
-//! INVARIANT: only an object that completes the archive renews the lease. A takeover therefore loses at most
-//! one lease length of acknowledged writes, even if the archive lags.
+//! INVARIANT: a renewal counts from the time up to which the archive is complete, if that is earlier. A
+//! takeover therefore loses at most one lease length of acknowledged writes, even if the archive lags.
 //! INVARIANT: a standby knows only the settings that are archived. So a change of the length voids the lease
 //! until it is archived, and so does turning automatic failover off. Tested by
 //! `turning_failover_off_counts_only_when_it_is_archived`.
@@ -52,7 +52,7 @@ pub(super) struct Terms {
 /// This member's latest renewal.
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
-    /// When the write was sent, and the index of its last entry.
+    /// When the lease began, and the index of the last entry in the object that renewed it.
     latest: RwLock<Option<(Boottime, u64)>>,
     archived: Notify,
 }
@@ -111,7 +111,7 @@ impl Group {
             None => self.catalog.archived_below.load(Ordering::Relaxed) > index,
             Some(length) => {
                 let latest = *self.renewals.latest.read();
-                latest.is_some_and(|(sent, last)| last >= index && self.clock.since(sent) < length)
+                latest.is_some_and(|(from, last)| last >= index && self.clock.since(from) < length)
             }
         };
         // An ended group has no databases, and no archive in which it could renew.
@@ -137,10 +137,10 @@ impl Group {
         renewed.await.map_err(|_| Error::NoLease)
     }
 
-    /// How long ago this member last sent a write that completed the archive.
+    /// The age of this member's latest renewal. It is tracked even without automatic failover.
     pub fn since_renewal(&self) -> Option<Duration> {
-        let (sent, _) = (*self.renewals.latest.read())?;
-        Some(self.clock.since(sent))
+        let (from, _) = (*self.renewals.latest.read())?;
+        Some(self.clock.since(from))
     }
 
     /// The time on the clock that measures the lease.
@@ -148,10 +148,11 @@ impl Group {
         self.clock.now()
     }
 
-    /// Records that this member has created an archive object that ends at index `last`, which was its
-    /// applied index at the time `sent`.
-    pub(crate) fn renew_lease(&self, sent: Boottime, last: u64) {
-        *self.renewals.latest.write() = Some((sent, last));
+    /// Records that this member has created an archive object that ends at index `last`. It has everything
+    /// that was applied `lag` before the write was `sent`.
+    pub(crate) fn renew_lease(&self, sent: Boottime, lag: Duration, last: u64) {
+        let from = Boottime(sent.0.saturating_sub(lag.as_nanos() as u64));
+        *self.renewals.latest.write() = Some((from, last));
     }
 
     /// Wakes the requests that wait for the lease.

@@ -104,6 +104,12 @@ impl Replay {
         self.catalog.fail_departure(database, reason, now_ms());
     }
 
+    /// Returns the ids of the members.
+    pub fn members(&self) -> Vec<NodeId> {
+        let nodes = self.machine.membership().membership().nodes();
+        nodes.map(|(id, _)| NodeId(*id)).collect()
+    }
+
     /// Returns the addresses of the old members, omitting members that advertised none.
     pub fn addresses(&self) -> Vec<String> {
         let nodes = self.machine.membership().membership().nodes();

@@ -20,6 +20,8 @@ pub struct Profile {
     pub token_keys: Vec<String>,
     /// Whether its leader archives heartbeats and reads requests for handovers.
     pub heartbeats: bool,
+    /// Without heartbeats: the client URL of its leader, at which a promotion checks whether it is alive.
+    pub url: Option<String>,
 }
 
 impl Setting for Profile {

@@ -1,7 +1,7 @@
 //! `orion db groups`: replication groups and their members.
 
 use super::tables::{groups, members, runtime};
-use super::{drain, settings};
+use super::{drain, settings, standbys};
 use crate::cli::output::Format;
 use orion_api::admin::{ChangeMembers, CreateGroup, MemberSettings, PlacementMode, Role};
 use orion_api::client::Client;
@@ -15,7 +15,7 @@ pub(super) enum Command {
     List,
     /// Show the node's log positions and current problems in each of its groups.
     Runtime,
-    /// Show a group's Raft state, leader and number of databases.
+    /// Show a group's Raft state, leader and number of databases, and the groups that it is a standby for.
     Get {
         /// The name of the group.
         name: GroupName,
@@ -115,7 +115,11 @@ pub(super) async fn ask(
         }
         Command::Get { name } => {
             let group = client.get_group(name).await?;
-            format.print(&group, |group| groups(std::slice::from_ref(group)), out)
+            format.print(
+                &group,
+                |group| standbys::with_failover(groups(std::slice::from_ref(group)), group),
+                out,
+            )
         }
         Command::Create {
             name,

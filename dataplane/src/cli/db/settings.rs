@@ -50,6 +50,9 @@ pub(super) struct Failover {
     /// failover, and no limit for a manual promotion].
     #[arg(long)]
     max_staleness_ms: Option<u64>,
+    /// Remove the setting of --max-staleness-ms.
+    #[arg(long, conflicts_with = "max_staleness_ms")]
+    reset_max_staleness: bool,
     /// Whether the group archives heartbeats even without standby targets, for standbys of single databases.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     heartbeats: Option<bool>,
@@ -57,8 +60,9 @@ pub(super) struct Failover {
 
 impl Failover {
     fn change(&self, before: FailoverSettings) -> ChangePlacement {
-        let is_changed =
-            self.automatic.is_some() || self.promote_after_ms.or(self.max_staleness_ms).is_some();
+        let is_changed = self.automatic.is_some()
+            || self.reset_max_staleness
+            || self.promote_after_ms.or(self.max_staleness_ms).is_some();
         ChangePlacement {
             standby_targets: self.standby_targets.clone(),
             standby_for: self.standby_for.clone(),
@@ -66,7 +70,10 @@ impl Failover {
             failover: is_changed.then(|| FailoverSettings {
                 automatic: self.automatic.unwrap_or(before.automatic),
                 promote_after_ms: self.promote_after_ms.unwrap_or(before.promote_after_ms),
-                max_staleness_ms: self.max_staleness_ms.or(before.max_staleness_ms),
+                max_staleness_ms: self
+                    .max_staleness_ms
+                    .or(before.max_staleness_ms)
+                    .filter(|_| !self.reset_max_staleness),
             }),
             ..ChangePlacement::default()
         }
@@ -106,5 +113,14 @@ pub(super) async fn ask(
         }
     };
     let group = client.change_placement(name, &change).await?;
+    let here = client.list_groups().await?.groups;
+    for target in change.standby_targets.iter().flatten() {
+        if here.iter().all(|group| group.name != *target) {
+            eprintln!(
+                "Group \"{target}\" runs on other servers. It is a standby only after you run this there:\n  \
+                 orion db groups set-failover {target} --standby-for {name}"
+            );
+        }
+    }
     format.print(&group.placement.unwrap_or_default(), fields, out)
 }

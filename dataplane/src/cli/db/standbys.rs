@@ -8,7 +8,7 @@ use crate::cli::output::{Format, Rows};
 use anyhow::{Context, bail};
 use k8s_openapi::jiff::Timestamp;
 use orion_api::admin::{
-    ChangePlacement, DatabaseState, DeclareStandby, Operation, OperationId, OperationStatus, Standby,
+    ChangePlacement, DatabaseState, DeclareStandby, Group, Operation, OperationId, OperationStatus, Standby,
     StandbyState, StartMove, StartPromotion,
 };
 use orion_api::client::{Client, Error};
@@ -157,6 +157,9 @@ pub(super) async fn ask(
             return moves::check_outcome(&operation);
         }
     };
+    if standbys.is_empty() && matches!(command, Command::Standbys { .. }) {
+        eprintln!("This server holds no such standby. A standby is listed by the servers of its own group.");
+    }
     format.print(&standbys, |all| table(all), out)
 }
 
@@ -289,6 +292,52 @@ fn table(all: &[Standby]) -> Rows {
         ]);
     }
     rows
+}
+
+/// Adds to `rows` the groups that a group follows, and its takeovers.
+pub(super) fn with_failover(rows: Rows, group: &Group) -> Rows {
+    if group.following.is_empty() && group.takeovers.is_empty() {
+        return rows;
+    }
+    let mut sources = Rows::new(&[
+        "SOURCE",
+        "RELATION",
+        "STATE",
+        "DATABASES",
+        "COMPLETE UNTIL",
+        "ERROR",
+    ]);
+    let following = (group.following.iter()).map(|it| {
+        (
+            &it.source_group,
+            "standby",
+            it.state.as_str(),
+            it.databases,
+            it.complete_until_ms,
+            &it.error,
+        )
+    });
+    let takeovers = (group.takeovers.iter()).map(|it| {
+        (
+            &it.source_group,
+            "takeover",
+            it.status.as_str(),
+            it.databases,
+            it.complete_until_ms,
+            &it.reason,
+        )
+    });
+    for (source, relation, state, databases, until_ms, error) in following.chain(takeovers) {
+        sources.add(vec![
+            source.to_string(),
+            relation.to_owned(),
+            state.to_owned(),
+            databases.to_string(),
+            time(until_ms),
+            or_dash(error.as_ref()),
+        ]);
+    }
+    rows.then(sources)
 }
 
 fn promotion_table(operation: &Operation) -> Rows {

@@ -7,12 +7,14 @@ use super::{DatabaseInfo, LifecycleError};
 use crate::node::Hosted;
 use bytes::Bytes;
 use futures::future;
+use orion_api::admin::{OperationStatus, Takeover};
 use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
 use orion_core::clock::now_ms;
 use orion_core::entry::{self, Kind, Limits};
 use orion_core::error_chain;
 use orion_core::page::Chain;
 use orion_group::group;
+use orion_group::group::standby::TakeoverRecord;
 use orion_storage::owner::{Cause, Claim, NameClaim, Owner};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -196,6 +198,16 @@ impl Hosted {
         owner.group == self.group.name && owner.incarnation < self.group.incarnation
     }
 
+    /// Whether this group has finished taking over the incarnation of `owner`. A database that is still
+    /// owned by that incarnation was not in its archive.
+    fn has_taken_over(&self, owner: &Owner) -> bool {
+        let record = self.group.catalog.setting::<TakeoverRecord>(owner.group.as_str());
+        let is_done = |it: Takeover| {
+            (it.status, it.source_incarnation) == (OperationStatus::Completed, owner.incarnation.0)
+        };
+        record.is_some_and(|record| is_done(record.takeover))
+    }
+
     /// Whether the object store has a group of this name and incarnation that one of this group's members
     /// founded.
     pub async fn store_knows_group(&self) -> Result<bool, LifecycleError> {
@@ -206,9 +218,9 @@ impl Hosted {
         Ok(founder.is_some_and(|founder| self.group.ever_had(founder) != Some(false)))
     }
 
-    /// Drops a database that an earlier incarnation created and lost before it was archived. Its base may
-    /// hold pages and idempotency records of lost writes, which a new database must never inherit. Returns
-    /// false if the holder is not such a database.
+    /// Drops a database that an earlier incarnation, or a group that this one took over, created and lost
+    /// before it was archived. Its base may hold pages and idempotency records of lost writes, which a new
+    /// database must never inherit. Returns false if the holder is not such a database.
     async fn bury_lost(
         &self,
         holder: DatabaseId,
@@ -232,7 +244,7 @@ impl Hosted {
             self.chains.release_name(name, holder, first.operation).await?;
             return Ok(true);
         }
-        if !self.was_own(&owner) || owner.cause != Cause::Created {
+        if owner.cause != Cause::Created || !(self.was_own(&owner) || self.has_taken_over(&owner)) {
             return Ok(false);
         }
         tracing::warn!(%name, database = %holder, "a database of this name was created shortly before all disks were lost, and was not recovered; a new database takes its name");
