@@ -85,13 +85,13 @@ spec:
                 - Delete
                 type: string
               failover:
-                description: Overrides of the group's failover settings. Not supported in this version.
+                description: Overrides of the group's failover settings.
                 properties:
                   automatic:
-                    description: Whether a standby is promoted automatically.
+                    description: "Has no effect, because failover takes a whole group. Set `failover.automatic` of the group instead."
                     type: boolean
                   maxStaleness:
-                    description: The maximum lag at which a standby may be promoted.
+                    description: The longest period of acknowledged writes that a PlacementMove of type Promote may lose.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -270,7 +270,7 @@ spec:
                 - message: "source: set exactly one of sqlDump, branchOf and restore; omit source for an empty database"
                   rule: "[has(self.sqlDump), has(self.branchOf), has(self.restore)].filter(x, x).size() == 1"
               standbys:
-                description: Warm standby copies in other groups. Not supported in this version.
+                description: "Standbys in other groups of the same object store, in addition to the group's `standbyGroups`."
                 items:
                   description: A warm standby copy in another group.
                   properties:
@@ -291,7 +291,7 @@ spec:
                       type: object
                     readService:
                       default: false
-                      description: Whether the standby gets a Service for reads.
+                      description: "Whether the standby answers reads, at the URL in `status.standbys[].readEndpoint`."
                       type: boolean
                   required:
                   - groupRef
@@ -518,17 +518,28 @@ spec:
                 maxLength: 16
                 type: string
               standbys:
-                description: The state of the standby copies.
+                description: "The standbys that the spec or the group's `failover.standbyGroups` asks for."
                 items:
                   description: The state of one standby copy.
                   properties:
                     behindSeconds:
-                      description: The standby's lag in seconds.
+                      description: "The standby's lag in seconds. It is a sample; `orion db standbys` shows the current value."
                       format: int64
                       type: integer
+                    checkedAt:
+                      description: When the standby last read and verified every page of the database.
+                      format: date-time
+                      type: string
+                    declared:
+                      description: "Whether `spec.standbys` has declared this standby. The spec removes no standby that the CLI declared."
+                      type: boolean
                     group:
                       description: "The standby's group, as `namespace/name`."
                       maxLength: 94
+                      type: string
+                    readEndpoint:
+                      description: The URL at which the standby answers reads, with the tokens of the database's Secrets.
+                      maxLength: 512
                       type: string
                     state:
                       description: Whether a standby could be promoted.
@@ -541,7 +552,7 @@ spec:
                   required:
                   - group
                   type: object
-                maxItems: 4
+                maxItems: 16
                 type: array
                 x-kubernetes-list-type: atomic
               tokenKeyId:

@@ -81,10 +81,12 @@ spec:
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               force:
                 default: false
-                description: "With Promote: skip the safety checks."
+                description: "With Promote: take over even if other databases go along, or the standby is too stale or damaged."
                 type: boolean
               maxStaleness:
-                description: "With Promote: the maximum lag of the standby."
+                description: |-
+                  With Promote: the longest period of acknowledged writes that may be lost. Defaults to the Database's
+                  `failover.maxStaleness`, and then to the group's.
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
@@ -144,7 +146,7 @@ spec:
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               type:
                 default: Move
-                description: Move a database that serves, or promote a standby. This version does not support Promote.
+                description: Move a database that serves, or Promote its standby. Promote takes all databases of a dead group.
                 enum:
                 - Move
                 - Promote
@@ -185,6 +187,10 @@ spec:
                 description: The number of attempts at a step.
                 format: int64
                 type: integer
+              completeUntil:
+                description: "After a promotion from a dead group: the database has every write acknowledged before this time."
+                format: date-time
+                type: string
               conditions:
                 description: The conditions Accepted, Fenced and Complete.
                 items:
@@ -243,7 +249,7 @@ spec:
                 maxLength: 36
                 type: string
               fencedVersion:
-                description: The last version before the fence.
+                description: The last version before the fence, or the last version that a promotion has recovered.
                 format: int64
                 type: integer
               finishedAt:
@@ -283,7 +289,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               lostVersions:
-                description: The number of versions that a promotion lost.
+                description: "Not set, because a dead group cannot report its last version. See `completeUntil`."
                 format: int64
                 type: integer
               message:

@@ -225,12 +225,12 @@ spec:
                   automatic:
                     default: false
                     description: |-
-                      Whether standbys are promoted automatically. Writes then fail during an object store outage. Not
-                      supported in this version.
+                      Whether the first healthy standby group takes over by itself. Writes and strong reads then fail during
+                      an object store outage.
                     type: boolean
                   maxStaleness:
                     default: "10s"
-                    description: The maximum lag at which a standby may be promoted.
+                    description: "The longest period of acknowledged writes that a promotion may lose without `force`."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -238,14 +238,16 @@ spec:
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                   promoteAfter:
                     default: "30s"
-                    description: How long the group must be unavailable before a promotion.
+                    description: "How long the group must be silent before an automatic failover: at least 1s."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
                     - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                   standbyGroups:
-                    description: The groups that a drain moves databases to, in order of preference.
+                    description: |-
+                      The groups that keep a standby of every database, and that a drain moves databases to, in order of
+                      preference. They must have the same `objectStore.url`.
                     items:
                       description: A reference to a ReplicationGroup.
                       properties:
@@ -991,6 +993,10 @@ spec:
                 description: The image that is used if the spec names none.
                 maxLength: 512
                 type: string
+              incarnation:
+                description: The generation of the group's log. It increases with each recovery, and after each takeover.
+                format: int64
+                type: integer
               leader:
                 description: The Raft leader.
                 properties:
@@ -1098,6 +1104,45 @@ spec:
                 description: "The number of ready and desired members, such as `3/3`."
                 maxLength: 16
                 type: string
+              stopsAfter:
+                description: When a hibernated or deleted group stops its pods, after it has turned automatic failover off.
+                format: date-time
+                type: string
+              takeover:
+                description: The last time that another group took over this group's databases.
+                properties:
+                  completeUntil:
+                    description: The databases have every write that was acknowledged before this time.
+                    format: date-time
+                    type: string
+                  group:
+                    description: The group that has taken the databases.
+                    properties:
+                      name:
+                        description: The name of the group.
+                        maxLength: 30
+                        minLength: 1
+                        type: string
+                      namespace:
+                        description: The namespace of the group. Defaults to this object's namespace.
+                        maxLength: 63
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  incarnation:
+                    description: The incarnation that the takeover has ended.
+                    format: int64
+                    type: integer
+                  time:
+                    description: When the takeover started.
+                    format: date-time
+                    type: string
+                required:
+                - group
+                - incarnation
+                - time
+                type: object
               templateRevision:
                 description: |-
                   The revision of the operator's pod template. A newer revision takes effect when the pods restart for

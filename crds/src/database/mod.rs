@@ -122,11 +122,11 @@ pub struct DatabaseSpec {
     /// Limits that override the group's defaults.
     #[serde(default)]
     pub limits: Limits,
-    /// Warm standby copies in other groups. Not supported in this version.
+    /// Standbys in other groups of the same object store, in addition to the group's `standbyGroups`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     pub standbys: Vec<Standby>,
-    /// Overrides of the group's failover settings. Not supported in this version.
+    /// Overrides of the group's failover settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<Failover>,
     /// The initial contents. Omit it for an empty database.
@@ -205,7 +205,7 @@ pub struct Limits {
 pub struct Standby {
     /// The group that hosts the standby.
     pub group_ref: GroupRef,
-    /// Whether the standby gets a Service for reads.
+    /// Whether the standby answers reads, at the URL in `status.standbys[].readEndpoint`.
     #[serde(default)]
     pub read_service: bool,
 }
@@ -214,10 +214,10 @@ pub struct Standby {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Failover {
-    /// Whether a standby is promoted automatically.
+    /// Has no effect, because failover takes a whole group. Set `failover.automatic` of the group instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub automatic: Option<bool>,
-    /// The maximum lag at which a standby may be promoted.
+    /// The longest period of acknowledged writes that a PlacementMove of type Promote may lose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_staleness: Option<Duration>,
 }

@@ -70,9 +70,9 @@ pub struct DatabaseStatus {
     /// was set by other means stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
-    /// The state of the standby copies.
+    /// The standbys that the spec or the group's `failover.standbyGroups` asks for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 4))]
+    #[schemars(length(max = 16))]
     pub standbys: Vec<StandbyStatus>,
 }
 
@@ -109,9 +109,20 @@ pub struct StandbyStatus {
     /// Whether the standby could be promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<StandbyState>,
-    /// The standby's lag in seconds.
+    /// The standby's lag in seconds. It is a sample; `orion db standbys` shows the current value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind_seconds: Option<i64>,
+    /// When the standby last read and verified every page of the database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub checked_at: Option<String>,
+    /// The URL at which the standby answers reads, with the tokens of the database's Secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub read_endpoint: Option<String>,
+    /// Whether `spec.standbys` has declared this standby. The spec removes no standby that the CLI declared.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub declared: bool,
 }
 
 /// Whether a standby could be promoted.
@@ -148,14 +159,14 @@ pub mod type_ {
     /// The rotation requested by `orion-db.dev/rotate-token` is complete, including the overlap. Present only
     /// if the annotation is set, or a lost key cannot be replaced.
     pub const TOKENS_ROTATED: &str = "TokensRotated";
-    /// The standbys could be promoted.
+    /// All standbys could be promoted. Present only if the database has standbys.
     pub const STANDBYS_FRESH: &str = "StandbysFresh";
     /// The whole spec is supported. Present only if a setting is not, and the database serves without it.
     pub const SPEC_SUPPORTED: &str = "SpecSupported";
 }
 
 /// Reasons of a database's conditions. Each has a chapter in docs/runbook.md, and a test says so.
-/// PlacementMatchesSpec also uses the reasons of a PlacementMove.
+/// PlacementMatchesSpec and StandbysFresh also use the reasons of a PlacementMove and of a group.
 pub mod reason {
     /// The state matches the spec.
     pub const AS_WISHED: &str = "AsWished";
@@ -183,6 +194,8 @@ pub mod reason {
     pub const NOT_SUPPORTED: &str = "NotSupported";
     /// The database is in a different group than the spec names.
     pub const MOVED: &str = "Moved";
+    /// The database is in the only group that was named as its standby.
+    pub const NO_STANDBY: &str = "NoStandby";
     /// A key rotation is in progress, and older tokens are still valid.
     pub const ROTATING_KEYS: &str = "RotatingKeys";
     /// The group's format level does not support the requested feature yet.

@@ -12,7 +12,8 @@ pub use settings::{
     StandbyGroup, Tls, TlsPolicy, Update,
 };
 pub use status::{
-    Databases, Lag, Leader, Member, MemberState, Phase, ReplicationGroupStatus, reason, type_ as condition,
+    Databases, Lag, Leader, Member, MemberState, Phase, ReplicationGroupStatus, Takeover, reason,
+    type_ as condition,
 };
 pub use store::{ObjectStore, WorkloadIdentity};
 
@@ -181,7 +182,7 @@ pub enum Mode {
     Manual,
     /// Voters in one region.
     SingleRegion,
-    /// Voters in the home region, readers elsewhere.
+    /// Voters in the home region, and a read replica elsewhere.
     RegionalPrimary,
     /// No cloud holds half of the voters.
     DualCloudQuorum,

@@ -240,17 +240,18 @@ pub enum AuthMode {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Failover {
-    /// Whether standbys are promoted automatically. Writes then fail during an object store outage. Not
-    /// supported in this version.
+    /// Whether the first healthy standby group takes over by itself. Writes and strong reads then fail during
+    /// an object store outage.
     #[serde(default)]
     pub automatic: bool,
-    /// How long the group must be unavailable before a promotion.
+    /// How long the group must be silent before an automatic failover: at least 1s.
     #[serde(default = "promote_after")]
     pub promote_after: Duration,
-    /// The maximum lag at which a standby may be promoted.
+    /// The longest period of acknowledged writes that a promotion may lose without `force`.
     #[serde(default = "staleness")]
     pub max_staleness: Duration,
-    /// The groups that a drain moves databases to, in order of preference.
+    /// The groups that keep a standby of every database, and that a drain moves databases to, in order of
+    /// preference. They must have the same `objectStore.url`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     pub standby_groups: Vec<StandbyGroup>,

@@ -2,6 +2,7 @@
 
 use super::Role;
 use crate::Condition;
+use crate::reference::GroupRef;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -70,6 +71,33 @@ pub struct ReplicationGroupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub forwards_until: Option<String>,
+    /// When a hibernated or deleted group stops its pods, after it has turned automatic failover off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub stops_after: Option<String>,
+    /// The generation of the group's log. It increases with each recovery, and after each takeover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incarnation: Option<i64>,
+    /// The last time that another group took over this group's databases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub takeover: Option<Takeover>,
+}
+
+/// The takeover of all databases of a group by one of its standby groups.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Takeover {
+    /// The group that has taken the databases.
+    pub group: GroupRef,
+    /// The incarnation that the takeover has ended.
+    pub incarnation: i64,
+    /// When the takeover started.
+    #[schemars(extend("format" = "date-time"))]
+    pub time: String,
+    /// The databases have every write that was acknowledged before this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub complete_until: Option<String>,
 }
 
 /// A one-word summary of a group's state.
@@ -215,7 +243,7 @@ pub mod type_ {
     pub const CREDENTIALS_VALID: &str = "CredentialsValid";
     /// The certificates exist and are valid.
     pub const CERTIFICATES_VALID: &str = "CertificatesValid";
-    /// The members are scheduled as the spec requires.
+    /// The members are scheduled, and their locations satisfy `spec.mode`.
     pub const PLACEMENT_SATISFIED: &str = "PlacementSatisfied";
     /// A disk is full, or does not answer.
     pub const DISK_PRESSURE: &str = "DiskPressure";
@@ -223,6 +251,10 @@ pub mod type_ {
     pub const UPDATE_FINALIZED: &str = "UpdateFinalized";
     /// All databases have left the group. Present only while the group is set to drain.
     pub const DRAINED: &str = "Drained";
+    /// A standby group could take over now. Present only if `failover.standbyGroups` names a group.
+    pub const FAILOVER_READY: &str = "FailoverReady";
+    /// Another group has taken the databases, and this one has not restarted. Present only after a takeover.
+    pub const TAKEN_OVER: &str = "TakenOver";
     /// The group cannot be deleted yet.
     pub const DELETION_BLOCKED: &str = "DeletionBlocked";
     /// The whole spec is supported. Present only if a setting is not, and the group serves without it.
@@ -276,6 +308,20 @@ pub mod reason {
     pub const DRAIN_BLOCKED: &str = "DrainBlocked";
     /// The group still forwards requests for databases that have moved away.
     pub const FORWARDING: &str = "Forwarding";
+    /// The standby is loading the log archive of its source.
+    pub const STANDBY_SEEDING: &str = "StandbySeeding";
+    /// A promotion of the standby could lose more than `maxStaleness` of writes.
+    pub const STANDBY_STALE: &str = "StandbyStale";
+    /// The standby cannot be promoted, for example because the log archive is damaged.
+    pub const STANDBY_FAILED: &str = "StandbyFailed";
+    /// The group has automatic failover, and cannot renew its lease in the object store.
+    pub const LEASE_EXPIRED: &str = "LeaseExpired";
+    /// Another group has taken over this group's databases.
+    pub const TAKEN_OVER: &str = "TakenOver";
+    /// The group has started again, without the databases that another group took over.
+    pub const RESTARTED: &str = "Restarted";
+    /// The actual locations of the members violate `spec.mode`.
+    pub const MODE_VIOLATED: &str = "ModeViolated";
     /// The group is being deleted.
     pub const DELETING: &str = "Deleting";
     /// The nodes could not be queried.

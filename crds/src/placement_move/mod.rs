@@ -62,7 +62,7 @@ pub struct PlacementMoveSpec {
     /// A database to move that has no Database object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmanaged: Option<Unmanaged>,
-    /// Move a database that serves, or promote a standby. This version does not support Promote.
+    /// Move a database that serves, or Promote its standby. Promote takes all databases of a dead group.
     #[serde(default, rename = "type")]
     pub type_: Type,
     /// The group that is to own the database.
@@ -76,10 +76,11 @@ pub struct PlacementMoveSpec {
     /// The maximum number of bytes copied per second. A move within one object store copies nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<Quantity>,
-    /// With Promote: the maximum lag of the standby.
+    /// With Promote: the longest period of acknowledged writes that may be lost. Defaults to the Database's
+    /// `failover.maxStaleness`, and then to the group's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_staleness: Option<Duration>,
-    /// With Promote: skip the safety checks.
+    /// With Promote: take over even if other databases go along, or the standby is too stale or damaged.
     #[serde(default)]
     pub force: bool,
     /// Cancels the move, unless the target has claimed the database already.
@@ -123,7 +124,7 @@ pub enum Type {
     /// The source takes part, and no data is lost.
     #[default]
     Move,
-    /// The source is lost. Commits that its standby has not received are lost too.
+    /// If the source is dead, commits that it has not archived are lost. Otherwise this is a Move.
     Promote,
 }
 

@@ -37,10 +37,14 @@ pub struct PlacementMoveStatus {
     /// The database's ownership epoch before the move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_epoch: Option<i64>,
-    /// The last version before the fence.
+    /// The last version before the fence, or the last version that a promotion has recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced_version: Option<i64>,
-    /// The number of versions that a promotion lost.
+    /// After a promotion from a dead group: the database has every write acknowledged before this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub complete_until: Option<String>,
+    /// Not set, because a dead group cannot report its last version. See `completeUntil`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_versions: Option<i64>,
     /// How long requests were held.

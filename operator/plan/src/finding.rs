@@ -2,7 +2,7 @@
 //! times.
 
 use orion_crds::Condition;
-use orion_crds::condition::Status;
+use orion_crds::condition::{Status, find};
 
 /// One condition before it gets its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +31,17 @@ impl Finding {
             reason,
             message: message.into(),
         }
+    }
+
+    /// Keeps the previous message if the new one differs from it only in numbers. A message may quote a
+    /// growing lag, and each change of a status triggers another reconcile.
+    pub(crate) fn steady(mut self, before: &[Condition]) -> Finding {
+        let words = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
+        let old = find(before, self.type_).filter(|old| old.reason == self.reason);
+        if let Some(old) = old.filter(|old| words(&old.message) == words(&self.message)) {
+            self.message.clone_from(&old.message);
+        }
+        self
     }
 }
 

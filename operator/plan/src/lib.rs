@@ -17,9 +17,11 @@ mod adoption;
 mod attempt;
 mod drain;
 mod dump;
+mod failover;
 mod finding;
 mod limits;
 mod load;
+mod mode;
 mod moves;
 mod obstacle;
 mod place;
@@ -30,21 +32,25 @@ mod rotation;
 mod script;
 mod secrets;
 mod seen;
+mod settings;
 mod source;
+mod standbys;
 mod status;
 mod time;
 mod unsupported;
 
 pub use adoption::{claims, is_adopted, is_made_for, recorded_id};
 pub use attempt::{AfterCancel, next_attempt};
-pub use drain::{SettingsPlan, drain_finding, plan_settings};
+pub use drain::drain_finding;
 pub use dump::{DumpOpening, DumpShape, DumpTranslator, escape_bytes, is_dump_of_sqlite3};
+pub use failover::{Follower, failover_finding, seeding};
 pub use finding::{Finding, shortened, timed};
 pub use limits::{note_limits, shown_size};
 pub use load::{Load, refused_script, script_of};
+pub use mode::{Located, mode_finding};
 pub use moves::{
-    MoveAction, MoveObserved, MoveStep, REPAIR_STEP, SubjectSeen, is_finished, operation_of, plan_move,
-    target_of,
+    MoveAction, MoveObserved, MoveStep, PromotionSeen, PromotionSubject, REPAIR_STEP, SubjectSeen,
+    is_finished, operation_of, plan_move, target_of,
 };
 pub use obstacle::{Obstacle, TargetSeen};
 pub use place::{group_of, name_in_group, possible_names, present_group, qualified, relocated, wants_move};
@@ -52,8 +58,10 @@ pub use placement::PlacementSeen;
 pub use rotation::Rotation;
 pub use secrets::{keys_secret_name, main_secret_name, shared_secret};
 pub use seen::Seen;
+pub use settings::{SettingsPlan, Surroundings, plan_settings};
 pub use source::{SourceSeen, is_loaded};
-pub use time::now;
+pub use standbys::{StandbyAction, StandbySeen, standby_groups};
+pub use time::{now, text_of, unix_ms};
 
 use orion_api::admin::{
     ChangeDatabase, CreateDatabase, Database as DatabaseInfo, OperationId, StartMove, TokenKeys,
@@ -61,6 +69,7 @@ use orion_api::admin::{
 use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::Database;
 use orion_crds::database::DatabaseStatus;
+use orion_crds::reference::GroupRef;
 use planner::Planner;
 
 /// All that a database's plan is made from.
@@ -91,6 +100,8 @@ pub struct DatabaseObserved {
     pub is_adopted: bool,
     /// The group that its spec names, and its moves.
     pub placement: PlacementSeen,
+    /// Its standbys, one for each of [`standby_groups`].
+    pub standbys: Vec<StandbySeen>,
 }
 
 /// What was seen of a database's Secret and Service.
@@ -161,6 +172,8 @@ pub enum DatabaseAction {
     StartMove(DatabaseName, OperationId, StartMove),
     /// Cancel a running move, for this reason.
     CancelMove(DatabaseName, OperationId, &'static str),
+    /// Declare or remove its standby in this group.
+    Standby(GroupRef, StandbyAction),
     /// Let the object go.
     RemoveFinalizer,
 }
@@ -177,6 +190,8 @@ impl DatabaseAction {
             DatabaseAction::Drop(..) => "Drop",
             DatabaseAction::StartMove(..) => "StartMove",
             DatabaseAction::CancelMove(..) => "CancelMove",
+            DatabaseAction::Standby(_, StandbyAction::Declare(..)) => "DeclareStandby",
+            DatabaseAction::Standby(_, StandbyAction::Remove(_)) => "RemoveStandby",
             DatabaseAction::RemoveFinalizer => "RemoveFinalizer",
         }
     }

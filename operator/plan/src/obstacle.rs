@@ -41,6 +41,19 @@ impl Obstacle {
         )
     }
 
+    /// A group whose `objectStore.url` differs from that of the database's group.
+    pub fn other_root(group: &str) -> Obstacle {
+        let message = format!("{group} has another objectStore.url; name a group with the same URL");
+        Obstacle::lasting(reason::OTHER_ROOT, message)
+    }
+
+    /// The target's refusal of a promotion. It is not repeated, because a later attempt could lose writes
+    /// when nobody expects a takeover any more.
+    pub fn promotion_refused(why: &str) -> Obstacle {
+        let message = format!("{why}; to try again, create a new PlacementMove");
+        Obstacle::lasting(reason::REFUSED, message)
+    }
+
     /// The refusals of the two groups as one obstacle. A lasting refusal decides the reason.
     pub fn refused(refusals: &[Refusal]) -> Obstacle {
         let message = Refusal::join(refusals);

@@ -12,7 +12,7 @@ use crate::{ABANDON, DatabaseAction, DatabaseObserved, FINALIZER, GroupSeen};
 use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as DatabaseInfo, DatabaseState};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::condition::{Status, find};
-use orion_crds::database::{EXISTING, Phase, condition, reason};
+use orion_crds::database::{EXISTING, Phase, StandbyStatus, condition, reason};
 use orion_crds::group::DeletionPolicy;
 use orion_crds::reference::GroupRef;
 
@@ -24,6 +24,8 @@ pub(super) struct Planner<'a> {
     pub(super) phase: Phase,
     /// The next value of `status.movingTo`.
     pub(super) moving_to: Option<GroupRef>,
+    /// The next value of `status.standbys`.
+    pub(super) standbys: Vec<StandbyStatus>,
 }
 
 impl<'a> Planner<'a> {
@@ -35,6 +37,7 @@ impl<'a> Planner<'a> {
             findings: Vec::new(),
             phase: Phase::Ready,
             moving_to: status.and_then(|status| status.moving_to.clone()),
+            standbys: status.map(|status| status.standbys.clone()).unwrap_or_default(),
         }
     }
 
@@ -79,6 +82,9 @@ impl<'a> Planner<'a> {
     pub(super) fn reconcile(&mut self, now: &str) -> Option<DatabaseInfo> {
         let actual = self.find_or_create();
         self.place(actual.as_ref(), now);
+        if let Some(actual) = &actual {
+            self.keep_standbys(actual);
+        }
         actual
     }
 

@@ -10,7 +10,8 @@ use orion_crds::condition::Status;
 use orion_crds::database::{DatabaseStatus, Phase, condition, reason};
 
 /// Conditions that a database serves in spite of.
-const ADVICE: [&str; 3] = [
+const ADVICE: [&str; 4] = [
+    condition::STANDBYS_FRESH,
     condition::PLACEMENT_MATCHES_SPEC,
     condition::TOKENS_ROTATED,
     condition::SPEC_SUPPORTED,
@@ -105,7 +106,7 @@ impl Planner<'_> {
                 Some(actual) => limits_named(database, &actual.limits),
                 None => before.limits,
             },
-            standbys: before.standbys,
+            standbys: std::mem::take(&mut self.standbys),
         }
     }
 

@@ -8,14 +8,14 @@ pub fn now() -> String {
 }
 
 /// Unix time in milliseconds. Text that is not a time counts as 1970.
-pub(crate) fn unix_ms(text: &str) -> u64 {
+pub fn unix_ms(text: &str) -> u64 {
     let time = text.parse::<Timestamp>().ok();
     time.and_then(|time| u64::try_from(time.as_millisecond()).ok())
         .unwrap_or(0)
 }
 
 /// The inverse of [`unix_ms`].
-pub(crate) fn text_of(unix_ms: u64) -> String {
+pub fn text_of(unix_ms: u64) -> String {
     let time = i64::try_from(unix_ms).ok();
     let time = time.and_then(|time| Timestamp::from_millisecond(time).ok());
     time.unwrap_or(Timestamp::MAX)

@@ -17,6 +17,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Client;
+use orion_api::admin::Topology;
 use orion_crds::reference::GroupRef;
 use orion_crds::{Database, PlacementMove, ReplicationGroup};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -62,8 +63,8 @@ pub struct NamespaceSeen {
 /// What is kept of a Node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MachineSeen {
-    /// By its label.
-    pub zone: Option<String>,
+    /// By its labels.
+    pub location: Topology,
     /// Whether the Node is tainted as out of service.
     pub is_out_of_service: bool,
 }
@@ -73,12 +74,13 @@ impl MachineSeen {
     pub fn of(node: &Node) -> MachineSeen {
         let taints = node.spec.as_ref().and_then(|spec| spec.taints.as_ref());
         let mut taints = taints.into_iter().flatten();
+        let label = |name: &str| node.metadata.labels.as_ref()?.get(name).cloned();
         MachineSeen {
-            zone: node
-                .metadata
-                .labels
-                .as_ref()
-                .and_then(|labels| labels.get(ZONE).cloned()),
+            location: Topology {
+                cloud: label(CLOUD),
+                region: label(REGION),
+                zone: label(ZONE),
+            },
             is_out_of_service: taints.any(|taint| taint.key == OUT_OF_SERVICE),
         }
     }
@@ -86,6 +88,12 @@ impl MachineSeen {
 
 /// Label of machines. Not every cluster copies it to their pods.
 pub(crate) const ZONE: &str = "topology.kubernetes.io/zone";
+
+/// The label of a Node that names its region.
+pub(crate) const REGION: &str = "topology.kubernetes.io/region";
+
+/// The label of a Node that names its cloud.
+pub(crate) const CLOUD: &str = "orion-db.dev/cloud";
 
 /// Taint of a machine that does not come back.
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";

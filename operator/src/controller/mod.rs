@@ -231,7 +231,7 @@ impl Terms {
 }
 
 /// Returns the callback that queues changed objects. A changed group also queues its Databases that are not
-/// Ready, or all of them if it was deleted or its [`Terms`] changed. A changed namespace queues its
+/// Ready, or all of them if it was deleted or its [`Terms`] changed, and its standby groups, which must follow it. A changed namespace queues its
 /// Databases, because its labels decide whether they are admitted.
 fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
     let (caches, queues) = (Arc::downgrade(caches), Arc::clone(queues));
@@ -266,6 +266,10 @@ fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
                     if phase != Some(Phase::Ready) || concerns_all {
                         queues.databases.add(database, Some(key.clone()));
                     }
+                }
+                for standby in group.iter().flat_map(|group| &group.spec.failover.standby_groups) {
+                    let namespace = standby.namespace.as_ref().unwrap_or(&key.namespace);
+                    queues.groups.add(ObjectKey::new(namespace, &standby.name), None);
                 }
                 queues.groups.add(key, None);
             }

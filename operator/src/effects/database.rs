@@ -7,7 +7,7 @@ use super::database_keys::OwnKeys;
 use super::home::{namespace_of, node_of, see_group};
 use super::keys::Key;
 use super::objects::{Ensured, Objects, title};
-use super::{Error, Shared, locate, now, secrets, source, status, unix_now};
+use super::{Error, Shared, database_standbys, locate, now, secrets, source, status, unix_now};
 use crate::cache::{ObjectKey, Owned, home_of};
 use crate::metrics;
 use crate::plan::{
@@ -62,7 +62,11 @@ pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<
 async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Error> {
     let api: Api<Database> =
         Api::namespaced(shared.client.clone(), &database.namespace().unwrap_or_default());
-    let mut reconciler = Reconciler::new(shared, database, None).await?;
+    let arrival = locate::arrived(shared, database).await?;
+    let (located, known) = arrival
+        .as_ref()
+        .map_or((database, None), |(located, actual)| (located, Some(actual)));
+    let mut reconciler = Reconciler::new(shared, located, known.cloned()).await?;
     let relocation = locate::follow(shared, &reconciler.observed).await?;
     if let Some((relocated, actual)) = &relocation {
         reconciler = Reconciler::new(shared, relocated, Some(actual.clone())).await?;
@@ -78,6 +82,7 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
         reconciler = Reconciler::new(shared, reconciler.database, reconciler.actual().cloned()).await?;
     }
     reconciler.see_placement().await?;
+    reconciler.ask_standbys().await?;
     let mut plan = plan_database(&reconciler.observed, &now());
     let actions = std::mem::take(&mut plan.actions);
     let is_busy = !actions.is_empty();
@@ -106,6 +111,7 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
     // reconcile.
     reconciler.observed.rotation = reconciler.rotation();
     reconciler.observed.endpoint = reconciler.endpoint();
+    reconciler.note_read_endpoints();
     let DatabasePlan { status, .. } = plan_database(&reconciler.observed, &now());
     let before = database.status.as_ref();
     if let Some(written) = status::write(&api, &shared.writes, database, before, &status).await? {
@@ -144,7 +150,11 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
             AGAIN_WAITING_MIN.max(backoff(&status, AGAIN_WAITING_MAX.min(reconciler.again_ready())))
         }
     };
-    let earlier = [reconciler.waits, reconciler.rotate().await?];
+    let earlier = [
+        reconciler.waits,
+        database_standbys::again(&status),
+        reconciler.rotate().await?,
+    ];
     Ok(earlier.into_iter().flatten().fold(again, Duration::min))
 }
 
@@ -171,6 +181,8 @@ pub(super) struct Reconciler<'a> {
     pub(super) observed: DatabaseObserved,
     /// Until its tokens may be signed by another key.
     waits: Option<Duration>,
+    /// The standby groups that answer its reads.
+    pub(super) readers: Vec<database_standbys::Reader>,
 }
 
 impl<'a> Reconciler<'a> {
@@ -229,9 +241,12 @@ impl<'a> Reconciler<'a> {
                 refused,
                 is_adopted: false,
                 placement: PlacementSeen::default(),
+                standbys: Vec::new(),
             },
             waits: None,
+            readers: Vec::new(),
         };
+        reconciler.locate_standbys().await?;
         reconciler.observed.actual = match known {
             Some(actual) => Seen::Known(Some(actual)),
             None => reconciler.find().await,
@@ -369,7 +384,8 @@ impl<'a> Reconciler<'a> {
         let writer = Objects::of(self.shared);
         let objects = self.objects();
         objects.is_some_and(|objects| {
-            let mut all = objects.secrets.iter().chain(&objects.service);
+            let for_reads = self.read_services();
+            let mut all = objects.secrets.iter().chain(&objects.service).chain(&for_reads);
             all.all(|object| writer.is_right(object)) && self.unwanted().is_empty()
         })
     }
@@ -427,6 +443,7 @@ impl<'a> Reconciler<'a> {
             (DatabaseAction::CancelMove(name, operation, why), _) => {
                 self.cancel_move(&name, operation, why).await
             }
+            (DatabaseAction::Standby(group, action), _) => self.change_standby(&group, action).await,
             (DatabaseAction::ApplyObjects, _) => self.apply_objects().await,
             _ => Ok(()),
         }
@@ -489,7 +506,8 @@ impl<'a> Reconciler<'a> {
             return Ok(());
         };
         // The Service comes first, because the Secrets name it only if it belongs to this Database.
-        let (service_foreign, service_refused) = self.ensure(objects.service.as_slice()).await?;
+        let services = Vec::from_iter(objects.service.iter().cloned().chain(self.read_services()));
+        let (service_foreign, service_refused) = self.ensure(&services).await?;
         let secrets = self.objects().unwrap_or_default().secrets;
         let (mut foreign, refused) = self.ensure(&secrets).await?;
         let are_secrets_right = objects.service.is_some() && foreign.is_empty() && refused.is_none();
@@ -531,18 +549,21 @@ impl<'a> Reconciler<'a> {
     /// INVARIANT: no Secret sends a token to a Service of another owner. Tested by
     /// `a_secret_names_the_own_service_only_if_that_belongs_to_the_database`.
     fn home(&self) -> Option<Home<'_>> {
-        let (group, own) = (&self.group.as_ref()?.metadata, &self.database.metadata);
-        let is_own = |name: &&str| {
-            let key = ObjectKey::new(own.namespace.as_deref().unwrap_or_default(), name);
-            matches!(self.shared.caches.lookup("Service", &key), Owned::There(entry) if entry.owner == own.uid)
-        };
+        let group = &self.group.as_ref()?.metadata;
         Some(Home {
             group: group.name.as_deref()?,
             namespace: group.namespace.as_deref()?,
             domain: &self.shared.domain,
             authority: self.transport.authority(),
-            own_service: service_name(self.database).filter(is_own),
+            own_service: service_name(self.database).filter(|name| self.owns_service(name)),
         })
+    }
+
+    /// Whether the Service with this name exists and belongs to the Database.
+    pub(super) fn owns_service(&self, name: &str) -> bool {
+        let own = &self.database.metadata;
+        let key = ObjectKey::new(own.namespace.as_deref().unwrap_or_default(), name);
+        matches!(self.shared.caches.lookup("Service", &key), Owned::There(entry) if entry.owner == own.uid)
     }
 
     fn endpoint(&self) -> String {

@@ -1,10 +1,11 @@
-//! Observes a group's drain, and carries out its plan: sends the placement settings and starts the moves.
+//! Observes a group's drain and its remote tenants, and carries out their plan: sends the placement settings
+//! and starts the moves.
 
 use super::catalogs::Catalog;
 use super::group::Reconciler;
 use super::moves::{Move, operations, see_target};
 use super::{Error, Shared, now};
-use crate::cache::ObjectKey;
+use crate::cache::{ObjectKey, key_of_group};
 use crate::metrics::Kind;
 use crate::plan::{
     AfterCancel, Departure, DrainPlan, DrainRefusal, DrainSeen, Obstacle, Resident, Seen, next_attempt,
@@ -12,9 +13,10 @@ use crate::plan::{
 };
 use futures::future::try_join_all;
 use kube::{Resource, ResourceExt};
-use orion_api::admin::{GroupPlacement, StartMove};
+use orion_api::admin::{Group, StartMove};
 use orion_api::client::Client;
 use orion_crds::ReplicationGroup;
+use orion_crds::database::Placement;
 use orion_crds::group::{DeletionPolicy, reason as group_reason};
 use orion_crds::placement_move::reason;
 use std::collections::{BTreeSet, HashMap};
@@ -28,7 +30,7 @@ const REFUSED_FOR: Duration = Duration::from_secs(15);
 const AGAIN_MOVING: Duration = Duration::from_millis(500);
 
 /// The same while the drain waits, or the group has not taken its settings.
-const AGAIN_WAITING: Duration = Duration::from_secs(2);
+pub(super) const AGAIN_WAITING: Duration = Duration::from_secs(2);
 
 /// Reasons for which a target refuses every database.
 const OF_THE_TARGET: [&str; 7] = [
@@ -87,20 +89,24 @@ impl Refusals {
     }
 }
 
-/// `catalog` is the list that the leader has just answered with.
+/// `answer` and `catalog` are what the leader has just answered with.
 pub(super) async fn observe(
     shared: &Shared,
     group: &ReplicationGroup,
-    settings: Option<GroupPlacement>,
+    answer: Option<&Group>,
     catalog: Option<&Catalog>,
 ) -> Result<DrainSeen, Error> {
     let key = ObjectKey::of(&group.metadata);
+    let settings = answer.and_then(|answer| answer.placement.clone());
     let is_draining = group.spec.drain || settings.as_ref().is_some_and(|settings| settings.drain);
     let mut seen = DrainSeen {
         settings,
+        remote_tenants: answer
+            .map(|answer| answer.remote_tenants.clone())
+            .unwrap_or_default(),
         ..DrainSeen::default()
     };
-    let Some(catalog) = catalog.filter(|_| is_draining) else {
+    let Some(catalog) = catalog.filter(|_| is_draining || !seen.remote_tenants.is_empty()) else {
         shared.kept.drains.forget(&key);
         return Ok(seen);
     };
@@ -110,6 +116,13 @@ pub(super) async fn observe(
         for standby in &group.spec.failover.standby_groups {
             let standby = qualified(standby, Some(&key.namespace));
             let state = see_target(shared, &standby, namespace).await?;
+            let home = shared
+                .caches
+                .groups
+                .get(&key_of_group(&standby))
+                .and_then(|it| it.spec.home.clone());
+            seen.regions
+                .extend(home.map(|home| (standby.clone(), home.region)));
             standbys.push((standby, state));
         }
         seen.standbys.insert(namespace.clone(), standbys);
@@ -125,15 +138,20 @@ fn residents(shared: &Shared, group: &ObjectKey, catalog: &Catalog) -> Vec<Resid
     shared.caches.databases.for_each(|key, database| {
         let is_being_dropped = database.metadata.deletion_timestamp.is_some()
             && database.spec.deletion_policy == DeletionPolicy::Delete;
-        objects.extend(recorded_id(database).map(|id| (id, (key.namespace.clone(), is_being_dropped))));
+        let is_pinned = database.spec.placement == Placement::Enforce;
+        objects.extend(
+            recorded_id(database).map(|id| (id, (key.namespace.clone(), is_being_dropped, is_pinned))),
+        );
     });
     let residents = catalog.all().into_iter().map(|actual| {
         let object = objects.remove(&actual.id);
-        let (namespace, is_being_dropped) = object.unwrap_or_else(|| (group.namespace.clone(), false));
+        let (namespace, is_being_dropped, is_pinned) =
+            object.unwrap_or_else(|| (group.namespace.clone(), false, false));
         Resident {
             actual,
             namespace,
             is_being_dropped,
+            is_pinned,
         }
     });
     let mut residents: Vec<Resident> = residents.collect();
@@ -142,20 +160,28 @@ fn residents(shared: &Shared, group: &ObjectKey, catalog: &Catalog) -> Vec<Resid
 }
 
 impl Reconciler<'_> {
+    /// Sends the change of the placement settings, if there is one. Returns false if the group refuses it.
+    pub(super) async fn send_settings(&self, plan: &DrainPlan) -> Result<bool, Error> {
+        let leader = self.leader.as_ref().filter(|_| self.may_write());
+        let (Some(leader), Some(change), Ok(name)) =
+            (leader, &plan.settings.change, self.group.name_any().parse())
+        else {
+            return Ok(true);
+        };
+        self.shared.metrics.acts(Kind::Group, "ChangePlacement");
+        self.shared.writes.next()?;
+        let answer = leader.change_placement(&name, change).await;
+        if let Err(error) = &answer {
+            tracing::warn!(%error, group = %name, "the group did not accept its placement settings");
+        }
+        Ok(answer.is_ok())
+    }
+
     /// Returns when the drain needs the next reconcile, if it needs one.
     pub(super) async fn carry_out_drain(&self, plan: &DrainPlan) -> Result<Option<Duration>, Error> {
-        let leader = self.leader.as_ref().filter(|_| self.may_write());
-        let (Some(leader), Ok(name)) = (leader, self.group.name_any().parse()) else {
+        let Some(leader) = self.leader.as_ref().filter(|_| self.may_write()) else {
             return Ok(None);
         };
-        if let Some(change) = &plan.settings.change {
-            self.shared.metrics.acts(Kind::Group, "ChangePlacement");
-            self.shared.writes.next()?;
-            if let Err(error) = leader.change_placement(&name, change).await {
-                tracing::warn!(%error, group = %name, "the group did not accept its placement settings");
-                return Ok(Some(AGAIN_WAITING));
-            }
-        }
         try_join_all(
             plan.departures
                 .iter()

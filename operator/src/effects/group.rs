@@ -7,7 +7,10 @@ use super::health_poll::HealthSnapshot;
 use super::key_ring::KeyRing;
 use super::nodes::{NodeReports, Nodes};
 use super::objects::{Ensured, Objects, title};
-use super::{Error, Shared, drain, forwarding, home, machines, now, observe, rotation, secrets, status};
+use super::{
+    Error, Shared, drain, failover, following, forwarding, home, locate, machines, now, observe, rotation,
+    secrets, status,
+};
 use crate::cache::{NamespaceSeen, ObjectKey, Target, key_of_group};
 use crate::names::{self, MemberName};
 use crate::plan::{
@@ -74,13 +77,17 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         shared.caches.wrote_group(written);
     }
     reconciler.wake_databases(&plan);
+    let has_settings = reconciler.send_settings(&plan.drain).await?;
     if reconciler.observed.is_held {
         return Ok(AGAIN_REFUSED);
     }
     let refusals = reconciler.carry_out_all(&plan.actions).await?;
     shared.kept.refusals.keep(key.clone(), refusals);
     let rotates = reconciler.rotate().await?;
-    let drains = reconciler.carry_out_drain(&plan.drain).await?;
+    let drains = match has_settings {
+        true => reconciler.carry_out_drain(&plan.drain).await?,
+        false => Some(drain::AGAIN_WAITING),
+    };
     let ready = plan.status.conditions.first();
     let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
     let is_only_refused =
@@ -180,7 +187,9 @@ impl<'a> Reconciler<'a> {
             None => None,
         };
         let (databases, catalog) = listed.unzip();
-        let drain = drain::observe(shared, group, reported.placement.clone(), catalog.as_deref()).await?;
+        let drain = drain::observe(shared, group, reported.of_leader.as_ref(), catalog.as_deref()).await?;
+        let has_moves = drain.settings.is_some();
+        following::note(shared, group, &reported).await;
         let (trusted, trusted_are) = secrets::trusted(shared, group).await?;
         let mut public_keys = keys.map_or_else(Vec::new, KeyRing::public);
         // Without its own key a group is not begun.
@@ -196,7 +205,6 @@ impl<'a> Reconciler<'a> {
             true => home::namespace(shared, &namespace).await?,
             false => Some(NamespaceSeen::default()),
         };
-        let refused = refused.or_else(|| unsupported(group).filter(|_| !group.has_begun()));
         let observed = Observed {
             is_held: !found.foreign.is_empty() || refused.is_some(),
             namespace_goes: home.is_none_or(|home| home.is_terminating),
@@ -210,11 +218,8 @@ impl<'a> Reconciler<'a> {
             recovery: found.recovery,
             databases: databases.map_or(Seen::Unknown, Seen::Known),
             drain,
-            last_departure: match reported
-                .leader
-                .as_ref()
-                .filter(|_| is_deleting && reported.placement.is_some())
-            {
+            failover: failover::observe(shared, group).await?,
+            last_departure: match reported.leader.as_ref().filter(|_| is_deleting && has_moves) {
                 Some(leader) => forwarding::last_departure(shared, group, leader).await,
                 None => Seen::Known(None),
             },
@@ -486,6 +491,7 @@ async fn databases(
     let unmanaged = actual
         .iter()
         .filter(|actual| !managed.contains(&actual.id.to_string()));
+    locate::announce(shared, &key, unmanaged.clone().map(Arc::as_ref));
     let mut unmanaged: Vec<String> = unmanaged.map(|actual| actual.name.to_string()).collect();
     unmanaged.sort();
     let total = u32::try_from(actual.len()).unwrap_or(u32::MAX);
@@ -507,11 +513,4 @@ fn shown(actual: &DatabaseInfo) -> String {
         actual.dropped_retention_ms,
         actual.operation
     )
-}
-
-/// A setting that the CRD allows but this version does not support. A new group is not started without it. An
-/// existing group keeps running and reports it.
-fn unsupported(group: &ReplicationGroup) -> Option<String> {
-    let message = "this version does not support failover.automatic; remove it from the spec";
-    group.spec.failover.automatic.then(|| message.to_owned())
 }

@@ -1,5 +1,5 @@
-//! Polls a group's nodes for changes that no watch reports: the leader, unreachable members and node
-//! problems.
+//! Polls a group's nodes for changes that no watch reports: the leader, unreachable members, node
+//! problems, standbys and takeovers.
 //!
 //! A reconcile renders and compares all objects of a group and lists its databases, so it runs rarely.
 //! Between two reconciles [`HealthPollers`] fetches only a [`HealthSnapshot`], and triggers a reconcile when
@@ -8,7 +8,7 @@
 use super::nodes::Nodes;
 use crate::cache::{ObjectKey, Target, Wake};
 use orion_api::NodeId;
-use orion_api::admin::{Group, ProblemKind};
+use orion_api::admin::{Group, ProblemKind, StandbyState, Takeover};
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -30,6 +30,8 @@ struct NodeHealth {
     problems: Vec<ProblemKind>,
     databases: u64,
     is_draining: bool,
+    following: Vec<StandbyState>,
+    takeovers: Vec<Takeover>,
 }
 
 impl HealthSnapshot {
@@ -40,6 +42,8 @@ impl HealthSnapshot {
             problems: group.troubles.iter().map(|problem| problem.kind).collect(),
             databases: group.databases,
             is_draining: group.drain.is_some(),
+            following: group.following.iter().map(|source| source.state).collect(),
+            takeovers: group.takeovers.clone(),
         });
         HealthSnapshot(signs.collect())
     }

@@ -5,6 +5,9 @@
 //! sought only among groups that the Database, its PlacementMoves or its present group refer to, and in the
 //! namespaces of the Database and of that group.
 //!
+//! After a takeover the source says nothing, and a request to it may only time out. The new owner's reconcile
+//! therefore [announces](announce) the databases that it lists, and [`arrived`] follows them without the source.
+//!
 //! INVARIANT: the status, the Secret and the Service change only after the new owner has answered with the
 //! database. Tested by `a_database_is_followed_only_when_its_new_group_has_it`.
 
@@ -12,10 +15,10 @@ use super::database::found;
 use super::home::admits_namespace;
 use super::moves::client_of;
 use super::{Error, Shared};
-use crate::cache::{group_ref, key_of_group};
+use crate::cache::{ObjectKey, Target, group_ref, key_of_group};
 use crate::plan::{
     DatabaseObserved, Seen, claims, group_of, is_made_for, name_in_group, possible_names, present_group,
-    qualified, recorded_id, relocated, target_of,
+    qualified, recorded_id, relocated, standby_groups, target_of,
 };
 use futures::future::try_join_all;
 use kube::ResourceExt;
@@ -23,6 +26,72 @@ use orion_api::DatabaseId;
 use orion_api::admin::{Database as DatabaseInfo, DatabaseState};
 use orion_crds::Database;
 use orion_crds::reference::GroupRef;
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// For each Database object that has yet to follow its database: the group that lists the database.
+#[derive(Default)]
+pub(super) struct Arrivals(Mutex<HashMap<ObjectKey, GroupRef>>);
+
+impl Arrivals {
+    fn lock(&self) -> MutexGuard<'_, HashMap<ObjectKey, GroupRef>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Wakes the objects of databases that `group` lists, and that no object has located there yet.
+pub(super) fn announce<'a>(
+    shared: &Shared,
+    group: &ObjectKey,
+    listed: impl Iterator<Item = &'a DatabaseInfo>,
+) {
+    let moved = listed.filter(|actual| actual.epoch.0 > 1);
+    let by_id: HashMap<DatabaseId, &DatabaseInfo> = moved.map(|actual| (actual.id, actual)).collect();
+    if by_id.is_empty() {
+        return;
+    }
+    let behind = shared.caches.databases.all(|_, database| {
+        let there = recorded_id(database).and_then(|id| by_id.get(&id));
+        there.is_some_and(|there| is_newer(database, there))
+    });
+    for (key, _) in behind {
+        shared.kept.arrivals.lock().insert(key.clone(), group_ref(group));
+        (shared.wake)(Target::Database(key));
+    }
+}
+
+/// Like [`follow`], for a database that a group has announced. The former group is not asked.
+pub(super) async fn arrived(
+    shared: &Shared,
+    database: &Database,
+) -> Result<Option<(Database, DatabaseInfo)>, Error> {
+    let announced = shared
+        .kept
+        .arrivals
+        .lock()
+        .remove(&ObjectKey::of(&database.metadata));
+    let Some((group, id)) = announced.zip(recorded_id(database)) else {
+        return Ok(None);
+    };
+    let present = present_group(database);
+    let is_trusted = [&present.namespace, &database.metadata.namespace].contains(&&group.namespace)
+        || candidates(shared, database, &present, id).contains(&group);
+    if !is_trusted || !shares_store(shared, &group, &present) {
+        return Ok(None);
+    }
+    let owner = first_with(shared, &[group], &name_in_group(database), |there| {
+        is_newer(database, there)
+    })
+    .await?;
+    Ok(owner.map(|(group, actual)| (relocated(database, group, &actual, present), actual)))
+}
+
+/// Whether `there` is the object's database in a later epoch than its status has.
+fn is_newer(database: &Database, there: &DatabaseInfo) -> bool {
+    let status = database.status.as_ref();
+    let epoch = status.and_then(|status| u64::try_from(status.epoch?).ok());
+    recorded_id(database) == Some(there.id) && Some(there.epoch.0) > epoch
+}
 
 /// The object with its new location, and the database as its new group has it. None if the database is where
 /// the status says, or cannot be found elsewhere.
@@ -47,11 +116,9 @@ pub(super) async fn follow(
         (Some(_), _) => None,
         // The group is gone or does not answer, or has forgotten the move.
         (None, Some(id)) => {
-            let status = database.status.as_ref();
-            let epoch = status.and_then(|status| u64::try_from(status.epoch?).ok());
             let mut groups = candidates(shared, database, &present, id);
             groups.retain(|group| *group != present && shares_store(shared, group, &present));
-            let is_newer = |there: &DatabaseInfo| there.id == id && Some(there.epoch.0) > epoch;
+            let is_newer = |there: &DatabaseInfo| is_newer(database, there);
             first_with(shared, &groups, &name_in_group(database), is_newer).await?
         }
         // The spec has changed since the object was created, so its group may never have had the database.
@@ -101,6 +168,7 @@ fn is_released(actual: &DatabaseInfo) -> bool {
 fn candidates(shared: &Shared, database: &Database, present: &GroupRef, id: DatabaseId) -> Vec<GroupRef> {
     let id = id.to_string();
     let mut groups = vec![group_of(database)];
+    groups.extend(standby_groups(database, &[]));
     groups.extend(
         database
             .status
@@ -118,12 +186,14 @@ fn candidates(shared: &Shared, database: &Database, present: &GroupRef, id: Data
     if let Some(source) = shared.caches.groups.get(&key_of_group(present)) {
         let standbys = source.spec.failover.standby_groups.iter();
         groups.extend(standbys.map(|standby| qualified(standby, present.namespace.as_deref())));
+        let takeover = source.status.as_ref().and_then(|status| status.takeover.as_ref());
+        groups.extend(takeover.map(|takeover| takeover.group.clone()));
     }
     groups
 }
 
 /// False if the two groups name different stores. One of them may then hold a restored copy of the database.
-fn shares_store(shared: &Shared, one: &GroupRef, other: &GroupRef) -> bool {
+pub(super) fn shares_store(shared: &Shared, one: &GroupRef, other: &GroupRef) -> bool {
     let [one, other] = [one, other].map(|group| shared.caches.groups.get(&key_of_group(group)));
     one.zip(other).is_none_or(|(one, other)| {
         one.spec.object_store.url.trim_end_matches('/') == other.spec.object_store.url.trim_end_matches('/')

@@ -15,16 +15,17 @@ use std::collections::BTreeMap;
 /// Label by which volumes are tied to a machine.
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
-/// Marks members whose machines are gone, and notes the zones of the others.
+/// Marks members whose machines are gone, and notes the locations of the others.
 pub(super) async fn observe(shared: &Shared, members: &mut BTreeMap<MemberName, MemberSeen>) {
     // Without access to Nodes and volumes, users report a loss with `orion-db.dev/replace`.
     if shared.caches.scope != Scope::Cluster {
         return;
     }
     for seen in members.values_mut() {
-        if let Some(pod) = seen.pod.as_mut().filter(|pod| pod.zone.is_none()) {
+        if let Some(pod) = &mut seen.pod {
             let key = pod.machine.as_deref().map(|name| ObjectKey::new("", name));
-            pod.zone = key.and_then(|key| shared.caches.machines.get(&key)?.zone.clone());
+            pod.location = key.and_then(|key| Some(shared.caches.machines.get(&key)?.location.clone()));
+            pod.zone = pod.zone.take().or_else(|| pod.location.as_ref()?.zone.clone());
         }
         if let Some((machine, volume)) = in_question(seen) {
             seen.machine_is_gone = match machine {

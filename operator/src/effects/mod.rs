@@ -10,9 +10,12 @@ mod clients;
 mod database;
 mod database_keys;
 mod database_moves;
+mod database_standbys;
 mod drain;
 mod error;
 mod events;
+mod failover;
+mod following;
 mod forwarding;
 mod group;
 mod health_poll;
@@ -27,6 +30,7 @@ mod objects;
 mod observe;
 mod placement_move;
 mod problem;
+mod promotion;
 mod recent;
 mod refusals;
 mod renewal;
@@ -115,6 +119,7 @@ impl Shared {
             self.kept.authorities.forget(key);
             self.kept.drains.forget(key);
             self.kept.departures.forget(key);
+            self.kept.following.forget(key);
         }
     }
 }
@@ -163,6 +168,8 @@ pub(crate) struct Kept {
     refusals: refusals::Refusals,
     drains: drain::Refusals,
     departures: forwarding::Departures,
+    following: following::Reports,
+    arrivals: locate::Arrivals,
 }
 
 /// Counts writes to the API server and to nodes, and lets none pass while the Gate is closed.

@@ -17,7 +17,16 @@ pub(super) async fn client_of(shared: &Shared, group: &GroupRef) -> Result<Optio
     Ok(connect(shared, group).await?.map(|(client, _)| client))
 }
 
-async fn connect(shared: &Shared, group: &GroupRef) -> Result<Option<(Client, Transport)>, Error> {
+/// Like [`client_of`], but None also if the group's status says that it has no quorum. The pods of a lost
+/// machine count as ready for a while, and requests to them only time out.
+pub(super) async fn serving(shared: &Shared, group: &GroupRef) -> Result<Option<Client>, Error> {
+    match shared.caches.groups.get(&key_of_group(group)) {
+        Some(object) if has_quorum(&object) => client_of(shared, group).await,
+        _ => Ok(None),
+    }
+}
+
+pub(super) async fn connect(shared: &Shared, group: &GroupRef) -> Result<Option<(Client, Transport)>, Error> {
     let group_key = key_of_group(group);
     let Some(object) = shared.caches.groups.get(&group_key) else {
         return Ok(None);

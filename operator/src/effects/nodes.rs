@@ -11,7 +11,7 @@ use crate::plan::{Membership, RaftMember, Seen, authoritative_answer};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use orion_api::admin::{Group, GroupPlacement, MOVE_FORMAT, Problem, RaftState, Role as WireRole};
+use orion_api::admin::{Group, MOVE_FORMAT, Problem, RaftState, Role as WireRole};
 use orion_api::client::Client;
 use orion_api::{DatabaseName, GroupName, Kind, NodeId};
 use orion_crds::ReplicationGroup;
@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The timeout for a query of one node.
-const ANSWER: Duration = Duration::from_secs(3);
+pub(super) const ANSWER: Duration = Duration::from_secs(3);
 
 /// The timeout for a request that changes something. The machine of a silent node may be gone, and without a
 /// timeout the reconcile would hang for minutes while the status reports no problem.
@@ -56,8 +56,8 @@ pub(super) struct NodeReports {
     pub(super) keys: BTreeMap<MemberName, Vec<String>>,
     /// Releases that they run.
     pub(super) versions: BTreeMap<MemberName, String>,
-    /// The leader's placement settings, if the group writes a format level with moves.
-    pub(super) placement: Option<GroupPlacement>,
+    /// The leader's answer. It has placement settings only if the group writes a format level with moves.
+    pub(super) of_leader: Option<Group>,
     pub(super) snapshot: HealthSnapshot,
 }
 
@@ -69,7 +69,7 @@ impl NodeReports {
             problems: BTreeMap::new(),
             keys: BTreeMap::new(),
             versions: BTreeMap::new(),
-            placement: None,
+            of_leader: None,
             snapshot: HealthSnapshot::default(),
         }
     }
@@ -149,8 +149,10 @@ impl Nodes {
                 .leader
                 .as_ref()
                 .is_some_and(|leader| leader.root() == client.root());
-            if leads && group.format_level >= MOVE_FORMAT {
-                reported.placement = group.placement;
+            if leads {
+                let mut answer = group.clone();
+                answer.placement.take_if(|_| group.format_level < MOVE_FORMAT);
+                reported.of_leader = Some(answer);
             }
             reported.problems.insert(member.clone(), group.troubles);
             if let Some(keys) = group.token_keys {
@@ -205,6 +207,7 @@ impl Nodes {
         });
         let reads = group.members.iter().map(|member| member.format_level).min();
         let membership = Membership {
+            incarnation: group.incarnation,
             term: group.term,
             // Only the leader's own response is reliable here.
             leader: leads.then_some(group.leader).flatten(),

@@ -157,6 +157,7 @@ fn see_pod(seen: &mut MemberSeen, pod: &Pod) {
         role: pod.labels().get(names::ROLE).cloned(),
         leader: pod.labels().get(names::LEADER).cloned(),
         zone: pod.labels().get(crate::cache::ZONE).cloned(),
+        location: None,
         problem: problem::of(pod, Timestamp::now()),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         // Its node says it.
@@ -177,6 +178,7 @@ fn claim_seen(claim: &PersistentVolumeClaim, group: &ReplicationGroup) -> ClaimS
             .as_ref()
             .is_some_and(|status| status.phase.as_deref() == Some("Lost")),
         is_terminating: claim.metadata.deletion_timestamp.is_some(),
+        created_at: claim.creation_timestamp().map(|time| time.0.as_second()),
         size: requested(claim),
         machine: claim.annotations().get(SELECTED_NODE).cloned(),
         volume: claim.spec.as_ref().and_then(|spec| spec.volume_name.clone()),

@@ -3,9 +3,9 @@
 
 use super::database::found;
 use super::home::admits_namespace;
-use super::moves::{Move, client_of, see_target};
+use super::moves::{Move, client_of, see_target, serving};
 use super::objects::only;
-use super::{Error, Shared, now, status};
+use super::{Error, Shared, now, promotion, status};
 use crate::cache::{ObjectKey, Target, key_of_group};
 use crate::metrics;
 use crate::plan::{
@@ -15,7 +15,7 @@ use crate::plan::{
 use kube::{Api, Resource, ResourceExt};
 use orion_api::Kind;
 use orion_api::client::Client;
-use orion_crds::placement_move::{Phase, Unmanaged, reason};
+use orion_crds::placement_move::{Phase, Type, Unmanaged, reason};
 use orion_crds::reference::GroupRef;
 use orion_crds::{Database, PlacementMove, PlacementMoveStatus};
 use std::sync::Arc;
@@ -63,7 +63,7 @@ async fn wake_database(shared: &Shared, status: &PlacementMoveStatus) {
 }
 
 /// The Database object that has recorded this id.
-fn object_with(shared: &Shared, id: Option<&str>) -> Option<(ObjectKey, Arc<Database>)> {
+pub(super) fn object_with(shared: &Shared, id: Option<&str>) -> Option<(ObjectKey, Arc<Database>)> {
     let id = id?;
     let has_id = |database: &Database| {
         let status = database.status.as_ref();
@@ -89,11 +89,11 @@ fn is_awaited(shared: &Shared, object: &PlacementMove) -> bool {
 }
 
 /// Where to ask for the database.
-struct Address {
-    group: GroupRef,
+pub(super) struct Address {
+    pub(super) group: GroupRef,
     /// None for a database without an object, which the spec names by id.
-    name: Option<String>,
-    id: String,
+    pub(super) name: Option<String>,
+    pub(super) id: String,
 }
 
 struct Pass<'a> {
@@ -112,6 +112,7 @@ impl<'a> Pass<'a> {
                 subject: missing("the move has finished".to_owned()),
                 target: TargetSeen::Missing,
                 operation: Seen::Known(None),
+                promotion: None,
                 refusal: None,
                 repaired: None,
                 is_awaited: is_awaited(shared, object),
@@ -122,24 +123,27 @@ impl<'a> Pass<'a> {
             return Ok(pass);
         }
         let address = match pass.bound_address() {
-            Some(address) => {
-                pass.source = client_of(shared, &address.group).await?;
-                pass.see_operation().await;
-                address
-            }
+            Some(address) => address,
             None => match pass.address().await? {
-                Ok(address) => {
-                    pass.source = client_of(shared, &address.group).await?;
-                    address
-                }
+                Ok(address) => address,
                 Err(obstacle) => {
                     pass.observed.subject = SubjectSeen::Unavailable(obstacle);
                     return Ok(pass);
                 }
             },
         };
+        let is_promotion = object.spec.type_ == Type::Promote;
+        pass.source = match is_promotion {
+            true => serving(shared, &address.group).await?,
+            false => client_of(shared, &address.group).await?,
+        };
+        if pass.bound_address().is_some() {
+            pass.see_operation().await;
+        }
         if pass.observed.operation == Seen::Known(None) {
             pass.observed.subject = pass.see_subject(&address).await;
+        }
+        if pass.observed.operation == Seen::Known(None) || is_promotion {
             // The namespace that uses the database counts, also if the move names the database by its id.
             let user = object_with(shared, Some(&address.id)).map(|(key, _)| key.namespace);
             for namespace in object.namespace().into_iter().chain(user) {
@@ -148,6 +152,9 @@ impl<'a> Pass<'a> {
                     break;
                 }
             }
+        }
+        if is_promotion {
+            promotion::observe(shared, &address, &mut pass.observed).await?;
         }
         Ok(pass)
     }
@@ -272,6 +279,9 @@ impl<'a> Pass<'a> {
                     Ok(record) => observed.operation = Seen::Known(Some(record)),
                     Err(obstacle) => observed.refusal = Some(obstacle),
                 }
+            }
+            (MoveAction::Promote(name, id, request), _) => {
+                promotion::start(the_move(name, *id), request.clone(), observed).await?;
             }
             (MoveAction::Cancel(name, id), Some(source)) => {
                 if let Some(record) = the_move(name, *id).cancel(source, "spec.cancel is true").await? {

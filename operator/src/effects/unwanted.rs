@@ -33,6 +33,11 @@ impl Reconciler<'_> {
         secrets.retain(|key| !named.contains(&key.name));
         let mut services = ours(&caches.services);
         services.retain(|key| Some(key.name.as_str()) != service_name(database));
+        services.retain(|key| {
+            self.readers
+                .iter()
+                .all(|reader| reader.service.as_ref() != Some(&key.name))
+        });
         let secrets = secrets.iter().map(|key| ("Secret", &key.name));
         let services = services.iter().map(|key| ("Service", &key.name));
         let unwanted = secrets.chain(services);

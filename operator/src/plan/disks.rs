@@ -2,15 +2,17 @@
 
 use super::action::Action;
 use super::group::Planner;
+use super::observed::{ClaimSeen, Observed};
+use super::takeover;
 use super::view::{Entry, Fate};
 use orion_crds::Quantity;
 use orion_crds::group::{MemberSet, OnScaleDown};
 
 /// Whether the disk of a member that goes is to go too, and does not say so yet.
-pub(super) fn must_be_marked(entry: &Entry<'_>) -> bool {
+pub(super) fn must_be_marked(observed: &Observed, entry: &Entry<'_>) -> bool {
     let says_delete = |set: &MemberSet| set.storage.on_scale_down == OnScaleDown::Delete;
-    let is_unmarked = entry.seen.claim.as_ref().is_some_and(|claim| !claim.is_to_go);
-    is_unmarked && entry.set.is_some_and(says_delete)
+    let may_go = |claim: &ClaimSeen| !claim.is_to_go && !takeover::keeps(observed, claim);
+    entry.seen.claim.as_ref().is_some_and(may_go) && entry.set.is_some_and(says_delete)
 }
 
 impl Planner<'_> {

@@ -1,13 +1,14 @@
-//! The plan of a drain. On Kubernetes each group has its own pods, so the group's leader cannot reach the
-//! standby groups, and the operator starts the moves.
+//! The moves that a group asks for: those of a drain, and those of the mode FollowTheTenant. On Kubernetes
+//! each group has its own pods, so the group's leader cannot reach the standby groups, and the operator starts
+//! the moves.
 
 use orion_api::DatabaseId;
-use orion_api::admin::{Database as DatabaseInfo, DrainStatus, GroupPlacement};
+use orion_api::admin::{Database as DatabaseInfo, DrainStatus, GroupPlacement, RemoteTenant};
 use orion_crds::ReplicationGroup;
 use orion_crds::condition::Status;
 use orion_crds::group::{condition, reason};
 use orion_crds::reference::GroupRef;
-use orion_plan::{Finding, SettingsPlan, TargetSeen, drain_finding, plan_settings};
+use orion_plan::{Finding, SettingsPlan, Surroundings, TargetSeen, drain_finding, plan_settings};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -16,15 +17,19 @@ use std::sync::Arc;
 pub struct DrainSeen {
     /// The group's settings. None if it has no leader, or writes a format level without moves.
     pub settings: Option<GroupPlacement>,
-    /// Its databases, by name. None unless the group is being drained and has answered.
+    /// Its databases, by name. None unless the group has answered, and is being drained or has remote tenants.
     pub residents: Option<Vec<Resident>>,
     /// For each namespace of a resident: the standby groups in order, as seen from that namespace.
     pub standbys: BTreeMap<String, Vec<(GroupRef, TargetSeen)>>,
     /// The last refusal for each target, and for each database and target.
     pub refusals: Vec<DrainRefusal>,
+    /// The databases whose writes come from another region.
+    pub remote_tenants: Vec<RemoteTenant>,
+    /// The `home.region` of each standby group that has one.
+    pub regions: BTreeMap<GroupRef, String>,
 }
 
-/// A database in a group that is being drained.
+/// A database in a group that databases are to leave.
 #[derive(Clone, Debug)]
 pub struct Resident {
     /// The database.
@@ -33,6 +38,8 @@ pub struct Resident {
     pub namespace: String,
     /// Whether its Database object is being deleted, and is about to drop it.
     pub is_being_dropped: bool,
+    /// Whether its Database object has `placement: Enforce`, and would move it back.
+    pub is_pinned: bool,
 }
 
 /// A move that the groups have refused.
@@ -81,12 +88,13 @@ impl DrainPlan {
 ///
 /// INVARIANT: the drain starts no move beyond `limits.concurrentMoves`, and sends each database to the first
 /// standby group that takes it. Tested by `a_drain_starts_a_few_moves_to_the_first_standby_that_takes_them`.
-pub fn plan_drain(group: &ReplicationGroup, seen: &DrainSeen) -> DrainPlan {
+pub fn plan_drain(group: &ReplicationGroup, seen: &DrainSeen, around: &Surroundings) -> DrainPlan {
     let mut plan = DrainPlan {
-        settings: plan_settings(group, seen.settings.as_ref()),
+        settings: plan_settings(group, seen.settings.as_ref(), around),
         ..DrainPlan::default()
     };
     if !plan.settings.is_draining {
+        plan.departures = follow_tenants(group, seen);
         return plan;
     }
     let Some(residents) = &seen.residents else {
@@ -107,7 +115,7 @@ pub fn plan_drain(group: &ReplicationGroup, seen: &DrainSeen) -> DrainPlan {
         if plan.departures.len() == free {
             break;
         }
-        let (target, why_not) = choose_target(group, seen, resident);
+        let (target, why_not) = choose_target(group, seen, resident, |_| true);
         starting += usize::from(why_not.is_none());
         waiting = waiting.or(why_not);
         plan.departures.extend(target.map(|target| Departure {
@@ -124,12 +132,34 @@ pub fn plan_drain(group: &ReplicationGroup, seen: &DrainSeen) -> DrainPlan {
     plan
 }
 
+/// Sends each remote tenant to the first standby group in its region that takes it.
+fn follow_tenants(group: &ReplicationGroup, seen: &DrainSeen) -> Vec<Departure> {
+    let residents = || seen.residents.iter().flatten();
+    let moving = residents()
+        .filter(|resident| resident.actual.operation.is_some())
+        .count();
+    let free = (group.spec.limits.concurrent_moves as usize).saturating_sub(moving);
+    let departures = seen.remote_tenants.iter().filter_map(|tenant| {
+        let resident = residents().find(|resident| resident.actual.id == tenant.database_id)?;
+        if resident.is_pinned || resident.actual.operation.is_some() {
+            return None;
+        }
+        let is_in_region = |target: &GroupRef| seen.regions.get(target) == Some(&tenant.region);
+        Some(Departure {
+            actual: Arc::clone(&resident.actual),
+            target: choose_target(group, seen, resident, is_in_region).0?,
+        })
+    });
+    departures.take(free).collect()
+}
+
 /// The standby group to ask now, and why no group is expected to take the database. Both are set if the only
 /// move that is worth trying was refused before.
 fn choose_target(
     group: &ReplicationGroup,
     seen: &DrainSeen,
     resident: &Resident,
+    is_eligible: impl Fn(&GroupRef) -> bool,
 ) -> (Option<GroupRef>, Option<String>) {
     let name = &resident.actual.name;
     let standbys = seen
@@ -150,7 +180,7 @@ fn choose_target(
         namespace: group.metadata.namespace.clone(),
     };
     let (mut retried, mut reasons) = (None, Vec::new());
-    for (target, state) in standbys {
+    for (target, state) in standbys.iter().filter(|(target, _)| is_eligible(target)) {
         if let Some(obstacle) = state.obstacle(&own, target) {
             reasons.push(obstacle.message);
             continue;

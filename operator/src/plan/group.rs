@@ -6,12 +6,14 @@
 use super::action::Action;
 use super::disks;
 use super::drain::{DrainPlan, plan_drain};
+use super::failover::Stop;
 use super::forwarding::Forwarding;
 use super::membership;
 use super::observed::{Observed, PodSeen};
 use super::roll::{self, Roll};
 use super::status::{self, Report};
 use super::store;
+use super::takeover;
 use super::view::is_of_store;
 use super::view::{Entry, Fate, entries, listed};
 use crate::names::{self, MemberName};
@@ -19,7 +21,7 @@ use crate::render::{Context, MemberTemplate, template_hash};
 use orion_api::NodeId;
 use orion_crds::condition::find;
 use orion_crds::group::{Automation, ReplicationGroupStatus, Role, condition, reason};
-use orion_plan::Seen;
+use orion_plan::{Seen, Surroundings};
 use std::collections::BTreeSet;
 
 /// What is to be done now, and what is said of the group.
@@ -51,12 +53,17 @@ pub fn plan_group(observed: &Observed, context: &Context<'_>, now: &str) -> Plan
     };
     let is_deleting = observed.group.metadata.deletion_timestamp.is_some();
     let is_paused = annotation(observed, names::PAUSED) == Some("true");
-    let (drain, forwarding) = (
-        plan_drain(&observed.group, &observed.drain),
-        Forwarding::of(observed, now),
-    );
+    let forwarding = Forwarding::of(observed, now);
+    let end = is_deleting.then(|| planner.end(is_paused, forwarding));
+    let around = Surroundings {
+        is_stopping: observed.group.spec.hibernated || matches!(end, Some(End::Now | End::Later)),
+        ..observed.failover.around.clone()
+    };
+    let drain = plan_drain(&observed.group, &observed.drain, &around);
+    let stop = Stop::of(observed, &around, now);
     let mut may_go = false;
-    match (is_deleting.then(|| planner.end(is_paused, forwarding)), is_paused) {
+    match (end, is_paused) {
+        _ if stop.must_wait => planner.actions.clear(),
         (Some(End::Now), _) => may_go = true,
         (Some(End::Later), _) | (_, true) => {}
         // Also while it cannot go: it serves, and may have to for long.
@@ -74,6 +81,7 @@ pub fn plan_group(observed: &Observed, context: &Context<'_>, now: &str) -> Plan
         next_member: planner.next_member,
         drain: &drain,
         forwarding,
+        stop,
         now,
     };
     Plan {
@@ -209,7 +217,8 @@ impl Planner<'_> {
     }
 
     fn make_members(&mut self, entries: &[Entry<'_>]) {
-        let has_begun = self.has_begun();
+        // After a takeover the old membership has ended, and the members form the group anew.
+        let has_begun = self.has_begun() && !takeover::awaits_restart(self.observed);
         // While the Raft membership is unknown, a member that seems to be missing may exist. While nothing
         // can be created, allocating numbers would change the status in every reconcile.
         let is_held = self.observed.is_held || store::is_private(&self.observed.group);
@@ -335,10 +344,11 @@ impl Planner<'_> {
             if entry.awaits_take_down() && entry.seen.is_leaving {
                 let member = entry.name.clone();
                 // Without its StatefulSet nothing tells its disk from one that was kept.
-                self.actions.push(match disks::must_be_marked(entry) {
-                    true => Action::MarkClaim { member },
-                    false => Action::DeleteMember { member },
-                });
+                self.actions
+                    .push(match disks::must_be_marked(self.observed, entry) {
+                        true => Action::MarkClaim { member },
+                        false => Action::DeleteMember { member },
+                    });
             }
         }
         self.delete_disks();

@@ -4,18 +4,23 @@
 //! A single problem makes a condition unhealthy. A condition is Unknown if there is no report.
 
 use super::observed::{Certificates, Credentials, PodProblemKind};
+use super::roster::role_now;
 use super::status::Report;
 use super::view::{Entry, Fate};
 use k8s_openapi::jiff::Timestamp;
-use orion_api::admin::ProblemKind;
+use orion_api::admin::{ProblemKind, Topology};
 use orion_crds::condition::Status;
 use orion_crds::group::{Issuer, condition, reason};
-use orion_plan::Finding;
+use orion_plan::{Finding, Located, mode_finding};
 use std::collections::BTreeMap;
 
 /// The first that says one of these, in its own words: a node of itself, or the kubelet and the scheduler of
 /// a pod that is not ready.
-fn first_report(report: &Report<'_>, nodes: &[ProblemKind], pods: &[PodProblemKind]) -> Option<String> {
+pub(super) fn first_report(
+    report: &Report<'_>,
+    nodes: &[ProblemKind],
+    pods: &[PodProblemKind],
+) -> Option<String> {
     let of_node = |entry: &Entry<'_>| {
         let mut problems = report.observed.answers.get(entry.name)?.iter();
         let problem = problems.find(|problem| nodes.contains(&problem.kind))?;
@@ -215,6 +220,11 @@ pub(super) fn placement(report: &Report<'_>) -> Finding {
     if let Some(why) = first_report(report, &[], &[PodProblemKind::Unschedulable]) {
         return finding(Status::False, reason::UNSCHEDULABLE, why);
     }
+    let members: Vec<Located> = report.entries.iter().filter_map(located).collect();
+    // While members join or leave, their roles are not final.
+    if let Some(finding) = mode_finding(&report.observed.group.spec, &members).filter(|_| report.is_settled) {
+        return finding;
+    }
     let mut machines: BTreeMap<&str, u32> = BTreeMap::new();
     let staying = report.entries.iter().filter(|entry| entry.fate == Fate::Stays);
     for machine in staying.filter_map(|entry| entry.seen.pod.as_ref()?.machine.as_deref()) {
@@ -231,6 +241,22 @@ pub(super) fn placement(report: &Report<'_>) -> Finding {
         ),
         (false, None) => finding(Status::True, reason::AS_WISHED, "all pods are scheduled".into()),
     }
+}
+
+/// Where a member of Raft runs. If its Node cannot be read, its set's location counts, which the scheduler
+/// enforces.
+fn located(entry: &Entry<'_>) -> Option<Located> {
+    let of_node = entry.seen.pod.as_ref().and_then(|pod| pod.location.clone());
+    let of_set = entry.set.and_then(|set| set.location.clone()).unwrap_or_default();
+    Some(Located {
+        name: entry.name.to_string(),
+        role: role_now(entry.node?.1),
+        topology: of_node.unwrap_or(Topology {
+            cloud: of_set.cloud,
+            region: of_set.region,
+            zone: None,
+        }),
+    })
 }
 
 pub(super) fn disks(report: &Report<'_>) -> Finding {

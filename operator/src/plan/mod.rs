@@ -19,6 +19,7 @@ mod action;
 mod certificates;
 mod disks;
 mod drain;
+mod failover;
 mod forwarding;
 mod group;
 mod health;
@@ -33,12 +34,14 @@ mod roll;
 mod roster;
 mod status;
 mod store;
+mod takeover;
 mod trust;
 mod view;
 
 pub use action::{Action, Restart};
 pub use certificates::{Lifetimes, PeersSeen, Roots, Shown, Span, Step, plan_certificates};
 pub use drain::{Departure, DrainPlan, DrainRefusal, DrainSeen, Resident, plan_drain};
+pub use failover::FailoverSeen;
 pub use group::{Plan, configured, is_to_run, plan_group, voters_now};
 pub use keys::{Behind, KeyStep, KeyTimes, KeysSeen, NextKey, OldKey, plan_keys};
 pub use lint::lint;
@@ -52,11 +55,13 @@ pub use observed::{
     PodProblemKind, PodSeen, RaftMember, Refusal,
 };
 pub use orion_plan::{
-    AfterCancel, DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, MoveAction, MoveObserved,
-    MoveStep, ObjectsSeen, Obstacle, PlacementSeen, Rotation, Seen, SourceSeen, SubjectSeen, TargetSeen,
-    claims, group_of, is_adopted, is_finished, is_loaded, is_made_for, keys_secret_name, main_secret_name,
-    name_in_group, next_attempt, note_limits, operation_of, plan_database, plan_move, possible_names,
-    present_group, qualified, recorded_id, relocated, shared_secret, shown_size, target_of, wants_move,
+    AfterCancel, DatabaseAction, DatabaseObserved, DatabasePlan, Follower, GroupSeen, MoveAction,
+    MoveObserved, MoveStep, ObjectsSeen, Obstacle, PlacementSeen, PromotionSeen, PromotionSubject, Rotation,
+    Seen, SourceSeen, StandbyAction, StandbySeen, SubjectSeen, Surroundings, TargetSeen, claims, group_of,
+    is_adopted, is_finished, is_loaded, is_made_for, keys_secret_name, main_secret_name, name_in_group,
+    next_attempt, note_limits, operation_of, plan_database, plan_move, possible_names, present_group,
+    qualified, recorded_id, relocated, seeding, shared_secret, shown_size, standby_groups, target_of,
+    text_of, wants_move,
 };
 pub use recovery::RecoverySeen;
 pub use trust::authoritative_answer;

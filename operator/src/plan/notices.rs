@@ -7,6 +7,7 @@ use super::action::{Action, Restart};
 use super::keys::KeyStep;
 use super::move_notices::{drain_notice, placement_notices};
 use super::observed::Observed;
+use super::takeover;
 use super::{DatabaseObserved, Seen};
 use crate::names::MemberName;
 use orion_api::admin::DatabaseState;
@@ -48,7 +49,7 @@ pub(super) fn warning(reason: impl Into<String>, action: &'static str, note: imp
 /// Conditions of a group that are told of when they turn, with what they are when all is well, and what is
 /// said when they are well again. Ready has rules of its own; Progressing and UpdateFinalized are told of as
 /// rolls.
-const REPORTED_CONDITIONS: [(&str, Status, &str); 8] = [
+const REPORTED_CONDITIONS: [(&str, Status, &str); 9] = [
     (condition::QUORUM_HEALTHY, Status::True, "QuorumHealthy"),
     (
         condition::OBJECT_STORE_REACHABLE,
@@ -61,6 +62,7 @@ const REPORTED_CONDITIONS: [(&str, Status, &str); 8] = [
     (condition::DISK_PRESSURE, Status::False, "DiskPressureOver"),
     (condition::DELETION_BLOCKED, Status::False, "DeletionUnblocked"),
     (condition::SPEC_SUPPORTED, Status::True, "SpecSupported"),
+    (condition::FAILOVER_READY, Status::True, "FailoverReady"),
 ];
 
 /// What a group's status says that it did not say before.
@@ -75,6 +77,7 @@ pub fn group_notices(before: &ReplicationGroupStatus, now: &ReplicationGroupStat
         notices.extend(turned(then, conditions, type_, good, well));
     }
     notices.extend(drain_notice(then, conditions));
+    notices.extend(takeover::notices(before, now));
     notices.extend(roll(then, conditions));
     notices.extend(ready(then, conditions));
     notices.extend(led(before, now).filter(|_| has_begun));

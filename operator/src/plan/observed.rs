@@ -3,11 +3,12 @@
 
 use super::action::Action;
 use super::drain::DrainSeen;
+use super::failover::FailoverSeen;
 use super::keys::KeysSeen;
 use super::recovery::RecoverySeen;
 use crate::names::MemberName;
 use orion_api::NodeId;
-use orion_api::admin::Problem;
+use orion_api::admin::{Problem, Topology};
 use orion_crds::ReplicationGroup;
 use orion_crds::group::Role;
 use orion_plan::Seen;
@@ -36,6 +37,8 @@ pub struct Observed {
     pub databases: Seen<DatabasesSeen>,
     /// Its placement settings, and during a drain its databases and their possible targets.
     pub drain: DrainSeen,
+    /// Its standby groups, and the groups that it is a standby of.
+    pub failover: FailoverSeen,
     /// When the last database moved away, in Unix seconds. Observed only while the group is being deleted and
     /// has a leader.
     pub last_departure: Seen<Option<i64>>,
@@ -126,6 +129,8 @@ pub struct PodSeen {
     pub leader: Option<String>,
     /// Zone of its machine.
     pub zone: Option<String>,
+    /// The location of its Node by the Node's labels. None if the operator cannot read that Node.
+    pub location: Option<Topology>,
     /// Why it does not run or is not ready.
     pub problem: Option<PodProblem>,
     /// Its machine, once it has one.
@@ -169,6 +174,8 @@ pub struct ClaimSeen {
     pub is_lost: bool,
     /// Whether it is being deleted.
     pub is_terminating: bool,
+    /// When it was created, in Unix seconds.
+    pub created_at: Option<i64>,
     /// The size that it asks for.
     pub size: Option<String>,
     /// The machine that it was made for.
@@ -184,6 +191,8 @@ pub struct ClaimSeen {
 /// Raft's membership, as the newest answer of a node has it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Membership {
+    /// The generation of the group's log.
+    pub incarnation: u64,
     /// Raft's term.
     pub term: u64,
     /// The leader, if one is known.

@@ -116,7 +116,7 @@ pub(super) fn members(report: &Report<'_>, context: &Context<'_>) -> Vec<Member>
     report.entries.iter().take(64).map(member).collect()
 }
 
-fn role_now(node: &super::RaftMember) -> Role {
+pub(super) fn role_now(node: &super::RaftMember) -> Role {
     match (node.votes, node.role) {
         (true, _) => Role::Voter,
         // It is to vote and does not yet.

@@ -3,6 +3,7 @@
 
 use super::action::Action;
 use super::drain::DrainPlan;
+use super::failover::{self, Stop};
 use super::forwarding::Forwarding;
 use super::group::annotation;
 use super::health;
@@ -11,15 +12,14 @@ use super::observed::{Certificates, Observed};
 use super::roll::{self, Roll};
 use super::roster::{is_arriving, is_young, leader, members, quorum, version};
 use super::store;
+use super::takeover;
 use super::view::{Entry, Fate, listed};
 use crate::names;
 use crate::render::Context;
 use kube::ResourceExt;
-use orion_api::admin::POLICY_FORMAT;
+use orion_api::admin::{MOVE_FORMAT, POLICY_FORMAT};
 use orion_crds::condition::{Status, find};
-use orion_crds::group::{
-    Databases, Failover, GroupLimits, Mode, Phase, ReplicationGroupStatus, condition, reason,
-};
+use orion_crds::group::{Databases, GroupLimits, Mode, Phase, ReplicationGroupStatus, condition, reason};
 use orion_plan::{Finding, shortened, timed};
 
 /// Most names of unmanaged databases that a status holds.
@@ -42,6 +42,7 @@ pub(super) struct Report<'a> {
     pub(super) next_member: u32,
     pub(super) drain: &'a DrainPlan,
     pub(super) forwarding: Forwarding,
+    pub(super) stop: Stop,
     pub(super) now: &'a str,
 }
 
@@ -104,6 +105,9 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
         },
         handled_drain: report.drain.settings.handled_drain,
         forwards_until: report.forwarding.until().map(health::date),
+        stops_after: report.stop.after.map(health::date),
+        incarnation: takeover::incarnation(report.observed),
+        takeover: takeover::last(report.observed).cloned(),
     }
 }
 
@@ -141,6 +145,8 @@ fn findings(report: &Report<'_>, has_begun: bool) -> Vec<Finding> {
         deletion(report),
     ];
     findings.extend(report.drain.finding.clone());
+    findings.extend(failover::finding(report));
+    findings.extend(takeover::finding(report));
     findings.extend(unsupported(report));
     findings
 }
@@ -152,30 +158,29 @@ fn unsupported(report: &Report<'_>) -> Option<Finding> {
     }
     let spec = &report.observed.group.spec;
     let databases = GroupLimits::default().databases;
-    // A drain uses the standby groups.
-    let failover = Failover {
-        standby_groups: Vec::new(),
-        ..spec.failover.clone()
-    };
     let status = report.observed.group.status.as_ref();
     let level = status.and_then(|status| status.format_version);
-    let is_unknown_limit =
-        spec.limits.databases != databases && level.is_some_and(|level| level < POLICY_FORMAT);
     let requested = [
-        (spec.mode == Mode::FollowTheTenant, "mode: FollowTheTenant"),
-        (failover != Failover::default(), "failover"),
         (
-            is_unknown_limit,
-            "limits.databases (the group writes an older format)",
+            spec.mode == Mode::FollowTheTenant,
+            MOVE_FORMAT,
+            "mode FollowTheTenant",
+        ),
+        (spec.failover.automatic, MOVE_FORMAT, "failover.automatic"),
+        (
+            spec.limits.databases != databases,
+            POLICY_FORMAT,
+            "limits.databases",
         ),
     ];
-    let requested = requested.into_iter().filter(|(is_requested, _)| *is_requested);
-    let names: Vec<&str> = requested.map(|(_, name)| name).collect();
-    (!names.is_empty()).then(|| {
-        let message = format!(
-            "this version does not support {}; the group serves without it",
-            names.join(", ")
-        );
+    let mut all = report.drain.settings.unsupported.clone();
+    for (is_requested, needed, name) in requested {
+        if is_requested && level.is_some_and(|level| level < needed) {
+            all.push(format!("{name} needs format level {needed}: upgrade the group"));
+        }
+    }
+    (!all.is_empty()).then(|| {
+        let message = format!("{}; the group serves without it", all.join("; "));
         Finding::new(
             condition::SPEC_SUPPORTED,
             Status::False,
@@ -217,6 +222,12 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
             reason::HIBERNATED,
             "spec.hibernated is true: there are no pods".into(),
         );
+    }
+    if let Some(taken) = takeover::finding(report).filter(|taken| taken.status == Status::True) {
+        return no(taken.reason, taken.message);
+    }
+    if let Some(expired) = failover::finding(report).filter(|ready| ready.reason == reason::LEASE_EXPIRED) {
+        return no(expired.reason, expired.message);
     }
     if let Some(message) = fenced(report) {
         return no(reason::FENCED, message);
@@ -449,6 +460,10 @@ fn deletion(report: &Report<'_>) -> Finding {
             let message = "the newest commits may not be in the object store yet; restore access to the store, or set the annotation orion-db.dev/abandon to delete the group and lose them";
             finding(Status::True, reason::OBJECT_STORE_UNAVAILABLE, message.to_owned())
         }
+        (true, None, _) if report.stop.must_wait => {
+            let message = "automatic failover is being turned off first".to_owned();
+            finding(Status::False, reason::DELETING, message)
+        }
         (true, None, _) if keeps => {
             finding(Status::False, reason::DELETING, "nothing blocks deletion".into())
         }
@@ -480,7 +495,9 @@ fn phase(report: &Report<'_>, is_new: bool, ready: &Finding) -> Phase {
         (Status::True, _) if report.drain.unfinished().is_some() => Phase::Draining,
         (Status::True, _) => Phase::Ready,
         (_, reason::RECOVERING | reason::RECOVERY_FAILED) => Phase::Recovering,
-        (_, reason::QUORUM_LOST | reason::NOT_SUPPORTED) => Phase::Failed,
+        (_, reason::QUORUM_LOST | reason::NOT_SUPPORTED | reason::TAKEN_OVER | reason::LEASE_EXPIRED) => {
+            Phase::Failed
+        }
         (_, reason::NAME_TAKEN | reason::SECRET_MISSING | reason::SECRET_INVALID | reason::REFUSED) => {
             if is_new {
                 Phase::Pending

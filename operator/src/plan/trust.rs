@@ -4,7 +4,7 @@
 //! the leader: a partitioned leader that has been replaced, and a node that bootstrapped its own group with
 //! an empty disk and the wrong object store. [`authoritative_answer`] rules out both.
 
-use orion_api::admin::{Group, RaftState};
+use orion_api::admin::{Group, ProblemKind, RaftState};
 
 /// The index of the response to trust, if any comes from a member. `known` are the node ids in the group's
 /// status.
@@ -32,6 +32,13 @@ pub fn authoritative_answer(answers: &[&Group], known: &[&str]) -> Option<usize>
         .iter()
         .enumerate()
         .filter(|(_, group)| !group.members.is_empty())
+        // The membership of a group that was taken over has ended.
+        .filter(|(_, group)| {
+            !group
+                .troubles
+                .iter()
+                .any(|problem| problem.kind == ProblemKind::TakenOver)
+        })
         .filter(|(_, group)| known.is_empty() || is_known(group) || group.incarnation > 1);
     let best = of_members.max_by_key(|(_, group)| {
         let leads = group.state == RaftState::Leader && !is_replaced(group);
@@ -77,6 +84,20 @@ mod tests {
         );
         let removed = answer(4, 3, 5, &[1, 2, 3, 4]);
         assert_eq!(authoritative_answer(&[&leader, &removed], &[]), Some(0));
+    }
+
+    #[test]
+    fn a_leader_that_was_taken_over_yields_to_the_next_incarnation() {
+        let mut old = answer(1, 1, 4, &[1, 2, 3]);
+        old.troubles =
+            serde_json::from_value(json!([{"kind": "taken_over", "message": ""}])).expect("a problem");
+        let next = Group {
+            incarnation: 2,
+            ..answer(7, 7, 1, &[7])
+        };
+        let known = NodeId(1).to_string();
+        assert_eq!(authoritative_answer(&[&old], &[&known]), None);
+        assert_eq!(authoritative_answer(&[&old, &next], &[&known]), Some(1));
     }
 
     #[test]

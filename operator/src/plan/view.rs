@@ -2,6 +2,7 @@
 //! whether the member stays, leaves or is lost.
 
 use super::observed::{MemberSeen, Membership, Observed, PodSeen, RaftMember};
+use super::takeover;
 use crate::names::{self, MemberName};
 use orion_api::NodeId;
 use orion_api::admin::{Problem, ProblemKind};
@@ -122,6 +123,7 @@ pub(super) fn entries(observed: &Observed) -> Vec<Entry<'_>> {
         .filter(|entry| is_member(observed, entry))
         .collect();
     choose_who_leaves(&mut entries, membership, sets);
+    takeover::make_room_for_a_voter(observed, &mut entries);
     entries
 }
 

@@ -76,13 +76,7 @@ pub fn database_objects(
     name: &str,
     tokens: &[TokenSecret<'_>],
 ) -> DatabaseObjects {
-    let Home {
-        group,
-        namespace,
-        domain,
-        authority,
-        ..
-    } = home;
+    let authority = home.authority;
     let (uri, host) = (home.endpoint(database, name), home.host(database));
     let secrets = tokens.iter().map(|token| {
         // Keys of the Service Binding specification, and the variables that clients of libSQL read.
@@ -102,12 +96,33 @@ pub fn database_objects(
         let body = json!({ "type": "servicebinding.io/libsql", "data": data });
         object(database, "Secret", token.secret, body)
     });
-    let target = format!("{group}.{namespace}.svc.{domain}");
-    let alias = json!({"spec": { "type": "ExternalName", "externalName": target }});
     DatabaseObjects {
         secrets: secrets.collect(),
-        service: service_name(database).map(|name| object(database, "Service", name, alias)),
+        service: service_name(database).map(|name| alias(database, name, home)),
     }
+}
+
+fn alias(database: &Database, name: &str, home: Home<'_>) -> Value {
+    let target = format!("{}.{}.svc.{}", home.group, home.namespace, home.domain);
+    let body = json!({"spec": { "type": "ExternalName", "externalName": target }});
+    object(database, "Service", name, body)
+}
+
+/// The Service for reads from the standby at `home`. None if the Database wants no Services.
+pub fn read_service(database: &Database, home: Home<'_>) -> Option<Value> {
+    Some(alias(database, &read_service_name(database, home.group)?, home))
+}
+
+/// The name of that Service: `<service>-read-<group>`. If that is too long, its end is replaced by a hash.
+pub fn read_service_name(database: &Database, group: &str) -> Option<String> {
+    const LABEL_MAX: usize = 63;
+    const HASH_LENGTH: usize = 8;
+    let name = format!("{}-read-{group}", service_name(database)?);
+    if name.len() <= LABEL_MAX {
+        return Some(name);
+    }
+    let start: String = name.chars().take(LABEL_MAX - HASH_LENGTH).collect();
+    Some(start + &blake3::hash(name.as_bytes()).to_hex()[..HASH_LENGTH])
 }
 
 /// Name of its Service; None where it wants none.

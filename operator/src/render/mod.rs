@@ -18,7 +18,7 @@ mod statefulset;
 pub use config::{NodeConfig, config_text, restart_hash};
 pub use database::{
     DatabaseObjects, Home, TokenSecret, database_keys_secret, database_object, database_objects, group_url,
-    service_name,
+    read_service, read_service_name, service_name,
 };
 pub use group::{GroupObjects, authority_secret, claim_growth, group_objects, keys_secret, peers_secret};
 pub use recovery::{recovery_hash, recovery_pod};

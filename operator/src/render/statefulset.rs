@@ -346,8 +346,8 @@ fn location(set: &MemberSet) -> Option<Value> {
     let zones = (!location.zones.is_empty())
         .then(|| json!({ "key": "topology.kubernetes.io/zone", "operator": "In", "values": location.zones }));
     let requested: Vec<Value> = [
-        one("orion-db.dev/cloud", &location.cloud),
-        one("topology.kubernetes.io/region", &location.region),
+        one(crate::cache::CLOUD, &location.cloud),
+        one(crate::cache::REGION, &location.region),
         zones,
     ]
     .into_iter()

@@ -20,20 +20,20 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 
-struct Two {
-    stage: Stage,
+pub struct Two {
+    pub stage: Stage,
     operator: Operator,
     /// The nodes of `eu`.
-    eu: Cluster,
+    pub eu: Cluster,
     /// A reference to `eu`.
-    target: Value,
+    pub target: Value,
     /// The public key of `main`.
-    key: String,
+    pub key: String,
 }
 
 impl Two {
     /// Both groups, and a Ready Database `app` in `main`.
-    async fn new() -> Two {
+    pub async fn new() -> Two {
         let stage = Stage::isolated().await;
         let operator = stage.operator(Writes::limited(0));
         stage.cluster.lock().expect("no panic").moves = Some(Moves::default());
@@ -56,7 +56,7 @@ impl Two {
         two
     }
 
-    async fn status(&self, kind: &str, name: &str, is_so: impl Fn(&Value) -> bool) -> Value {
+    pub async fn status(&self, kind: &str, name: &str, is_so: impl Fn(&Value) -> bool) -> Value {
         until(&format!("the status of {kind} {name}"), || async {
             let status = self.stage.get(kind, name).await.expect("it exists").data["status"].take();
             if is_so(&status) { Ok(status) } else { Err(status) }
@@ -64,12 +64,12 @@ impl Two {
         .await
     }
 
-    async fn app_is_in(&self, group: &str) -> Value {
+    pub async fn app_is_in(&self, group: &str) -> Value {
         let is_there = |status: &Value| status["group"]["name"] == group && status["phase"] == "Ready";
         self.status("Database", "app", is_there).await
     }
 
-    async fn change(&self, kind: &str, name: &str, spec: Value) {
+    pub async fn change(&self, kind: &str, name: &str, spec: Value) {
         let change = Patch::Merge(json!({ "spec": spec }));
         let changed = self
             .stage
@@ -113,13 +113,13 @@ impl Two {
     }
 
     /// The group that the Database's Service leads to.
-    async fn served_by(&self) -> String {
+    pub async fn served_by(&self) -> String {
         let service = self.stage.get("Service", "app").await.expect("it exists");
         let host = service.data["spec"]["externalName"].as_str().expect("an alias");
         host.split('.').next().expect("a label").to_owned()
     }
 
-    async fn has_events(&self, object: &str, reasons: &[&str]) {
+    pub async fn has_events(&self, object: &str, reasons: &[&str]) {
         let events: Api<Event> = Api::namespaced(self.stage.client.clone(), &self.stage.namespace);
         until("the Events are there", || async {
             let mut all = events.list(&ListParams::default()).await.expect("a list").items;
@@ -163,7 +163,7 @@ async fn other_group(stage: &Stage, name: &str) -> (Cluster, Value) {
 }
 
 /// One entry of the Secret of `app`.
-async fn secret(stage: &Stage, key: &str) -> String {
+pub async fn secret(stage: &Stage, key: &str) -> String {
     let secrets: Api<Secret> = Api::namespaced(stage.client.clone(), &stage.namespace);
     let data = secrets
         .get("app-db")

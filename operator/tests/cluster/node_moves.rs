@@ -88,7 +88,7 @@ pub fn attach(target: &Cluster, database: Database) {
     target.databases.insert(database.name.to_string(), database);
 }
 
-fn now_ms() -> u64 {
+pub fn now_ms() -> u64 {
     let now = k8s_openapi::jiff::Timestamp::now();
     now.as_millisecond().try_into().expect("after 1970")
 }
@@ -105,7 +105,7 @@ pub fn routes() -> Router<Node> {
         .route("/_orion/v1/groups/{name}/placement", patch(change))
 }
 
-fn arrival(database: &Database) -> Arrival {
+pub fn arrival(database: &Database) -> Arrival {
     Arrival {
         database_id: database.id,
         database: database.name.clone(),
@@ -117,7 +117,7 @@ fn arrival(database: &Database) -> Arrival {
     }
 }
 
-fn planned(id: OperationId, arrival: Arrival, target: &str) -> Operation {
+pub fn planned(id: OperationId, arrival: Arrival, target: &str) -> Operation {
     let (phase, at_ms) = (MovePhase::Planned, now_ms());
     Operation {
         id,
@@ -136,6 +136,7 @@ fn planned(id: OperationId, arrival: Arrival, target: &str) -> Operation {
         created_at_ms: at_ms,
         updated_at_ms: at_ms,
         history: vec![PhaseChange { phase, at_ms }],
+        promotion: None,
     }
 }
 
@@ -210,6 +211,9 @@ async fn change(State(node): Own, Path(name): Path<String>, Json(change): Json<C
     placement.accepts_moves = change.accepts_moves.unwrap_or(placement.accepts_moves);
     placement.drain = change.drain.unwrap_or(placement.drain);
     placement.concurrent_moves = change.concurrent_moves.unwrap_or(placement.concurrent_moves);
+    placement.failover = change.failover.unwrap_or(placement.failover);
+    placement.heartbeats = change.heartbeats.unwrap_or(placement.heartbeats);
+    placement.standby_for = change.standby_for.unwrap_or(placement.standby_for.clone());
     placement.standby_targets = change
         .standby_targets
         .unwrap_or(placement.standby_targets.clone());

@@ -57,6 +57,9 @@ pub struct Shared {
     pub mishap: Option<Mishap>,
     /// Set for a group that writes a format level with moves.
     pub moves: Option<crate::node_moves::Moves>,
+    pub standbys: crate::node_standbys::Standbys,
+    /// How often the group has started a new incarnation.
+    pub restarts: u64,
 }
 
 /// What a kubelet or the scheduler says of a pod that does not run.
@@ -129,6 +132,7 @@ impl Shared {
             format_level: TOKEN_KEYS_FORMAT,
             matched_index: None,
             reachable: None,
+            topology: Default::default(),
         };
         self.members.insert(node, member);
         self.elect();
@@ -189,7 +193,7 @@ impl Shared {
         let index = LogIndex(100);
         Group {
             name: name.parse().expect("a name"),
-            incarnation: 1,
+            incarnation: 1 + self.restarts,
             node: Some(own),
             state,
             term: self.term,
@@ -208,6 +212,9 @@ impl Shared {
             ended: self.has_ended,
             placement: self.moves.as_ref().map(|moves| moves.placement.clone()),
             drain: None,
+            following: self.following(),
+            takeovers: self.standbys.takeovers.clone(),
+            remote_tenants: Vec::new(),
         }
     }
 
@@ -263,6 +270,7 @@ pub async fn serve(
             get(one).patch(change).delete(drop_one),
         )
         .merge(crate::node_moves::routes())
+        .merge(crate::node_standbys::routes())
         .with_state(Node { own, cluster });
     let task = tokio::spawn(async move { axum::serve(listener, routes).await.expect("it serves") });
     (url, task)

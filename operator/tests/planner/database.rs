@@ -74,6 +74,7 @@ pub fn observed(database: Database, actual: Seen<Option<DatabaseInfo>>) -> Datab
         refused: None,
         is_adopted: false,
         placement: Default::default(),
+        standbys: Vec::new(),
     }
 }
 
@@ -592,18 +593,15 @@ fn an_unsupported_setting_is_reported_and_the_database_serves() {
         json!({}),
         json!({"placement": "Sticky", "standbys": []}),
         json!({"placement": "Enforce"}),
-        json!({"failover": {"automatic": false}}),
+        json!({"failover": {"automatic": false, "maxStaleness": "1s"}}),
+        json!({"standbys": [{"groupRef": {"name": "b"}}]}),
     ] {
         assert_eq!(reported(default.clone()), None, "{default}");
     }
-    for (name, desired) in [
-        ("standbys", json!([{"groupRef": {"name": "b"}}])),
-        ("failover", json!({"maxStaleness": "1s"})),
-    ] {
-        let (status, reason, message) = reported(json!({ (name): desired })).expect(name);
-        assert_eq!((status, reason.as_str()), (Status::False, reason::NOT_SUPPORTED));
-        assert!(message.contains(name), "{message}");
-    }
+    let (status, reason, message) =
+        reported(json!({"failover": {"automatic": true}})).expect("it is reported");
+    assert_eq!((status, reason.as_str()), (Status::False, reason::NOT_SUPPORTED));
+    assert!(message.contains("in the ReplicationGroup instead"), "{message}");
 }
 
 #[test]

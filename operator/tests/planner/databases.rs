@@ -127,7 +127,9 @@ impl World {
                 DatabaseAction::ApplyObjects => self.objects_are_right = true,
                 DatabaseAction::Drop(..) => self.drop_it(&object),
                 DatabaseAction::Load(_) => panic!("there is no script"),
-                DatabaseAction::StartMove(..) | DatabaseAction::CancelMove(..) => {
+                DatabaseAction::StartMove(..)
+                | DatabaseAction::CancelMove(..)
+                | DatabaseAction::Standby(..) => {
                     panic!("there is no other group")
                 }
             }

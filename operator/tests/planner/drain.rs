@@ -4,24 +4,38 @@ use crate::database::{ID, actual};
 use crate::moves::group;
 use crate::scenarios::settled;
 use orion_api::DatabaseId;
-use orion_api::admin::{ChangePlacement, Database as DatabaseInfo, GroupPlacement, OperationId};
+use orion_api::admin::{
+    ChangePlacement, Database as DatabaseInfo, FailoverSettings, GroupPlacement, OperationId, RemoteTenant,
+};
 use orion_crds::ReplicationGroup;
 use orion_crds::condition::{Status, find};
 use orion_crds::group::{Phase, condition, reason};
 use orion_operator::names;
 use orion_operator::plan::{
-    DrainPlan, DrainRefusal, DrainSeen, Resident, Seen, TargetSeen, group_notices, plan_drain,
+    DrainPlan, DrainRefusal, DrainSeen, Resident, Seen, Surroundings, TargetSeen, group_notices,
 };
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-fn object(more: Value) -> ReplicationGroup {
+pub fn object(more: Value) -> ReplicationGroup {
     let mut spec = json!({"memberSets": [], "objectStore": {"url": "s3://bucket"}});
     for (key, value) in more.as_object().expect("a map") {
         spec[key] = value.clone();
     }
     serde_json::from_value(json!({"metadata": {"name": "main", "namespace": "prod"}, "spec": spec}))
         .expect("a group")
+}
+
+fn plan_drain(group: &ReplicationGroup, seen: &DrainSeen) -> DrainPlan {
+    orion_operator::plan::plan_drain(group, seen, &Surroundings::default())
+}
+
+/// The failover settings of a spec that names none.
+fn default_failover() -> FailoverSettings {
+    FailoverSettings {
+        max_staleness_ms: Some(10_000),
+        ..FailoverSettings::default()
+    }
 }
 
 fn draining() -> ReplicationGroup {
@@ -44,13 +58,14 @@ fn seen(count: u8, moving: u8, standbys: &[(&str, TargetSeen)]) -> DrainSeen {
         }),
         namespace: "prod".to_owned(),
         is_being_dropped: false,
+        is_pinned: false,
     };
     let standbys = standbys.iter().map(|(name, state)| (group(name), *state));
     DrainSeen {
         settings: Some(GroupPlacement::default()),
         residents: Some((0..count).map(resident).collect()),
         standbys: [("prod".to_owned(), standbys.collect())].into(),
-        refusals: Vec::new(),
+        ..DrainSeen::default()
     }
 }
 
@@ -89,6 +104,29 @@ fn a_drain_starts_a_few_moves_to_the_first_standby_that_takes_them() {
 }
 
 #[test]
+fn a_remote_tenant_moves_to_the_standby_group_in_its_region() {
+    let mut following = draining();
+    following.spec.drain = false;
+    let mut seen = seen(5, 1, &[("eu", TargetSeen::Open), ("us", TargetSeen::Open)]);
+    seen.regions = [(group("eu"), "eu-1".to_owned()), (group("us"), "us-1".to_owned())].into();
+    let tenant = |(number, region): (u8, &str)| RemoteTenant {
+        database_id: id(number),
+        database: format!("db{number}").parse().expect("a name"),
+        region: region.to_owned(),
+    };
+    seen.remote_tenants = [(0, "us-1"), (1, "us-1"), (2, "asia-1"), (3, "eu-1")]
+        .map(tenant)
+        .into();
+    assert_eq!(departures(&plan_drain(&following, &seen)), ["db1 us", "db3 eu"]);
+    seen.residents.as_mut().expect("known")[1].is_pinned = true;
+    let plan = plan_drain(&following, &seen);
+    assert_eq!(
+        (departures(&plan), plan.finding),
+        (vec!["db3 eu".to_owned()], None)
+    );
+}
+
+#[test]
 fn a_drain_without_a_target_says_so_and_waits() {
     let blocked = |seen: &DrainSeen, words: &str| {
         let plan = plan_drain(&draining(), seen);
@@ -119,6 +157,8 @@ fn the_spec_starts_and_stops_its_own_drain() {
         drain: Some(true),
         standby_targets: Some(["eu", "us"].map(|name| name.parse().expect("a name")).into()),
         concurrent_moves: Some(3),
+        failover: Some(default_failover()),
+        ..ChangePlacement::default()
     };
     assert_eq!(
         (started.change, started.handled_drain),
@@ -145,6 +185,7 @@ fn a_drain_that_the_cli_started_is_left_alone() {
     let mut seen = seen(1, 0, &[]);
     seen.settings = Some(GroupPlacement {
         drain: true,
+        failover: default_failover(),
         standby_targets: vec!["eu".parse().expect("a name")],
         ..GroupPlacement::default()
     });

@@ -16,7 +16,7 @@ use orion_operator::plan::{
 use serde_json::{Value, json};
 
 pub const NOW: &str = "2026-01-01T00:00:00Z";
-const NOW_MS: u64 = 1_767_225_600_000;
+pub const NOW_MS: u64 = 1_767_225_600_000;
 
 pub fn group(name: &str) -> GroupRef {
     GroupRef {
@@ -51,6 +51,7 @@ pub fn record(id: OperationId, status: OperationStatus, phases: &[MovePhase]) ->
         created_at_ms: NOW_MS,
         updated_at_ms: last.at_ms,
         history,
+        promotion: None,
     }
 }
 
@@ -67,7 +68,7 @@ fn found(at: &str, actual: DatabaseInfo) -> SubjectSeen {
     SubjectSeen::Found(group(at), Box::new(actual))
 }
 
-fn observed(more: Value) -> MoveObserved {
+pub fn observed(more: Value) -> MoveObserved {
     let mut object = json!({
         "apiVersion": "orion-db.dev/v1alpha1", "kind": "PlacementMove",
         "metadata": {"name": "to-eu", "namespace": "prod", "uid": "uid-9", "creationTimestamp": NOW},
@@ -81,6 +82,7 @@ fn observed(more: Value) -> MoveObserved {
         subject: found("main", actual(ID)),
         target: TargetSeen::Open,
         operation: Seen::Known(None),
+        promotion: None,
         refusal: None,
         repaired: None,
         is_awaited: false,
@@ -88,13 +90,13 @@ fn observed(more: Value) -> MoveObserved {
 }
 
 /// Plans, and stores the status.
-fn step_at(observed: &mut MoveObserved, now: &str) -> MoveStep {
+pub fn step_at(observed: &mut MoveObserved, now: &str) -> MoveStep {
     let step = plan_move(observed, now);
     observed.object.status = Some(step.status.clone());
     step
 }
 
-fn step(observed: &mut MoveObserved) -> MoveStep {
+pub fn step(observed: &mut MoveObserved) -> MoveStep {
     step_at(observed, NOW)
 }
 
@@ -111,7 +113,7 @@ fn running(more: Value) -> (MoveObserved, OperationId) {
     (observed, id)
 }
 
-fn reported<'a>(step: &'a MoveStep, type_: &str) -> (Status, &'a str) {
+pub fn reported<'a>(step: &'a MoveStep, type_: &str) -> (Status, &'a str) {
     let found = find(&step.status.conditions, type_).expect("the condition is set");
     (found.status, &found.reason)
 }
@@ -235,13 +237,10 @@ fn a_move_waits_on_transient_obstacles_and_fails_at_its_timeout() {
 
 #[test]
 fn a_move_that_can_never_work_fails_at_once() {
-    let mut cases = vec![
-        (observed(json!({"type": "Promote"})), reason::NOT_SUPPORTED),
-        (
-            observed(json!({"target": {"name": "main", "namespace": "other"}})),
-            reason::OTHER_ROOT,
-        ),
-    ];
+    let mut cases = vec![(
+        observed(json!({"target": {"name": "main", "namespace": "other"}})),
+        reason::OTHER_ROOT,
+    )];
     for (refusal, expected) in [
         (RefusalReason::OtherRoot, reason::OTHER_ROOT),
         (RefusalReason::OtherAuth, reason::OTHER_AUTH),

@@ -306,7 +306,7 @@ fn an_unsupported_setting_is_reported_and_the_group_serves() {
     assert!(!reported_unsupported(&world).0);
     for (name, desired) in [
         ("mode", json!("FollowTheTenant")),
-        ("failover", json!({"promoteAfter": "5s"})),
+        ("failover", json!({"automatic": true})),
     ] {
         let mut group = serde_json::to_value(&world.group).expect("JSON");
         let before = group["spec"][name].take();

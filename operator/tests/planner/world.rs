@@ -280,6 +280,7 @@ impl World {
             membership: match can_ask && !self.raft.is_empty() {
                 false => Seen::Unknown,
                 true => Seen::Known(Membership {
+                    incarnation: 1,
                     term: self.term,
                     leader: self.leader,
                     members: raft.collect(),
@@ -295,6 +296,7 @@ impl World {
             databases: Seen::Known(DatabasesSeen::default()),
             keys: None,
             drain: Default::default(),
+            failover: Default::default(),
             last_departure: Seen::Known(None),
             recovery: self.recovery.clone(),
             referring: self.referring.clone(),

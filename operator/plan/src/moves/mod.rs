@@ -8,11 +8,15 @@
 //! 2. It starts the operation and follows the source's record.
 //! 3. It is finished, and its status does not change again. The object expires after `ttlAfterFinished`.
 //!
+//! A move of type Promote is the same while its source answers. Otherwise [`promotion`] asks the target.
+//!
 //! INVARIANT: a move starts only under an id that the stored status yields, so a reconciler that crashes
 //! finds the move again. Tested by `a_move_is_bound_before_it_starts`.
 
+mod promotion;
 mod report;
 
+pub use promotion::{PromotionSeen, PromotionSubject};
 pub use report::REPAIR_STEP;
 
 use crate::Seen;
@@ -20,12 +24,12 @@ use crate::attempt::operation_id;
 use crate::obstacle::{Obstacle, TargetSeen};
 use crate::place::qualified;
 use crate::time::{length_ms, unix_ms};
-use orion_api::DatabaseName;
 use orion_api::admin::{
     Database as DatabaseInfo, DatabaseState, MovePhase, Operation, OperationId, OperationStatus,
-    RepairOperation, StartMove,
+    RepairOperation, StartMove, StartPromotion,
 };
-use orion_crds::placement_move::{Phase, RepairPhase, Type, reason};
+use orion_api::{DatabaseName, GroupName};
+use orion_crds::placement_move::{Phase, RepairPhase, reason};
 use orion_crds::reference::GroupRef;
 use orion_crds::{PlacementMove, PlacementMoveStatus};
 use report::Report;
@@ -54,7 +58,9 @@ pub struct MoveObserved {
     pub target: TargetSeen,
     /// The source's record under [`operation_of`]. `Known(None)` also if the move is not bound yet.
     pub operation: Seen<Option<Operation>>,
-    /// Why the groups have just refused [`MoveAction::Start`].
+    /// What the target knows about the database. None unless the type is Promote and the database is known.
+    pub promotion: Option<PromotionSeen>,
+    /// Why the groups have just refused [`MoveAction::Start`] or [`MoveAction::Promote`].
     pub refusal: Option<Obstacle>,
     /// The outcome of [`MoveAction::Repair`], if it was just sent: the source's words if it refused.
     pub repaired: Option<Result<(), String>>,
@@ -77,6 +83,8 @@ pub enum SubjectSeen {
 pub enum MoveAction {
     /// Start the move at the source.
     Start(DatabaseName, OperationId, StartMove),
+    /// Start the promotion at the target.
+    Promote(DatabaseName, OperationId, StartPromotion),
     /// Cancel the move at the source.
     Cancel(DatabaseName, OperationId),
     /// Make the source retry its present step.
@@ -92,6 +100,7 @@ impl MoveAction {
     pub fn name(&self) -> &'static str {
         match self {
             MoveAction::Start(..) => "StartMove",
+            MoveAction::Promote(..) => "StartPromotion",
             MoveAction::Cancel(..) => "CancelMove",
             MoveAction::Repair(..) => "RepairMove",
             MoveAction::Withdraw(..) => "WithdrawMove",
@@ -141,10 +150,8 @@ pub fn plan_move(observed: &MoveObserved, now: &str) -> MoveStep {
     }
     let mut again = POLL_WAITING;
     let action = match &observed.operation {
-        _ if object.spec.type_ == Type::Promote => {
-            let message = "this version does not support type Promote; recover the source group instead";
-            report.refuse(&Obstacle::lasting(reason::NOT_SUPPORTED, message));
-            None
+        _ if let Some(seen) = promotion::in_charge(observed) => {
+            promotion::plan(observed, seen, &mut report, now)
         }
         Seen::Known(Some(record)) => {
             if unix_ms(now) < record.created_at_ms.saturating_add(JUST_STARTED_MS) {
@@ -231,10 +238,7 @@ fn start(observed: &MoveObserved, report: &mut Report<'_>, now: &str) -> Option<
         report.cancel();
         return withdraw;
     }
-    let created = object.metadata.creation_timestamp.as_ref();
-    let created = unix_ms(&created.map_or_else(|| now.to_owned(), |time| time.0.to_string()));
-    let deadline = created.saturating_add(length_ms(&object.spec.timeout));
-    let left_ms = deadline.saturating_sub(unix_ms(now));
+    let left_ms = time_left_ms(object, now);
     let (source, actual, mut request) = match check(observed) {
         Err(obstacle) if obstacle.is_final => {
             report.refuse(&obstacle);
@@ -263,6 +267,14 @@ fn start(observed: &MoveObserved, report: &mut Report<'_>, now: &str) -> Option<
     request.drain_timeout_ms = Some(length_ms(&object.spec.drain_timeout));
     request.timeout_ms = Some(left_ms);
     bound.map(|(name, id)| MoveAction::Start(name, id, request))
+}
+
+/// The time until `spec.timeout` has passed.
+fn time_left_ms(object: &PlacementMove, now: &str) -> u64 {
+    let created = object.metadata.creation_timestamp.as_ref();
+    let created = unix_ms(&created.map_or_else(|| now.to_owned(), |time| time.0.to_string()));
+    let deadline = created.saturating_add(length_ms(&object.spec.timeout));
+    deadline.saturating_sub(unix_ms(now))
 }
 
 /// The source, the database and the request, if nothing is known to stand in the way.
@@ -297,17 +309,17 @@ fn check(observed: &MoveObserved) -> Result<(&GroupRef, &DatabaseInfo, StartMove
     {
         return Err(obstacle);
     }
-    let name = target.name.parse().map_err(|_| {
-        Obstacle::lasting(
-            reason::GROUP_MISSING,
-            format!("{} is not a valid group name", target.name),
-        )
-    })?;
     let request = StartMove {
         database_id: Some(actual.id),
-        ..StartMove::to(name)
+        ..StartMove::to(group_name(&target)?)
     };
     Ok((source, actual, request))
+}
+
+fn group_name(group: &GroupRef) -> Result<GroupName, Obstacle> {
+    let invalid = format!("{} is not a valid group name", group.name);
+    let parsed = group.name.parse();
+    parsed.map_err(|_| Obstacle::lasting(reason::GROUP_MISSING, invalid))
 }
 
 /// Whether `made`, which `group` answered with, belongs to another group by now.

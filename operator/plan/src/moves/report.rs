@@ -1,11 +1,12 @@
 //! The status of a PlacementMove.
 
+use super::PromotionSubject;
 use crate::finding::{Finding, shortened, timed};
 use crate::obstacle::Obstacle;
 use crate::time::{text_of, unix_ms};
 use orion_api::admin::{Database as DatabaseInfo, MovePhase, Operation, OperationStatus};
 use orion_crds::condition::{Status, find};
-use orion_crds::placement_move::{Phase, Step, condition, reason};
+use orion_crds::placement_move::{Phase, Step, Type, condition, reason};
 use orion_crds::reference::GroupRef;
 use orion_crds::{PlacementMove, PlacementMoveStatus};
 
@@ -58,6 +59,20 @@ impl<'a> Report<'a> {
         self.status != before
     }
 
+    /// Records the database of a promotion and its source, which may not answer.
+    pub(super) fn name_subject(&mut self, subject: &PromotionSubject) {
+        self.status.database = Some(subject.name.to_string());
+        self.status.database_id = Some(subject.id.to_string());
+        self.status.source.get_or_insert_with(|| subject.source.clone());
+    }
+
+    /// The target has not recorded the promotion yet.
+    pub(super) fn await_target(&mut self) {
+        let target = &self.object.spec.target.name;
+        self.outcome.1 =
+            format!("{target} loads the source's log archive, and checks whether the source is alive");
+    }
+
     pub(super) fn unbind(&mut self) {
         (self.status.source, self.status.source_epoch) = (None, None);
     }
@@ -103,6 +118,10 @@ impl<'a> Report<'a> {
     /// The database is in the target, and the source has no record that says how it got there.
     pub(super) fn find_at_target(&mut self, actual: &DatabaseInfo) {
         self.name(actual);
+        self.end_at_target();
+    }
+
+    pub(super) fn end_at_target(&mut self) {
         let message = format!("the database is in {} already", self.object.spec.target.name);
         self.end(Phase::Completed, reason::AS_WISHED, message);
     }
@@ -126,7 +145,7 @@ impl<'a> Report<'a> {
         self.outcome = (reason, message);
     }
 
-    /// Takes over the source's record.
+    /// Copies the record of the source, or for a promotion that of the target.
     pub(super) fn copy(&mut self, record: &Operation) {
         let phase = phase_of(record.phase, record.status);
         let is_over = record.status != OperationStatus::Running;
@@ -149,6 +168,17 @@ impl<'a> Report<'a> {
         status.fenced_version = record
             .fenced_version
             .and_then(|version| i64::try_from(version.0).ok());
+        if let Some(promotion) = record.promotion {
+            status.complete_until = promotion.complete_until_ms.map(text_of);
+            status.source_epoch = i64::try_from(record.source_epoch.0).ok();
+            // The Database may have followed an automatic failover before this object was created.
+            let name = record.source_group.to_string();
+            let source = status.source.take().filter(|source| source.name == name);
+            status.source = source.or(Some(GroupRef {
+                name,
+                namespace: None,
+            }));
+        }
         status.pause = record.pause_ms.map(shown_pause);
         status.copied = (phase == Phase::Completed).then(|| "0 B".to_owned());
         status.attempts = Some(record.attempts.into());
@@ -203,7 +233,10 @@ impl<'a> Report<'a> {
             _ if self.has_started() => finding(
                 Status::True,
                 reason::AS_WISHED,
-                "both groups have accepted the move",
+                match self.object.spec.type_ {
+                    Type::Move => "both groups have accepted the move",
+                    Type::Promote => "the target has accepted the promotion",
+                },
             ),
             (_, Some(Phase::Completed)) => finding(Status::True, reason, message),
             (Some(obstacle), _) => finding(Status::False, obstacle.reason, &obstacle.message),
@@ -264,6 +297,25 @@ fn outcome_of(record: &Operation, phase: Phase) -> (&'static str, String) {
     let why = record.reason.as_deref().unwrap_or("no reason was recorded");
     let running = |message| (reason::MOVING, message);
     match phase {
+        Phase::Completed if let Some(promotion) = record.promotion => {
+            let version = record
+                .fenced_version
+                .map(|version| format!(" at version {}", version.0));
+            let until = promotion.complete_until_ms.map(text_of);
+            let until = until.map(|time| format!("; it has every write acknowledged before {time}"));
+            let (version, until) = (version.unwrap_or_default(), until.unwrap_or_default());
+            (
+                reason::AS_WISHED,
+                format!("{target} has taken {database} from {source}{version}{until}"),
+            )
+        }
+        Phase::Failed | Phase::Cancelled if record.promotion.is_some() => (
+            reason::MOVE_FAILED,
+            format!("{target} could not take {database} from {source}: {why}"),
+        ),
+        _ if record.promotion.is_some() => {
+            running(format!("{target} is taking over the databases of {source}"))
+        }
         Phase::Pending | Phase::Planned | Phase::Preparing => running(format!(
             "{source} and {target} prepare the move of {database}, which serves as usual"
         )),

@@ -1,0 +1,216 @@
+//! The part of a Database's plan that declares and removes its standbys, and reports their state.
+//!
+//! A standby lives in its own group, which the reconciler asks. The standbys of `spec.standbys` are declared
+//! there one by one. Those of the group's `failover.standbyGroups` need no declaration, and are only reported.
+//!
+//! CRASH: the status marks a standby as `declared` before it is declared, and until it is removed. A standby
+//! is therefore never left behind, and one that the CLI declared is never removed. Tested by
+//! `a_standby_is_recorded_before_it_is_declared_and_until_it_is_removed`.
+
+use crate::DatabaseAction;
+use crate::failover::{seeding, unready, why_not_fresh};
+use crate::finding::Finding;
+use crate::obstacle::Obstacle;
+use crate::place::{present_group, qualified};
+use crate::planner::Planner;
+use crate::time::text_of;
+use orion_api::admin::{Database as DatabaseInfo, DeclareStandby, Standby, StandbyState as WireState};
+use orion_api::{DatabaseId, DatabaseName};
+use orion_crds::Database;
+use orion_crds::condition::Status;
+use orion_crds::database::{StandbyState, StandbyStatus, condition, reason};
+use orion_crds::placement_move::reason::GROUP_MISSING;
+use orion_crds::reference::GroupRef;
+
+/// The schema's limit for `status.standbys`.
+const STANDBYS_MAX: usize = 16;
+
+/// The status keeps its lag until the actual lag differs from it by more than this, and by more than half.
+const LAG_TOLERANCE_SECONDS: u64 = 10;
+
+/// What one group reports about its standby of a database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StandbySeen {
+    /// The group.
+    pub group: GroupRef,
+    /// Whether the database's group lists it in `failover.standbyGroups`.
+    pub is_inherited: bool,
+    /// The standby, if the group has one. The error says why the group was not asked, or has refused.
+    pub found: Result<Option<Standby>, Obstacle>,
+    /// The URL at which the group answers reads, if the spec asks for that.
+    pub read_endpoint: Option<String>,
+}
+
+/// A request to the group of a standby.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StandbyAction {
+    /// Declare the standby, or change its settings.
+    Declare(DatabaseName, DeclareStandby),
+    /// Remove the declaration.
+    Remove(DatabaseName),
+}
+
+/// The groups to ask about the standbys of a database, each once: those in its spec, those that its status
+/// has yet to give up, and the `inherited` ones of its group.
+pub fn standby_groups(database: &Database, inherited: &[GroupRef]) -> Vec<GroupRef> {
+    let namespace = database.metadata.namespace.as_deref();
+    let named = database.spec.standbys.iter();
+    let named = named.map(|standby| qualified(&standby.group_ref, namespace));
+    let recorded = database.status.iter().flat_map(|status| &status.standbys);
+    let declared = recorded
+        .filter(|entry| entry.declared)
+        .map(|entry| group_in(&entry.group));
+    let mut groups = Vec::new();
+    for group in named.chain(declared).chain(inherited.iter().cloned()) {
+        if !groups.contains(&group) && groups.len() < STANDBYS_MAX {
+            groups.push(group);
+        }
+    }
+    groups
+}
+
+/// A group as `status.standbys` names it.
+fn label_of(group: &GroupRef) -> String {
+    match &group.namespace {
+        Some(namespace) => format!("{namespace}/{}", group.name),
+        None => group.name.clone(),
+    }
+}
+
+/// The inverse of [`label_of`].
+fn group_in(label: &str) -> GroupRef {
+    let parts = label.split_once('/');
+    GroupRef {
+        name: parts.map_or(label, |(_, name)| name).to_owned(),
+        namespace: parts.map(|(namespace, _)| namespace.to_owned()),
+    }
+}
+
+impl StandbySeen {
+    /// The `readService` that the spec asks of this standby. None if the spec does not name its group.
+    pub fn wanted_reads(&self, database: &Database) -> Option<bool> {
+        let namespace = database.metadata.namespace.as_deref();
+        let mut named = database.spec.standbys.iter();
+        let standby = named.find(|standby| qualified(&standby.group_ref, namespace) == self.group)?;
+        Some(standby.read_service)
+    }
+
+    /// The request that makes the group match the spec of the database with this name and id.
+    pub fn action(&self, database: &Database, name: &DatabaseName, id: DatabaseId) -> Option<StandbyAction> {
+        let found = self.found.as_ref().ok()?.as_ref();
+        if self.group == present_group(database) || !self.recorded(database)?.declared {
+            return None;
+        }
+        let present = found
+            .filter(|standby| standby.declared)
+            .map(|standby| standby.read_service);
+        match self.wanted_reads(database) {
+            wanted if wanted == present => None,
+            None => Some(StandbyAction::Remove(name.clone())),
+            read_service => {
+                let request = DeclareStandby {
+                    database_id: Some(id),
+                    read_service,
+                };
+                Some(StandbyAction::Declare(name.clone(), request))
+            }
+        }
+    }
+
+    fn recorded<'a>(&self, database: &'a Database) -> Option<&'a StandbyStatus> {
+        let label = label_of(&self.group);
+        let status = database.status.as_ref()?;
+        status.standbys.iter().find(|entry| entry.group == label)
+    }
+
+    /// Whether the group may still hold a declaration. The owner of a database does not list its own.
+    fn may_be_declared(&self, database: &Database) -> bool {
+        match &self.found {
+            Ok(Some(standby)) => standby.declared,
+            Ok(None) => self.group == present_group(database),
+            Err(obstacle) => obstacle.reason != GROUP_MISSING && !obstacle.is_final,
+        }
+    }
+
+    /// The entry in the status. None if nothing asks for this standby any more.
+    fn entry(&self, database: &Database) -> Option<StandbyStatus> {
+        let before = self.recorded(database);
+        let is_left_over = before.is_some_and(|entry| entry.declared) && self.may_be_declared(database);
+        let declared = self.wanted_reads(database).is_some() || is_left_over;
+        let standby = self.found.as_ref().ok().and_then(Option::as_ref);
+        let state = standby.map(|standby| match standby.state {
+            WireState::Seeding => StandbyState::Seeding,
+            WireState::Fresh => StandbyState::Fresh,
+            WireState::Stale => StandbyState::Stale,
+            WireState::Failed => StandbyState::Failed,
+        });
+        let lag = standby.and_then(|standby| i64::try_from(standby.lag_ms? / 1000).ok());
+        let shown = before
+            .filter(|entry| entry.state == state)
+            .and_then(|entry| entry.behind_seconds);
+        let is_close = |shown: &i64| {
+            let tolerance = LAG_TOLERANCE_SECONDS.max(shown.unsigned_abs() / 2);
+            lag.is_some_and(|lag| lag.abs_diff(*shown) <= tolerance)
+        };
+        (declared || self.is_inherited).then(|| StandbyStatus {
+            group: label_of(&self.group),
+            state,
+            behind_seconds: shown.filter(is_close).or(lag),
+            checked_at: standby.and_then(|standby| standby.checked_at_ms).map(text_of),
+            read_endpoint: self.read_endpoint.clone(),
+            declared,
+        })
+    }
+
+    fn obstacle(&self) -> Option<Obstacle> {
+        let name = &self.group.name;
+        match &self.found {
+            Ok(Some(standby)) => why_not_fresh(name, standby.state, standby.error.as_deref()),
+            Ok(None) => Some(seeding(name)),
+            Err(obstacle) => Some(obstacle.clone()),
+        }
+    }
+}
+
+impl Planner<'_> {
+    /// Declares and removes standbys, and sets `status.standbys` and the condition StandbysFresh.
+    pub(super) fn keep_standbys(&mut self, actual: &DatabaseInfo) {
+        let (database, all) = (&self.observed.database, &self.observed.standbys);
+        self.standbys = all.iter().filter_map(|seen| seen.entry(database)).collect();
+        self.actions.extend(all.iter().filter_map(|seen| {
+            let action = seen.action(database, &actual.name, actual.id)?;
+            Some(DatabaseAction::Standby(seen.group.clone(), action))
+        }));
+        let present = present_group(database);
+        let wanted = all
+            .iter()
+            .filter(|seen| seen.is_inherited || seen.wanted_reads(database).is_some());
+        let (own, others): (Vec<_>, Vec<_>) = wanted.partition(|seen| seen.group == present);
+        let mut obstacles: Vec<Obstacle> = others.iter().filter_map(|seen| seen.obstacle()).collect();
+        match (others.is_empty(), own.is_empty()) {
+            (true, true) => return,
+            (true, false) => {
+                let message = format!(
+                    "the database is in {} now, and has no standby elsewhere; name another group in spec.standbys",
+                    present.name
+                );
+                obstacles.push(Obstacle::passing(reason::NO_STANDBY, message));
+            }
+            (false, _) => {}
+        }
+        let before = database
+            .status
+            .as_ref()
+            .map_or(&[][..], |status| &status.conditions);
+        let finding = unready(condition::STANDBYS_FRESH, &obstacles, before).unwrap_or_else(|| {
+            let message = "all standbys could be promoted";
+            Finding::new(
+                condition::STANDBYS_FRESH,
+                Status::True,
+                reason::AS_WISHED,
+                message,
+            )
+        });
+        self.findings.push(finding);
+    }
+}
