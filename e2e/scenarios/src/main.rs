@@ -8,6 +8,7 @@
 mod load;
 mod machines;
 mod outcome;
+mod sample;
 mod scenarios;
 mod stage;
 
@@ -34,6 +35,7 @@ macro_rules! scenarios {
 
 const SCENARIOS: &[Scenario] = scenarios![
     install::the_chart_installs,
+    failover::an_application_outlasts_the_loss_of_its_group,
     group::a_group_is_ready_in_time,
     group::columns_tell_what_there_is,
     group::rw_leads_to_the_leader_and_ro_to_the_others,
