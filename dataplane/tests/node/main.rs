@@ -19,6 +19,7 @@ mod formats;
 mod fuzz;
 mod idle;
 mod loading;
+mod manifest_failover;
 mod manifest_moves;
 mod manifests;
 mod moves;

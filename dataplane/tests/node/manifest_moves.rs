@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-const DATABASES: &str = "databases";
-const GROUPS: &str = "replicationgroups";
-const MOVES: &str = "placementmoves";
+pub const DATABASES: &str = "databases";
+pub const GROUPS: &str = "replicationgroups";
+pub const MOVES: &str = "placementmoves";
 
 async fn start(dir: &Path) -> Running {
     let server = Running::start(config(dir, "more_groups: [eu, us]\n")).await;
@@ -19,7 +19,7 @@ async fn start(dir: &Path) -> Running {
 }
 
 /// A server with a Ready Database `app` in the group `default`.
-async fn with_app(dir: &Path, spec: Value) -> Running {
+pub async fn with_app(dir: &Path, spec: Value) -> Running {
     let server = start(dir).await;
     server.apply(&database("app", spec)).await;
     server.until_phase("app", "Ready").await;
@@ -28,7 +28,7 @@ async fn with_app(dir: &Path, spec: Value) -> Running {
 }
 
 /// A move of `app` to `eu`, with these fields of the spec added or replaced.
-fn placement_move(name: &str, more: Value) -> Value {
+pub fn placement_move(name: &str, more: Value) -> Value {
     let mut spec = json!({"databaseRef": {"name": "app"}, "target": {"name": "eu"}});
     for (key, value) in more.as_object().expect("a map") {
         spec[key] = value.clone();
@@ -36,7 +36,7 @@ fn placement_move(name: &str, more: Value) -> Value {
     json!({"apiVersion": "orion-db.dev/v1alpha1", "kind": "PlacementMove", "metadata": {"name": name}, "spec": spec})
 }
 
-fn default_group(more: Value) -> Value {
+pub fn default_group(more: Value) -> Value {
     let mut object = group(1);
     for (key, value) in more.as_object().expect("a map") {
         object["spec"][key] = value.clone();
@@ -44,7 +44,7 @@ fn default_group(more: Value) -> Value {
     object
 }
 
-fn condition<'a>(object: &'a Value, type_: &str) -> &'a Value {
+pub fn condition<'a>(object: &'a Value, type_: &str) -> &'a Value {
     let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
     conditions
         .find(|condition| condition["type"] == type_)
@@ -52,12 +52,12 @@ fn condition<'a>(object: &'a Value, type_: &str) -> &'a Value {
 }
 
 impl Running {
-    async fn until_move(&self, name: &str, phase: &str) -> Value {
+    pub async fn until_move(&self, name: &str, phase: &str) -> Value {
         self.until(MOVES, name, phase, |object| object["status"]["phase"] == phase)
             .await
     }
 
-    async fn until_reason(&self, (kind, name): (&str, &str), type_: &str, reason: &str) -> Value {
+    pub async fn until_reason(&self, (kind, name): (&str, &str), type_: &str, reason: &str) -> Value {
         self.until(kind, name, reason, |object| {
             condition(object, type_)["reason"] == reason
         })
@@ -65,7 +65,7 @@ impl Running {
     }
 
     /// Waits until the Database `app` is Ready in this group and epoch.
-    async fn until_app_is_in(&self, group: &str, epoch: u64) -> Value {
+    pub async fn until_app_is_in(&self, group: &str, epoch: u64) -> Value {
         let is_there = |object: &Value| {
             let status = &object["status"];
             status["group"]["name"] == group && status["epoch"] == epoch && status["phase"] == "Ready"
@@ -248,12 +248,6 @@ async fn a_move_is_refused_repaired_and_cancelled_with_the_reason() {
             .await
             .contains("there is no databases/absent")
     );
-    server
-        .apply(&placement_move("promote", json!({"type": "Promote"})))
-        .await;
-    server
-        .until_reason((MOVES, "promote"), "Accepted", "NotSupported")
-        .await;
     server
         .apply(&placement_move(
             "late",

@@ -50,7 +50,7 @@ pub use load::{Load, refused_script, script_of};
 pub use mode::{Located, mode_finding};
 pub use moves::{
     MoveAction, MoveObserved, MoveStep, PromotionSeen, PromotionSubject, REPAIR_STEP, SubjectSeen,
-    is_finished, operation_of, plan_move, target_of,
+    is_finished, operation_of, plan_move, promotion_id, target_of,
 };
 pub use obstacle::{Obstacle, TargetSeen};
 pub use place::{group_of, name_in_group, possible_names, present_group, qualified, relocated, wants_move};

@@ -7,9 +7,11 @@ use super::nodes::LIST_BYTES_MAX;
 use super::placement_move::{Address, object_with};
 use super::{Error, Shared};
 use crate::cache::key_of_group;
-use crate::plan::{MoveObserved, Obstacle, PromotionSeen, PromotionSubject, Seen, SubjectSeen, target_of};
+use crate::plan::{
+    MoveObserved, Obstacle, PromotionSeen, PromotionSubject, Seen, SubjectSeen, promotion_id, target_of,
+};
 use crate::render::group_url;
-use orion_api::admin::{DatabaseState, StartPromotion};
+use orion_api::admin::{DatabaseState, Operation, OperationId, StartPromotion};
 use orion_api::client::Client;
 use orion_api::{Code, DatabaseId, DatabaseName, Kind};
 use orion_crds::placement_move::reason;
@@ -35,7 +37,14 @@ pub(super) async fn observe(
         return Ok(());
     };
     let (records, there) = match &target {
-        Some(target) => tokio::join!(operations(target, &name), found(target, name.as_str())),
+        Some(target) => {
+            // In this order, a database that has arrived also has its record.
+            let there = found(target, name.as_str()).await;
+            (
+                records(target, &name, promotion_id(&observed.object)).await,
+                there,
+            )
+        }
         None => (Seen::Unknown, Seen::Unknown),
     };
     let has_arrived = there.known().and_then(Option::as_ref).is_some_and(|there| {
@@ -56,6 +65,19 @@ pub(super) async fn observe(
         has_arrived,
     });
     Ok(())
+}
+
+/// The record of the promotion, or else all records of the database. The list lacks a promotion until its
+/// takeover has reached the database.
+async fn records(target: &Client, name: &DatabaseName, id: OperationId) -> Seen<Vec<Operation>> {
+    match target.get_operation(name, id).await {
+        Ok(record) => Seen::Known(vec![record]),
+        Err(error) if error.kind() == Kind::NotFound => operations(target, name).await,
+        Err(error) => {
+            tracing::info!(%error, operation = %id, "the record of a promotion could not be read");
+            Seen::Unknown
+        }
+    }
 }
 
 /// The name of a database that has no object, from the target's standby of it.

@@ -60,8 +60,8 @@ pub use orion_plan::{
     Seen, SourceSeen, StandbyAction, StandbySeen, SubjectSeen, Surroundings, TargetSeen, claims, group_of,
     is_adopted, is_finished, is_loaded, is_made_for, keys_secret_name, main_secret_name, name_in_group,
     next_attempt, note_limits, operation_of, plan_database, plan_move, possible_names, present_group,
-    qualified, recorded_id, relocated, seeding, shared_secret, shown_size, standby_groups, target_of,
-    text_of, wants_move,
+    promotion_id, qualified, recorded_id, relocated, seeding, shared_secret, shown_size, standby_groups,
+    target_of, text_of, wants_move,
 };
 pub use recovery::RecoverySeen;
 pub use trust::authoritative_answer;

@@ -7,7 +7,9 @@ use orion_api::admin::{DrainStatus, Group, MOVE_FORMAT, Role as MemberRole};
 use orion_crds::condition::Status;
 use orion_crds::group::{Databases, Leader, Member, Phase, ReplicationGroupStatus, Role, condition, reason};
 use orion_crds::{ReplicationGroup, group::MemberState};
-use orion_plan::{Finding, SettingsPlan, drain_finding, timed};
+use orion_plan::{
+    Finding, Follower, Located, SettingsPlan, drain_finding, failover_finding, mode_finding, timed,
+};
 use std::collections::BTreeSet;
 
 /// Most names of unmanaged databases that a status holds.
@@ -25,6 +27,8 @@ pub(super) struct Observed<'a> {
     pub(super) unmanaged: &'a BTreeSet<String>,
     /// How its placement settings differ from the spec.
     pub(super) settings: &'a SettingsPlan,
+    /// Its standby groups.
+    pub(super) followers: &'a [Follower],
 }
 
 /// Computes the status from the spec and the observed state.
@@ -35,6 +39,7 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
         databases,
         unmanaged,
         settings,
+        followers,
     } = observed;
     let before = object.status.clone().unwrap_or_default();
     let generation = object.metadata.generation;
@@ -64,7 +69,9 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
     let voters = group.members.iter().filter(|member| member.votes);
     let voters_ready = voters.filter(|voter| reached.contains(&voter.node)).count();
     let ready = readiness(group, &members);
+    let located: Vec<Located> = group.members.iter().map(located).collect();
     let placed = match differences.is_empty() {
+        true if let Some(finding) = mode_finding(&object.spec, &located) => finding,
         true => Finding::new(
             condition::PLACEMENT_SATISFIED,
             Status::True,
@@ -94,8 +101,19 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
         (Some(_), true) => Phase::Ready,
         (Some(_), false) => Phase::Degraded,
     };
-    let findings: Vec<Finding> = [ready, placed].into_iter().chain(drained).collect();
-    let failing = findings.iter().find(|finding| finding.status != Status::True);
+    let failover = failover_finding(object, group.placement.as_ref(), &group.troubles, followers);
+    let unsupported = (!settings.unsupported.is_empty()).then(|| {
+        let message = format!("{}; the group serves without it", settings.unsupported.join("; "));
+        Finding::new(
+            condition::SPEC_SUPPORTED,
+            Status::False,
+            reason::NOT_SUPPORTED,
+            message,
+        )
+    });
+    let optional = [drained, unsupported, failover].into_iter().flatten();
+    let findings: Vec<Finding> = [ready, placed].into_iter().chain(optional).collect();
+    let failing = findings.iter().find(|finding| finding.status == Status::False);
     let message = failing.map(|finding| orion_plan::shortened(&finding.message, 256));
     ReplicationGroupStatus {
         phase: Some(phase),
@@ -160,9 +178,21 @@ fn role_of(member: &orion_api::admin::Member) -> Role {
     }
 }
 
+fn name_of(member: &orion_api::admin::Member) -> String {
+    member.address.clone().unwrap_or_else(|| member.node.to_string())
+}
+
+fn located(member: &orion_api::admin::Member) -> Located {
+    Located {
+        name: name_of(member),
+        role: role_of(member),
+        topology: member.topology.clone(),
+    }
+}
+
 fn member(member: &orion_api::admin::Member, reached: &BTreeSet<NodeId>) -> Member {
     Member {
-        pod: member.address.clone().unwrap_or_else(|| member.node.to_string()),
+        pod: name_of(member),
         set: None,
         node_id: Some(member.node.to_string()),
         role: Some(role_of(member)),

@@ -3,13 +3,14 @@
 //! The object is stored in the group that the database leaves, because only that group's leader can start,
 //! cancel or repair the move. One node then plans, acts and writes the status, even if the target has another
 //! leader. The price is that a move fails if another move takes the database away before it starts.
+//! A move of type Promote is stored in its target instead (`promotions.rs`).
 
 use super::object::is_deleting;
 use super::reconcile::{Next, Reconciler, read, reference};
 use super::{database_key, value};
 use orion_api::{Code, DatabaseId, DatabaseName};
 use orion_crds::PlacementMove;
-use orion_crds::placement_move::reason;
+use orion_crds::placement_move::{Type, reason};
 use orion_engine::node::Hosted;
 use orion_group::group::Object;
 use orion_http::http::admin::Error;
@@ -28,6 +29,9 @@ impl Reconciler {
                     Ok(record) => observed.operation = Seen::Known(Some(record)),
                     Err(obstacle) => observed.refusal = Some(obstacle),
                 }
+            }
+            Some(MoveAction::Promote(name, operation, request)) => {
+                self.promote(&mut observed, &name, operation, &request).await?;
             }
             Some(MoveAction::Cancel(name, operation)) => {
                 if let Some(record) = self.cancel(&name, operation, "spec.cancel is true").await? {
@@ -52,6 +56,9 @@ impl Reconciler {
     }
 
     async fn observe_move(&self, hosted: &Hosted, object: PlacementMove) -> Result<MoveObserved, Error> {
+        if object.spec.type_ == Type::Promote {
+            return Ok(self.observe_promotion(hosted, object));
+        }
         let record = operation_of(&object).and_then(|(name, id)| self.placement.operation(&name, id));
         let subject = match record.is_some() || is_finished(&object) {
             true => Err(missing("the plan does not need the database".to_owned())),
@@ -61,6 +68,7 @@ impl Reconciler {
             subject: subject.unwrap_or_else(SubjectSeen::Unavailable),
             target: self.see_target(&object.spec.target.name),
             operation: Seen::Known(record),
+            promotion: None,
             refusal: None,
             repaired: None,
             is_awaited: false,
@@ -137,6 +145,6 @@ impl Reconciler {
     }
 }
 
-fn missing(message: String) -> Obstacle {
+pub(super) fn missing(message: String) -> Obstacle {
     Obstacle::passing(reason::DATABASE_MISSING, message)
 }

@@ -91,12 +91,24 @@ impl Manifest {
     pub(super) fn group(&self) -> &str {
         let of_database = self.spec["groupRef"]["name"].as_str();
         let of_move = self.spec["unmanaged"]["group"].as_str();
-        of_database.or(of_move).unwrap_or(&self.name)
+        self.promoting_group()
+            .or(of_database)
+            .or(of_move)
+            .unwrap_or(&self.name)
     }
 
-    /// The name of the Database object that a PlacementMove is about.
+    /// The target of a PlacementMove of type Promote, whose source may be gone.
+    fn promoting_group(&self) -> Option<&str> {
+        self.spec["target"]["name"]
+            .as_str()
+            .filter(|_| self.spec["type"] == "Promote")
+    }
+
+    /// The name of the Database object in whose group a PlacementMove is stored.
     pub(super) fn moved_database(&self) -> Option<&str> {
-        self.spec["databaseRef"]["name"].as_str()
+        self.spec["databaseRef"]["name"]
+            .as_str()
+            .filter(|_| self.promoting_group().is_none())
     }
 
     /// Builds the object, keeping the metadata and status of its previous version.

@@ -37,11 +37,7 @@ impl Reconciler {
     /// Whether the group with this name takes databases. Its object counts too, because the group's leader
     /// may not have carried that out yet.
     pub(super) fn see_target(&self, name: &str) -> TargetSeen {
-        let target = name
-            .parse()
-            .ok()
-            .and_then(|name| self.manifests.node.hosted_named(&name));
-        let Some(target) = target else {
+        let Some(target) = self.hosted_named(name) else {
             return TargetSeen::Missing;
         };
         let object = target.group.catalog.objects.get(&group_key(&target));

@@ -10,15 +10,17 @@ use orion_api::admin::{Database as Made, DatabaseState, MOVE_FORMAT};
 use orion_api::{Code, DatabaseName, Kind, NodeId};
 use orion_crds::condition::{Status, find};
 use orion_crds::database::Phase;
-use orion_crds::database::condition::READY;
+use orion_crds::database::condition::{READY, STANDBYS_FRESH};
+use orion_crds::group::reason::STANDBY_SEEDING;
 use orion_crds::reference::GroupRef;
 use orion_crds::{Database, ReplicationGroup};
 use orion_engine::node::Hosted;
 use orion_group::group::{Object, ObjectKey};
 use orion_http::http::admin::{Admin, Created, Error};
 use orion_plan::{
-    DatabaseAction, DatabaseObserved, FINALIZER, GroupSeen, Rotation, Seen, is_adopted, is_made_for,
-    name_in_group, note_limits, now, plan_database, plan_settings, recorded_id, shortened, wants_move,
+    DatabaseAction, DatabaseObserved, DatabasePlan, FINALIZER, GroupSeen, Rotation, Seen, Surroundings,
+    is_adopted, is_made_for, name_in_group, note_limits, now, plan_database, plan_settings, recorded_id,
+    shortened, wants_move,
 };
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -40,6 +42,9 @@ const WAITING_AT_ONCE: usize = 20;
 
 /// When an object is reconciled again while a move or a drain changes its status.
 const AGAIN_MOVING: Duration = Duration::from_millis(500);
+
+/// When a group with standby groups is reconciled again. No event reports a change of their state.
+const AGAIN_FOLLOWED: Duration = Duration::from_secs(5);
 
 /// The maximum rounds of planning in one reconcile. One action can lead to another, as a drop leads to the
 /// removal of the finalizer.
@@ -78,11 +83,18 @@ impl Reconciler {
         let (mut all_at, mut waiting_at) = (None, Instant::now());
         let group = group_key(&hosted);
         let mut reached = BTreeSet::new();
+        let (mut unassisted, mut assist_all_at) = (BTreeSet::new(), Instant::now());
         while !stop.is_cancelled() {
             // Subscribe before reconciling, because a script may end meanwhile.
             let script_ended = self.scripts.ended.notified();
             // Followers discard the changes too, because a new leader starts with a pass over all objects.
             let mut due = objects.take_written();
+            unassisted.extend(due.iter().cloned());
+            if Instant::now() >= assist_all_at {
+                assist_all_at = Instant::now() + AGAIN_ALL;
+                unassisted.extend(objects.all().iter().map(|object| object.key.clone()));
+            }
+            unassisted = self.assist(&hosted, unassisted).await;
             if hosted.group.serves() {
                 let checks_of_waiting = waiting.len() < WAITING_AT_ONCE || Instant::now() >= waiting_at;
                 if checks_of_waiting {
@@ -110,7 +122,7 @@ impl Reconciler {
             }
             // No event reports that a member has become unreachable, so poll for it.
             let watches_members = hosted.group.serves() && objects.get(&group).is_some();
-            let again = match waiting.is_empty() && !watches_members {
+            let again = match waiting.is_empty() && unassisted.is_empty() && !watches_members {
                 true => all_at.unwrap_or_else(|| Instant::now() + AGAIN_ALL),
                 false => Instant::now() + AGAIN_WAITING,
             };
@@ -124,6 +136,30 @@ impl Reconciler {
                 () = stop.cancelled() => {}
             }
         }
+    }
+
+    /// Sends the requests that objects of this group need from the leader of another group. Every member does
+    /// this, because any of them may be that leader. Returns the objects that still need a request.
+    async fn assist(&self, hosted: &Hosted, keys: BTreeSet<ObjectKey>) -> BTreeSet<ObjectKey> {
+        let mut open = BTreeSet::new();
+        for key in keys {
+            tokio::task::yield_now().await;
+            let Some(object) = hosted.group.catalog.objects.get(&key) else {
+                continue;
+            };
+            // Searching the JSON is much cheaper than parsing every object on every member.
+            let has = |word| str::from_utf8(&object.json).is_ok_and(|json| json.contains(word));
+            let is_open = match key.kind.as_str() {
+                DATABASES if has("\"declared\"") => self.declare_standbys(&object).await,
+                MOVES if has("\"type\":\"Promote\"") => self.assist_promotion(hosted, &object).await,
+                _ => Ok(false),
+            };
+            let is_open = is_open.inspect_err(|error| tracing::warn!(object = title(&key), %error, "a request for another group failed; retrying"));
+            if is_open.unwrap_or(true) {
+                open.insert(key);
+            }
+        }
+        open
     }
 
     /// Reconciles the `due` objects, and returns those that have not reached their desired state.
@@ -203,10 +239,16 @@ impl Reconciler {
             .placement
             .as_ref()
             .filter(|_| group.format_level >= MOVE_FORMAT);
-        let settings = plan_settings(&wish, reported);
+        let around = Surroundings {
+            lacks_archive: !hosted.is_archived,
+            ..Surroundings::default()
+        };
+        let settings = plan_settings(&wish, reported, &around);
+        let followers = self.followers(hosted, &wish);
         let observed = group_status::Observed {
             settings: &settings,
             group: &group,
+            followers: &followers,
             reached,
             databases: databases.len(),
             unmanaged: &unmanaged.collect(),
@@ -221,15 +263,19 @@ impl Reconciler {
         let is_emptying = settings.is_draining && !databases.is_empty();
         Ok(match settings.change.is_some() || is_emptying {
             true => Next::After(AGAIN_MOVING),
-            false => Next::Settled,
+            false if followers.is_empty() => Next::Settled,
+            false => Next::After(AGAIN_FOLLOWED),
         })
     }
 
     async fn database(&self, hosted: &Hosted, object: &Object) -> Result<Next, Error> {
         let old = value(object);
         let mut observed = self.observe(hosted, read(&old)?).await?;
+        self.start_heartbeats(hosted, &observed.database).await?;
+        let is_for_standby = |action: &DatabaseAction| matches!(action, DatabaseAction::Standby(..));
         for _ in 0..ROUNDS {
-            let actions = plan_database(&observed, &now()).actions;
+            let mut actions = plan_database(&observed, &now()).actions;
+            actions.retain(|action| !is_for_standby(action));
             if actions.is_empty() {
                 break;
             }
@@ -261,12 +307,15 @@ impl Reconciler {
                 }
             }
         }
-        let status = plan_database(&observed, &now()).status;
+        let DatabasePlan { actions, status } = plan_database(&observed, &now());
+        let is_seeding =
+            find(&status.conditions, STANDBYS_FRESH).is_some_and(|it| it.reason == STANDBY_SEEDING);
+        let awaits_standby = is_seeding || actions.iter().any(is_for_standby);
         let ready = find(&status.conditions, READY);
         let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
         let next = match status.phase {
             Some(Phase::Moving) if is_ready => Next::After(AGAIN_MOVING),
-            _ if is_ready && !wants_move(&observed.database) => Next::Settled,
+            _ if is_ready && !awaits_standby && !wants_move(&observed.database) => Next::Settled,
             _ => Next::Waiting,
         };
         self.write_status(hosted, object, old, &status).await?;
@@ -294,6 +343,8 @@ impl Reconciler {
             status.database_id.get_or_insert_with(|| made.id.to_string());
         }
         let placement = self.see_placement(hosted, &database, made.as_ref());
+        let inherited = hosted.placement().standby_targets;
+        let standbys = self.see_standbys(&mut database, &inherited);
         let made = Seen::Known(made);
         // A competing object has the same name or id. Search the JSON first, because parsing all objects for
         // each reconcile is too slow with thousands of them.
@@ -324,6 +375,7 @@ impl Reconciler {
             refused: None,
             is_adopted,
             placement,
+            standbys,
             database,
         })
     }
@@ -427,6 +479,8 @@ impl Reconciler {
             DatabaseAction::CancelMove(name, operation, why) => {
                 return self.cancel(&name, operation, why).await.map(drop);
             }
+            // The leader of the standby's group sends this request, in `assist`.
+            DatabaseAction::Standby(..) => return Ok(()),
             DatabaseAction::AddFinalizer | DatabaseAction::RemoveFinalizer | DatabaseAction::ApplyObjects => {
                 return Ok(());
             }

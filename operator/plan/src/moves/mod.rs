@@ -8,7 +8,7 @@
 //! 2. It starts the operation and follows the source's record.
 //! 3. It is finished, and its status does not change again. The object expires after `ttlAfterFinished`.
 //!
-//! A move of type Promote is the same while its source answers. Otherwise [`promotion`] asks the target.
+//! A move of type Promote is the same while its source answers. Otherwise `promotion.rs` asks the target.
 //!
 //! INVARIANT: a move starts only under an id that the stored status yields, so a reconciler that crashes
 //! finds the move again. Tested by `a_move_is_bound_before_it_starts`.
@@ -16,7 +16,7 @@
 mod promotion;
 mod report;
 
-pub use promotion::{PromotionSeen, PromotionSubject};
+pub use promotion::{PromotionSeen, PromotionSubject, promotion_id};
 pub use report::REPAIR_STEP;
 
 use crate::Seen;

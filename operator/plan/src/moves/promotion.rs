@@ -34,7 +34,7 @@ pub struct PromotionSubject {
 pub struct PromotionSeen {
     /// The database.
     pub subject: PromotionSubject,
-    /// The target's records of the database's moves, oldest first.
+    /// The target's records of the database's moves, oldest first, including the one under [`promotion_id`].
     pub records: Seen<Vec<Operation>>,
     /// Whether the target owns the database.
     pub has_arrived: bool,
@@ -54,7 +54,8 @@ impl PromotionSeen {
     }
 }
 
-fn promotion_id(object: &PlacementMove) -> OperationId {
+/// The operation id under which the target records the promotion.
+pub fn promotion_id(object: &PlacementMove) -> OperationId {
     operation_id(&format!(
         "promote {}",
         object.metadata.uid.as_deref().unwrap_or_default()
@@ -93,7 +94,7 @@ pub(super) fn plan(
     match request(observed, seen) {
         _ if seen.has_arrived => report.end_at_target(),
         _ if may_end && object.spec.cancel => report.cancel(),
-        Err(obstacle) if obstacle.is_final => report.refuse(&obstacle),
+        Err(obstacle) if may_end && obstacle.is_final => report.refuse(&obstacle),
         checked if may_end && time_left_ms(object, now) == 0 => report.time_out(checked.err()),
         Err(obstacle) => report.wait(&obstacle),
         Ok(_) if object.spec.cancel => report.lose_contact(),
