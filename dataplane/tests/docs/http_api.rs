@@ -61,7 +61,7 @@ const ROUTES: [[&str; 3]; 13] = [
     ["GET", "/version", "Returns the release and the node id."],
 ];
 
-const HEADERS: [[&str; 2]; 11] = [
+const HEADERS: [[&str; 2]; 12] = [
     [
         "authorization",
         "`Bearer <token>`, if the server requires [tokens](../tokens.md).",
