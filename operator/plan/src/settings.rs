@@ -1,7 +1,7 @@
 //! The placement settings that a ReplicationGroup asks of its group.
 //!
-//! [`plan_settings`] compares the spec with the settings that the group reports. It leaves out values that the
-//! group would refuse, because a change is refused as a whole, and says what to write instead.
+//! [`plan_settings`] compares the spec with the settings that the group reports. It leaves out values that
+//! the group would refuse, because a change is refused as a whole, and says what to write instead.
 
 use crate::obstacle::Obstacle;
 use crate::time::length_ms;

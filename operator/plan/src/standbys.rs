@@ -1,7 +1,8 @@
 //! The part of a Database's plan that declares and removes its standbys, and reports their state.
 //!
 //! A standby lives in its own group, which the reconciler asks. The standbys of `spec.standbys` are declared
-//! there one by one. Those of the group's `failover.standbyGroups` need no declaration, and are only reported.
+//! there one by one. Those of the group's `failover.standbyGroups` need no declaration, and are only
+//! reported.
 //!
 //! CRASH: the status marks a standby as `declared` before it is declared, and until it is removed. A standby
 //! is therefore never left behind, and one that the CLI declared is never removed. Tested by

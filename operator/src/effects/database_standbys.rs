@@ -22,6 +22,9 @@ use std::time::Duration;
 /// When a Database is reconciled again while one of its declared standbys is not fresh.
 const AGAIN_NOT_FRESH: Duration = Duration::from_secs(10);
 
+/// The same while one of its group's standby groups does not answer, which may affect thousands of Databases.
+const AGAIN_UNANSWERED: Duration = Duration::from_secs(60);
+
 /// A standby group that answers reads of the database.
 pub(super) struct Reader {
     group: GroupRef,
@@ -33,9 +36,12 @@ pub(super) struct Reader {
 
 /// When the standbys need the next reconcile. Other changes are announced by the standby group's reconcile.
 pub(super) fn again(status: &DatabaseStatus) -> Option<Duration> {
-    let fresh = find(&status.conditions, condition::STANDBYS_FRESH);
-    let is_fresh = fresh.is_some_and(|fresh| fresh.status == Status::True);
-    (!is_fresh && status.standbys.iter().any(|standby| standby.declared)).then_some(AGAIN_NOT_FRESH)
+    let unready =
+        find(&status.conditions, condition::STANDBYS_FRESH).filter(|it| it.status != Status::True)?;
+    match status.standbys.iter().any(|standby| standby.declared) {
+        true => Some(AGAIN_NOT_FRESH),
+        false => (unready.reason == reason::GROUP_NOT_READY).then_some(AGAIN_UNANSWERED),
+    }
 }
 
 impl Reconciler<'_> {
@@ -120,7 +126,8 @@ impl Reconciler<'_> {
             .find(|seen| seen.group == *group)
         {
             seen.found = answer.map_err(|error| obstacle_of(group, &error));
-            // The source may have to start its heartbeats. After a failure that would wake this Database again.
+            // The source may have to start its heartbeats. After a failure that would wake this Database
+            // again.
             if seen.found.is_ok() {
                 (self.shared.wake)(Target::Group(home_of(self.database)));
             }

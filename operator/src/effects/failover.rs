@@ -154,9 +154,9 @@ pub(super) fn format_pending(group: &str) -> Obstacle {
 
 /// The latest completed takeover of the group.
 ///
-/// Any namespace can hold a group that names the same store, and Databases follow the group that is chosen here.
-/// So a report counts only from the group's own namespace, from a group that is `named` as a standby, or from
-/// the target of a PlacementMove that has left the group.
+/// Any namespace can hold a group that names the same store, and Databases follow the group that is chosen
+/// here. So a report counts only from the group's own namespace, from a group that is `named` as a standby,
+/// or from the target of a PlacementMove that has left the group.
 fn takeover_of(shared: &Shared, group: &ReplicationGroup, mut named: Vec<GroupRef>) -> Option<Takeover> {
     let own = group_ref(&ObjectKey::of(&group.metadata));
     let takers = shared.kept.following.with_takeover_of(&own.name);

@@ -1,9 +1,11 @@
 //! Caches what each group reports about the groups that it follows as a standby.
 //!
-//! Only a standby group knows the state of its standbys and its takeovers, because the source may be gone. Its
-//! reconcile stores a [`Report`], and wakes the source groups and the Databases whose part of it has changed.
+//! Only a standby group knows the state of its standbys and its takeovers, because the source may be gone.
+//! Its reconcile stores a [`Report`], and wakes the source groups and the Databases whose part of it has
+//! changed.
 
 use super::Shared;
+use super::home::has_quorum;
 use super::nodes::{LIST_BYTES_MAX, NodeReports};
 use crate::cache::{ObjectKey, Target};
 use crate::plan::recorded_id;
@@ -89,7 +91,8 @@ pub(super) async fn note(shared: &Shared, group: &ReplicationGroup, reported: &N
         answer: reported.of_leader.clone(),
         standbys: HashSet::new(),
     };
-    let follows = report.following().next().is_some();
+    // Databases ask a group only once its status has a quorum, so they must not be woken earlier.
+    let follows = report.following().next().is_some() && has_quorum(group);
     if let Some(leader) = reported.leader.as_ref().filter(|_| follows) {
         report.standbys = standbys(leader).await.unwrap_or_else(|| before.standbys.clone());
     }

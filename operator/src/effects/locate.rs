@@ -6,7 +6,8 @@
 //! namespaces of the Database and of that group.
 //!
 //! After a takeover the source says nothing, and a request to it may only time out. The new owner's reconcile
-//! therefore [announces](announce) the databases that it lists, and [`arrived`] follows them without the source.
+//! therefore [announces](announce) the databases that it lists, and [`arrived`] follows them without the
+//! source.
 //!
 //! INVARIANT: the status, the Secret and the Service change only after the new owner has answered with the
 //! database. Tested by `a_database_is_followed_only_when_its_new_group_has_it`.

@@ -1,6 +1,6 @@
 //! The moves that a group asks for: those of a drain, and those of the mode FollowTheTenant. On Kubernetes
-//! each group has its own pods, so the group's leader cannot reach the standby groups, and the operator starts
-//! the moves.
+//! each group has its own pods, so the group's leader cannot reach the standby groups, and the operator
+//! starts the moves.
 
 use orion_api::DatabaseId;
 use orion_api::admin::{Database as DatabaseInfo, DrainStatus, GroupPlacement, RemoteTenant};
@@ -17,7 +17,8 @@ use std::sync::Arc;
 pub struct DrainSeen {
     /// The group's settings. None if it has no leader, or writes a format level without moves.
     pub settings: Option<GroupPlacement>,
-    /// Its databases, by name. None unless the group has answered, and is being drained or has remote tenants.
+    /// Its databases, by name. None unless the group has answered, and is being drained or has remote
+    /// tenants.
     pub residents: Option<Vec<Resident>>,
     /// For each namespace of a resident: the standby groups in order, as seen from that namespace.
     pub standbys: BTreeMap<String, Vec<(GroupRef, TargetSeen)>>,

@@ -38,8 +38,8 @@ pub(super) struct Stop {
 }
 
 impl Stop {
-    /// INVARIANT: a group that answers is stopped only after it has turned automatic failover off, and one that
-    /// does not answer is stopped after a bounded time. Tested by
+    /// INVARIANT: a group that answers is stopped only after it has turned automatic failover off, and one
+    /// that does not answer is stopped after a bounded time. Tested by
     /// `a_group_turns_automatic_failover_off_before_it_stops`.
     pub(super) fn of(observed: &Observed, around: &Surroundings, now: &str) -> Stop {
         let is_exempt = annotation(observed, names::PAUSED) == Some("true")

@@ -1,8 +1,8 @@
 //! A group whose databases a standby group has taken over.
 //!
-//! The takeover ends the group's incarnation. Members with disks of that incarnation never serve again, and the
-//! operator keeps those disks, because they may hold writes that were not archived. A voter with an empty disk
-//! starts the next incarnation, an empty group, and the other members join it.
+//! The takeover ends the group's incarnation. Members with disks of that incarnation never serve again, and
+//! the operator keeps those disks, because they may hold writes that were not archived. A voter with an empty
+//! disk starts the next incarnation, an empty group, and the other members join it.
 
 use super::health::first_report;
 use super::notices::{Notice, normal, warning};
@@ -51,8 +51,8 @@ pub(super) fn keeps(observed: &Observed, claim: &ClaimSeen) -> bool {
     last(observed).is_some_and(|takeover| created <= Some(unix_ms(&takeover.time) / 1000))
 }
 
-/// Only a node that is configured as a voter starts an incarnation, and members that were added later are not.
-/// If none is left, one member with an empty disk leaves, and its replacement is configured as a voter.
+/// Only a node that is configured as a voter starts an incarnation, and members that were added later are
+/// not. If none is left, one member with an empty disk leaves, and its replacement is configured as a voter.
 pub(super) fn make_room_for_a_voter(observed: &Observed, entries: &mut [Entry<'_>]) {
     if !awaits_restart(observed) {
         return;

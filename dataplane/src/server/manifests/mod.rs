@@ -2,8 +2,9 @@
 //!
 //! [`Manifests`] stores each object in the catalog of the group that it concerns: a ReplicationGroup in that
 //! group, a Database in the group that holds its database, and a PlacementMove in the group that the database
-//! leaves, or for a promotion in its target. The [`Reconciler`] on that group's leader acts on it, with the operator's own planners
-//! (`orion_plan`). [`Admission`] rejects the same objects as the Kubernetes API server.
+//! leaves, or for a promotion in its target. The [`Reconciler`] on that group's leader acts on it, with the
+//! operator's own planners (`orion_plan`). [`Admission`] rejects the same objects as the Kubernetes API
+//! server.
 //!
 //! A Database object moves with its database. During the handover the source's copy is frozen, and for a
 //! moment both groups, or neither, may have a copy.

@@ -226,7 +226,13 @@ impl Reconciler {
     ) -> Result<Next, Error> {
         let old = value(object);
         let wish: ReplicationGroup = read(&old)?;
-        let group = self.admin.get_group(hosted.group.name.clone()).await?;
+        let mut group = self.admin.get_group(hosted.group.name.clone()).await?;
+        // The membership learns a node's location only when the node joins, which a founder does late or
+        // never.
+        let node = &self.manifests.node;
+        if let Some(own) = group.members.iter_mut().find(|member| member.node == node.id()) {
+            own.topology.clone_from(&node.options().topology);
+        }
         let databases = hosted.list(false);
         let had: HashSet<String> = databases_of(hosted, |_| true)
             .filter_map(|object| object.status?.database_id)

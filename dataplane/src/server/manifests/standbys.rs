@@ -1,8 +1,8 @@
 //! The standbys that Database and ReplicationGroup objects ask for, in the other groups of this node.
 //!
-//! The leader of a database's group writes the status, which marks each standby of the spec as `declared`. Only
-//! the leader of the standby's group can declare it, and that may be another node. That node is also a member of
-//! the database's group, so it reads the object from its own replica.
+//! The leader of a database's group writes the status, which marks each standby of the spec as `declared`.
+//! Only the leader of the standby's group can declare it, and that may be another node. That node is also a
+//! member of the database's group, so it reads the object from its own replica.
 
 use super::reconcile::{Reconciler, read};
 use super::value;
@@ -52,8 +52,8 @@ impl Reconciler {
         followers.collect()
     }
 
-    /// The standbys of a database whose group has the standby targets `inherited`. Removes the namespaces from
-    /// `spec.standbys`, which mean nothing here.
+    /// The standbys of a database whose group has the standby targets `inherited`. Removes the namespaces
+    /// from `spec.standbys`, which mean nothing here.
     pub(super) fn see_standbys(&self, database: &mut Database, inherited: &[GroupName]) -> Vec<StandbySeen> {
         for standby in &mut database.spec.standbys {
             standby.group_ref.namespace = None;
@@ -105,8 +105,8 @@ impl Reconciler {
         self.placement.change_placement(&hosted.group.name, &change).await
     }
 
-    /// Declares and removes the standbys of a Database in the groups that this node leads. Returns whether the
-    /// leader of another group has yet to do so.
+    /// Declares and removes the standbys of a Database in the groups that this node leads. Returns whether
+    /// the leader of another group has yet to do so.
     pub(super) async fn declare_standbys(&self, object: &Object) -> Result<bool, Error> {
         let mut database: Database = read(&value(object))?;
         let (Some(id), Ok(name)) = (
