@@ -11,6 +11,9 @@ use uuid::Uuid;
 #[serde(transparent)]
 pub struct DatabaseId(Uuid);
 
+/// The leading bytes of an id that its idempotency key determines in every case.
+const KEY_BYTES: usize = 10;
+
 impl DatabaseId {
     /// Prefix of idempotency keys that create a database for a tenant: the Kubernetes namespace that its name
     /// begins with.
@@ -33,6 +36,19 @@ impl DatabaseId {
             false => uuid::Builder::from_random_bytes(bytes),
         };
         DatabaseId(builder.into_uuid())
+    }
+
+    /// A new id for one attempt to restore a database under this name with this idempotency key. Attempts
+    /// must not share an id, because the objects of a failed one may be deleted at any later time.
+    pub fn random_of_key(name: &DatabaseName, key: &str) -> DatabaseId {
+        let mut bytes = *DatabaseId::of_key(name, key).as_bytes();
+        bytes[KEY_BYTES..].copy_from_slice(&Uuid::new_v4().as_bytes()[KEY_BYTES..]);
+        DatabaseId::from_bytes(bytes)
+    }
+
+    /// Whether the database was created or restored under this name with this idempotency key.
+    pub fn is_of_key(&self, name: &DatabaseName, key: &str) -> bool {
+        self.as_bytes()[..KEY_BYTES] == DatabaseId::of_key(name, key).as_bytes()[..KEY_BYTES]
     }
 
     /// Whether the database was created for a tenant. Such ids are UUIDs of version 8 and all others of

@@ -25,3 +25,4 @@ pub mod secret;
 pub mod signals;
 pub mod signing_key;
 pub mod token_bucket;
+pub mod transfer;

@@ -1,14 +1,15 @@
 //! The checks before a move starts, so that a move that cannot succeed never fences its database.
 
-use super::{ClientTransport, DEFAULT_TIMEOUT_MS, Error, Placement, endpoint, failed};
+use super::{ClientTransport, DEFAULT_TIMEOUT_MS, Error, Placement, copy, endpoint, failed};
 use orion_api::admin::RefusalReason::{
     AlreadyThere, Corrupt, FormatPending, MoveRunning, NoRoom, NoSuchGroup, NotSchedulable, OtherAuth,
     OtherRoot,
 };
-use orion_api::admin::{Arrival, MOVE_FORMAT, MovePlan, Refusal, StartMove};
+use orion_api::admin::{Arrival, ArrivalCheck, MOVE_FORMAT, MovePlan, Refusal, StartMove};
 use orion_api::{DatabaseName, GroupName, NodeId};
 use orion_engine::node::Hosted;
 use orion_group::group::{Database, Group};
+use orion_storage::owner::Cause;
 use std::sync::atomic::Ordering;
 
 impl Placement {
@@ -24,14 +25,36 @@ impl Placement {
         &self,
         target: &GroupName,
         arrival: &Arrival,
-    ) -> Result<Vec<Refusal>, Error> {
+    ) -> Result<ArrivalCheck, Error> {
         let Some(hosted) = self.node.hosted_named(target) else {
             let message = format!("the target server has no group \"{target}\"");
-            return Ok(vec![Refusal::new(NoSuchGroup, message)]);
+            return Ok(ArrivalCheck {
+                refusals: vec![Refusal::new(NoSuchGroup, message)],
+                copies: false,
+            });
         };
-        let mut refusals = self.check_root(&hosted, arrival).await?;
-        refusals.extend(self.check_target(&hosted, arrival));
-        Ok(refusals)
+        let mut check = self.check_root(&hosted, arrival).await?;
+        check.refusals.extend(self.check_target(&hosted, arrival));
+        Ok(check)
+    }
+
+    /// Describes a database of `source` to a target.
+    pub(super) fn arrival_of(
+        &self,
+        source: &Hosted,
+        database: &Database,
+        timeout_ms: Option<u64>,
+    ) -> Arrival {
+        Arrival {
+            database_id: database.id,
+            database: database.name.clone(),
+            source_group: source.group.name.clone(),
+            source_epoch: database.epoch,
+            requires_tokens: self.auth.needs_tokens(),
+            uses_tls: self.clients == ClientTransport::Tls,
+            timeout_ms: timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS),
+            source: None,
+        }
     }
 
     pub(super) async fn plan_for(
@@ -41,22 +64,17 @@ impl Placement {
         request: &StartMove,
     ) -> Result<MovePlan, Error> {
         let (group, target) = (&source.group, &request.target_group);
-        let arrival = Arrival {
-            database_id: database.id,
-            database: database.name.clone(),
-            source_group: group.name.clone(),
-            source_epoch: database.epoch,
-            requires_tokens: self.auth.needs_tokens(),
-            uses_tls: self.clients == ClientTransport::Tls,
-            timeout_ms: request.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS),
-        };
+        let arrival = self.arrival_of(source, database, request.timeout_ms);
         let mut refusals = check_source(group, database, target);
-        let notes = match (self.node.groups.get(target), &request.target_url) {
+        let notes = match (
+            self.node.groups.get(target).filter(|_| !request.copies),
+            &request.target_url,
+        ) {
             (Some(_), _) if *target == group.name => Vec::new(),
             (Some(target), url) => {
                 // While a move runs, the owner chain and the target's capacity are about to change.
                 if !refusals.iter().any(|refusal| refusal.reason == MoveRunning) {
-                    refusals.extend(self.check_arrival(&target.name, &arrival).await?);
+                    refusals.extend(self.check_arrival(&target.name, &arrival).await?.refusals);
                 }
                 notes_on_members(group, &target)
                     .filter(|_| url.is_none())
@@ -77,16 +95,17 @@ impl Placement {
             arrival,
             target_group: target.clone(),
             size_bytes: snapshot.extent.bytes(),
+            copies: request.copies,
             flush_bytes: snapshot.overlay_bytes,
             refusals,
             notes,
         })
     }
 
-    /// The target must find the database's owner chain in its own object store. URLs are not compared,
-    /// because one store can have many. A copy of the store passes here, and fails when the source finds no
-    /// answer in its own.
-    pub(super) async fn check_root(&self, target: &Hosted, arrival: &Arrival) -> Result<Vec<Refusal>, Error> {
+    /// The groups share a root if the target finds the database's owner chain in its own object store. URLs are
+    /// not compared, because one store can have many. A copy of the store passes here, and fails when the source
+    /// finds no answer in its own.
+    pub(super) async fn check_root(&self, target: &Hosted, arrival: &Arrival) -> Result<ArrivalCheck, Error> {
         let (name, source) = (&target.group.name, &arrival.source_group);
         let owner = target.chains.current(arrival.database_id).await;
         let owner = owner.map_err(|why| failed(target, why))?;
@@ -97,23 +116,34 @@ impl Placement {
                 .store_knows_group()
                 .await
                 .map_err(|why| failed(target, why))?;
-        let refusal = match owner.filter(|_| is_own_store) {
-            Some(owner) if (&owner.group, owner.epoch) == (source, arrival.source_epoch) => {
-                return Ok(Vec::new());
+        let copies = owner.as_ref().is_none_or(|it| it.cause == Cause::OtherRoot);
+        let refusal = match owner {
+            _ if !is_own_store => {
+                let message = format!("group \"{name}\" was not founded in its configured object store");
+                Some(Refusal::new(OtherRoot, message))
             }
-            Some(owner) if owner.epoch > arrival.source_epoch => Refusal::new(
+            Some(owner) if owner.epoch > arrival.source_epoch => Some(Refusal::new(
                 MoveRunning,
                 format!("the database has been moved or dropped since group \"{source}\" was asked"),
-            ),
-            Some(_) | None => Refusal::new(
+            )),
+            Some(owner) if !copies => ((&owner.group, owner.epoch) != (source, arrival.source_epoch))
+                .then(|| Refusal::new(OtherRoot, copy::separate_history(&owner))),
+            _ if name == source => Some(Refusal::new(
                 OtherRoot,
                 format!(
-                    "groups \"{source}\" and \"{name}\" do not share an object-store root (the same endpoint, \
-                     bucket and prefix)"
+                    "both groups are named \"{name}\"; create a group with another name at the target, with \
+                     `orion db groups create`"
                 ),
-            ),
+            )),
+            _ => {
+                let holder = target.chains.resolve(&arrival.database).await;
+                let holder = holder.map_err(|why| failed(target, why))?;
+                (holder.is_some_and(|id| id != arrival.database_id))
+                    .then(|| Refusal::new(OtherRoot, copy::name_taken(target, &arrival.database)))
+            }
         };
-        Ok(vec![refusal])
+        let refusals = refusal.into_iter().collect();
+        Ok(ArrivalCheck { refusals, copies })
     }
 
     /// The checks of the target that need no request to the object store.

@@ -1,5 +1,6 @@
 //! The [`Driver`] task, which runs one group's side of one move to its end, with deadlines and retries.
 
+use super::copy::Puller;
 use super::{Placement, shortened};
 use orion_api::admin::OperationId;
 use orion_core::clock::now_ms;
@@ -41,6 +42,8 @@ pub(super) enum StepError {
     Base(#[from] base::Error),
     #[error("the database's write lock was not granted")]
     WriteLock(#[from] orion_engine::database::Error),
+    #[error("the source cannot be read")]
+    Source(#[from] orion_api::client::Error),
     #[error("{0}")]
     State(&'static str),
 }
@@ -70,6 +73,8 @@ pub(super) struct Driver {
     pub(super) offer: OnceCell<Offer>,
     /// The public keys in the target's answer, once the source has read it.
     pub(super) target_keys: OnceCell<Vec<String>>,
+    /// The copy from another root, between two attempts.
+    pub(super) puller: tokio::sync::Mutex<Option<Puller>>,
     id: OperationId,
     signal: Arc<watch::Sender<()>>,
 }
@@ -83,6 +88,7 @@ impl Driver {
             hosted,
             offer: OnceCell::new(),
             target_keys: OnceCell::new(),
+            puller: tokio::sync::Mutex::default(),
             id: record.id,
         }
     }
@@ -131,6 +137,7 @@ impl Driver {
             (Side::Source, Stage::Planned) => self.prepare_and_fence(record).await,
             (Side::Source, Stage::Fenced) => self.flush_and_release(record).await,
             (Side::Source, _) => self.offer_and_settle(record).await,
+            (Side::Target, Stage::Planned) if record.copies => self.copy_and_await_offer(record).await,
             (Side::Target, Stage::Planned) => self.answer_and_await_offer(record).await,
             (Side::Target, _) => self.claim_and_attach(record).await,
         }
@@ -231,9 +238,13 @@ impl Driver {
     /// INVARIANT: a recovery knows of every move that can have changed the owner chain (`archive/moves.rs`).
     /// Tested by `a_target_that_loses_its_disks_after_the_claim_recovers_the_database`.
     pub(super) async fn wait_until_archived(&self, record: &MoveRecord) {
+        self.wait_until_index_is_archived(record.index).await;
+    }
+
+    pub(super) async fn wait_until_index_is_archived(&self, index: u64) {
         let group = self.group();
         let mut pause = Duration::from_millis(2);
-        while self.hosted.is_archived && group.archived_below() <= record.index {
+        while self.hosted.is_archived && group.archived_below() <= index {
             group.fencing.wake_archiver();
             sleep(pause).await;
             pause = (pause * 2).min(RETRY[0]);
@@ -277,7 +288,9 @@ impl Driver {
 
 /// Tells the other group of a move that this one has given up. Without that, its own deadline ends the move.
 pub(super) async fn withdraw(hosted: &Hosted, record: &MoveRecord) {
-    let Some(abort) = record.abort.as_ref().filter(|_| record.stage == Stage::Aborted) else {
+    // Groups in different roots share no mailbox, and tell each other through the source's client port.
+    let is_due = record.stage == Stage::Aborted && !record.copies;
+    let Some(abort) = record.abort.as_ref().filter(|_| is_due) else {
         return;
     };
     let tell = async {

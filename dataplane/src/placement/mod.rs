@@ -1,5 +1,5 @@
-//! Moves databases between groups that share an object-store root, drains groups, and takes over from lost
-//! ones. This page describes a move, and `takeover.rs` describes a takeover.
+//! Moves databases between groups, drains groups, and takes over from lost ones. This page describes a move
+//! within one object-store root. `copy` describes a move between roots, and `takeover.rs` a takeover.
 //!
 //! A move copies no pages. The source flushes the database into its base and stops, and the target goes on
 //! with the same base under the next epoch. The two leaders do this by themselves, each from the record in
@@ -31,6 +31,7 @@
 //! of recorded moves.
 
 mod checks;
+mod copy;
 mod drain;
 mod driver;
 mod failover;
@@ -48,7 +49,9 @@ mod tests;
 
 use axum::body::Body;
 use driver::Signals;
-use orion_api::admin::{Arrival, Operation, OperationId, Refusal, RemoteTenant, RepairOperation, StartMove};
+use orion_api::admin::{
+    Arrival, ArrivalCheck, Operation, OperationId, Refusal, RemoteTenant, RepairOperation, StartMove,
+};
 use orion_api::client::{Relay, Trust};
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
 use orion_core::entry::{self, Endpoint, MoveStep, MoveTerms};
@@ -56,14 +59,14 @@ use orion_engine::database::Databases;
 use orion_engine::node::{Hosted, LifecycleError, Node};
 use orion_group::group::moves::{DATABASE_OBJECTS, MoveRecord, Side, Stage};
 use orion_group::group::standby::Declaration;
-use orion_group::group::{self, Catalog, Database, Setting};
+use orion_group::group::{self, Catalog, Database, NameLocks, Setting};
 use orion_http::auth::SharedAuth;
 use orion_http::http::HttpError as Error;
 use orion_raft::raft::Refused;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 pub(crate) use drain::status as drain_status;
 
@@ -72,6 +75,12 @@ const DEFAULT_TIMEOUT_MS: u64 = 3_600_000;
 
 /// The timeout of a move that a standby requests. It is short, because the source may die before it answers.
 const HANDOVER_TIMEOUT_MS: u64 = 120_000;
+
+/// The same for a standby in another root, which may first have to catch up.
+const HANDOVER_COPY_TIMEOUT_MS: u64 = 600_000;
+
+/// LIMIT: standbys that copy from another root at the same time. Each holds up to 50 MiB of pages.
+const REFRESHES_AT_ONCE: usize = 4;
 
 /// LIMIT: bytes of a reason in a move's record, which every snapshot holds.
 const REASON_BYTES_MAX: usize = 512;
@@ -91,6 +100,11 @@ pub(crate) struct Placement {
     /// Held from the capacity check until the `Expect` entry has reserved the capacity, and while a takeover is
     /// recorded.
     reserving: tokio::sync::Mutex<()>,
+    /// The copies that this node serves to other roots.
+    sessions: copy::Sessions,
+    /// Held while a copy from another root is written or deleted.
+    copying: NameLocks,
+    refreshing: Semaphore,
 }
 
 /// How a server talks to its clients.
@@ -119,6 +133,9 @@ impl Placement {
             signals: Signals::default(),
             restart: watch::Sender::new(()),
             reserving: tokio::sync::Mutex::default(),
+            sessions: copy::Sessions::default(),
+            copying: NameLocks::default(),
+            refreshing: Semaphore::new(REFRESHES_AT_ONCE),
         })
     }
 
@@ -151,6 +168,7 @@ impl Placement {
             drain_timeout_ms: request.drain_timeout_ms.unwrap_or(DEFAULT_DRAIN_TIMEOUT_MS),
             timeout_ms: request.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS),
             promotion: None,
+            copies: request.copies,
         };
         let begin = MoveRecord::entry_of(id, database.id, MoveStep::Begin(terms));
         match group.write(begin).await {
@@ -177,13 +195,24 @@ impl Placement {
         if let Some(operation) = recorded() {
             return Ok(operation);
         }
-        let mut refusals = self.check_root(&hosted, arrival).await?;
+        let ArrivalCheck { mut refusals, copies } = self.check_root(&hosted, arrival).await?;
+        let mut mirror = None;
+        if copies && refusals.is_empty() {
+            match self.mirror_for(&hosted, (id, arrival)).await {
+                Ok(found) => mirror = Some(found),
+                Err(refusal) => refusals.push(refusal),
+            }
+        }
         let _reserving = self.reserving.lock().await;
         refusals.extend(self.check_target(&hosted, arrival));
         if !refusals.is_empty() {
             return recorded().ok_or_else(|| refused(&arrival.database, &refusals));
         }
+        if let Some(mirror) = mirror {
+            self.log_mirror(&hosted, mirror).await?;
+        }
         let terms = MoveTerms {
+            copies,
             name: arrival.database.to_string(),
             epoch: arrival.source_epoch.0,
             peer: arrival.source_group.to_string(),
@@ -342,12 +371,14 @@ fn endpoint(request: &StartMove) -> Result<Option<Endpoint>, Error> {
         .map(|pem| Trust::with_pem(pem.as_bytes()));
     let trust = trust.transpose().map_err(|why| invalid("target_ca", why))?;
     let Some(url) = &request.target_url else {
-        return Ok(None);
+        let missing = || Error::new(Code::InvalidRequest, "a move to another root needs a target_url");
+        return (!request.copies).then_some(None).ok_or_else(missing);
     };
     Relay::<Body>::new(url, &trust.unwrap_or_default()).map_err(|why| invalid("target_url", why))?;
     Ok(Some(Endpoint {
         url: url.trim_end_matches('/').to_owned(),
         ca: request.target_ca.clone(),
+        in_other_root: request.copies,
     }))
 }
 

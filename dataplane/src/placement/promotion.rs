@@ -3,7 +3,7 @@
 
 use super::checks::check_capacity;
 use super::heartbeat::HEARTBEAT;
-use super::standby::{FOLLOWER_WAIT, owner_of};
+use super::standby::{FOLLOWER_WAIT, mirror_named, owner_of};
 use super::{ClientTransport, Error, HANDOVER_TIMEOUT_MS, Placement, endpoint, failed, takeover};
 use orion_api::admin::{
     Arrival, MovePhase, Operation, OperationId, OperationStatus, PhaseChange, Promotion, RefusalReason,
@@ -71,6 +71,9 @@ impl Placement {
             return Ok(started);
         }
         let target = self.hosted(&request.target_group)?;
+        if let Some(mirror) = mirror_named(&target, name, request.database_id) {
+            return self.promote_mirror(&target, (mirror, id), request).await;
+        }
         let owner = owner_of(&target, name, request.database_id).await?;
         if owner.group == target.group.name {
             let message = format!("it is in group \"{}\" already", owner.group);
@@ -142,19 +145,7 @@ impl Placement {
             let url = url.as_deref().unwrap_or("<the source's URL>");
             return Err(not_listening(name, source, &request.target_group, url));
         }
-        let url = request.target_url.clone().unwrap_or_else(|| self.url.clone());
-        if is_wildcard(&url) {
-            let message = format!(
-                "group \"{source}\" is alive and would forward its clients to {url}; set this server's \
-                 `public_url`, or send the command to the source and name this server with --target-url"
-            );
-            return Err(refused(name, &message));
-        }
-        endpoint(&StartMove {
-            target_url: Some(url.clone()),
-            target_ca: request.target_ca.clone(),
-            ..StartMove::to(request.target_group.clone())
-        })?;
+        let url = self.url_for_forwarding(name, source, request)?;
         let arrival = Arrival {
             database_id: owner.database,
             database: name.clone(),
@@ -163,6 +154,7 @@ impl Placement {
             requires_tokens: profile.requires_tokens,
             uses_tls: profile.uses_tls,
             timeout_ms: HANDOVER_TIMEOUT_MS,
+            source: None,
         };
         let operation = self.expect(&request.target_group, id, &arrival).await?;
         let handover = Handover {
@@ -180,6 +172,29 @@ impl Placement {
             return Err(failed(target, why));
         }
         Ok(operation)
+    }
+
+    /// The URL to which a living source forwards its clients after the promotion.
+    pub(super) fn url_for_forwarding(
+        &self,
+        name: &DatabaseName,
+        source: &GroupName,
+        request: &StartPromotion,
+    ) -> Result<String, Error> {
+        let url = request.target_url.clone().unwrap_or_else(|| self.url.clone());
+        if is_wildcard(&url) {
+            let message = format!(
+                "group \"{source}\" is alive and would forward its clients to {url}; set this server's \
+                 `public_url`, or send the command to the source and name this server with --target-url"
+            );
+            return Err(refused(name, &message));
+        }
+        endpoint(&StartMove {
+            target_url: Some(url.clone()),
+            target_ca: request.target_ca.clone(),
+            ..StartMove::to(request.target_group.clone())
+        })?;
+        Ok(url)
     }
 
     fn check_promotion(
@@ -347,7 +362,9 @@ impl Placement {
                 promotion: Some(Promotion {
                     automatic: takeover.automatic,
                     complete_until_ms: takeover.complete_until_ms,
+                    separate: false,
                 }),
+                progress: None,
             })
         })
     }
@@ -401,7 +418,7 @@ fn not_listening(name: &DatabaseName, source: &GroupName, target: &GroupName, ur
     refused(name, &message)
 }
 
-fn refused(name: &DatabaseName, why: &str) -> Error {
+pub(super) fn refused(name: &DatabaseName, why: &str) -> Error {
     Error::new(
         Code::MoveRefused,
         format!("database \"{name}\" cannot be promoted: {why}"),

@@ -1,14 +1,11 @@
 //! The steps of a move in the source group, which the database leaves.
 
 use super::driver::{Driver, StepError};
-use orion_api::Version;
-use orion_core::background_io::Urgent;
 use orion_core::entry::{self, MoveStep, Offer, keys_at_target};
 use orion_group::group::Database;
 use orion_group::group::moves::{DATABASE_OBJECTS, MoveRecord};
 use orion_storage::owner::{self, Answer, Cause};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -24,9 +21,6 @@ const FLUSH_ROUNDS: usize = 4;
 /// How often a source that has released the database checks whether the target has given up.
 const CHECK_TARGET: Duration = Duration::from_millis(250);
 
-/// The materializer forgets a request while it pauses after a failure, so the request is repeated.
-const ASK_AGAIN: Duration = Duration::from_millis(100);
-
 impl Driver {
     pub(super) async fn prepare_and_fence(&self, record: &MoveRecord) -> Result<(), StepError> {
         fail::fail_point!("move::after_begin");
@@ -36,12 +30,16 @@ impl Driver {
             return self.abort(record, reason).await;
         }
         for _ in 0..FLUSH_ROUNDS {
-            if !self.flush(&database).await {
+            if !self.hosted.flush(&database).await {
                 return self.abort(record, Database::CORRUPT.to_owned()).await;
             }
             if database.published.load().overlay_bytes <= LITTLE_BYTES {
                 break;
             }
+        }
+        if record.copies {
+            self.note_departure(&database).await?;
+            self.await_copy(record, &database).await;
         }
         let fence = entry::Fence {
             object: self.manifest_object(&database),
@@ -61,7 +59,11 @@ impl Driver {
 
     pub(super) async fn flush_and_release(&self, record: &MoveRecord) -> Result<(), StepError> {
         fail::fail_point!("move::after_fence");
-        if !self.flush(&*self.departing(record)?).await {
+        let database = self.departing(record)?;
+        if record.copies {
+            self.pin_fenced(record, &database);
+        }
+        if !self.hosted.flush(&database).await {
             return self.abort(record, Database::CORRUPT.to_owned()).await;
         }
         fail::fail_point!("move::before_release");
@@ -125,9 +127,11 @@ impl Driver {
     /// The inner error is why the move must be given up.
     async fn await_acceptance(&self, record: &MoveRecord) -> Result<Result<(), String>, StepError> {
         let target = &record.peer;
-        let Ok(answer) = timeout(ANSWER, self.poll(|| self.mailbox.answer())).await else {
+        // A target in another root answers only when it has copied nearly everything.
+        let patience = if record.copies { record.timeout } else { ANSWER };
+        let Ok(answer) = timeout(patience, self.poll(|| self.mailbox.answer())).await else {
             return Ok(Err(format!(
-                "group \"{target}\" did not answer within {ANSWER:?}; it has no leader, was not told of the \
+                "group \"{target}\" did not answer within {patience:?}; it has no leader, was not told of the \
                  move, or uses another object-store root"
             )));
         };
@@ -141,30 +145,6 @@ impl Driver {
             }
             Answer::Refused(reason) => Err(reason),
         })
-    }
-
-    /// Waits until the base has every commit so far. False if the base is damaged.
-    async fn flush(&self, database: &Database) -> bool {
-        // The database's writes may be paused until this ends.
-        let _urgent = Urgent::new();
-        let wanted = database.published.load().version;
-        let is_stored = || {
-            database
-                .published
-                .load()
-                .checkpoint
-                .as_ref()
-                .map_or(Version(0), |at| at.version)
-                >= wanted
-        };
-        while !is_stored() {
-            if database.is_corrupt.load(Ordering::Relaxed) {
-                return false;
-            }
-            self.group().catalog.ask_for_materialization(database.id);
-            let _ = timeout(ASK_AGAIN, self.group().wait_applied(is_stored)).await;
-        }
-        true
     }
 
     /// The name of the manifest object whose status names this database.
@@ -188,7 +168,13 @@ impl Driver {
         };
         let of_target = self.target_keys.get_or_try_init(read_keys).await?;
         // Groups of one server have the same keys, even if its nodes are half-way through a rotation.
-        let of_source = match self.placement.node.groups.get(&record.peer) {
+        let of_source = match self
+            .placement
+            .node
+            .groups
+            .get(&record.peer)
+            .filter(|_| !record.copies)
+        {
             Some(_) => Vec::new(),
             None => self.placement.auth.public_keys().unwrap_or_default(),
         };

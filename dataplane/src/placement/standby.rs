@@ -6,8 +6,9 @@ use futures::future::join_all;
 use orion_api::admin::{DeclareStandby, FollowedGroup, MOVE_FORMAT, Standby, StandbyState};
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
 use orion_engine::node::{Hosted, LifecycleError};
+use orion_group::group::copies::Mirror;
 use orion_group::group::standby::Declaration;
-use orion_storage::owner::Owner;
+use orion_storage::owner::{Cause, Owner};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -25,6 +26,10 @@ impl Placement {
         let target = self.hosted(group)?;
         target.group.check_leads().map_err(|why| failed(&target, why))?;
         (target.check_format("a standby", MOVE_FORMAT)).map_err(|why| failed(&target, why))?;
+        let mirror = mirror_named(&target, name, request.database_id);
+        if mirror.is_some() || request.source.is_some() {
+            return self.declare_mirror(&target, (name, mirror), request).await;
+        }
         let owner = owner_of(&target, name, request.database_id).await?;
         if owner.group == *group {
             let message =
@@ -63,11 +68,12 @@ impl Placement {
             let removed = target.group.set_setting::<Declaration>(None, name.as_str(), None);
             removed.await.map_err(|why| failed(&target, why))?;
         }
-        Ok(())
+        self.remove_mirror(&target, name).await
     }
 
     /// Makes all followers of this node catch up.
     pub(crate) async fn refresh_standbys(&self) {
+        self.node.hosted().iter().for_each(|it| self.refresh_mirrors(it));
         let followers = self.node.databases.standbys.all();
         // A follower that takes longer shows its lag.
         let _ = timeout(FOLLOWER_WAIT, join_all(followers.iter().map(|it| it.refresh()))).await;
@@ -114,12 +120,10 @@ impl Placement {
             let Ok(owner) = target.chains.current(declaration.database).await else {
                 continue;
             };
-            let moved = owner
-                .filter(|owner| !owner.is_dropped())
-                .map(|owner| Declaration {
-                    source: owner.group,
-                    ..declaration.clone()
-                });
+            let moved = owner.filter(is_in_root).map(|owner| Declaration {
+                source: owner.group,
+                ..declaration.clone()
+            });
             let name = declaration.name.as_str();
             if moved.as_ref() != Some(&declaration)
                 && group.catalog.setting(name).as_ref() == Some(&declaration)
@@ -128,6 +132,22 @@ impl Placement {
             }
         }
     }
+}
+
+fn is_in_root(owner: &Owner) -> bool {
+    !matches!(owner.cause, Cause::Dropped | Cause::OtherRoot)
+}
+
+/// The mirror through which `hosted` copies the database with this name from another root.
+pub(super) fn mirror_named(hosted: &Hosted, name: &DatabaseName, id: Option<DatabaseId>) -> Option<Mirror> {
+    let catalog = &hosted.group.catalog;
+    let has_arrived = |it: &Mirror| {
+        catalog
+            .get(it.database)
+            .is_some_and(|own| own.epoch > it.source_epoch)
+    };
+    let mut mirrors = catalog.settings::<Mirror>().into_iter();
+    mirrors.find(|it| it.name == *name && id.is_none_or(|id| id == it.database) && !has_arrived(it))
 }
 
 /// The present owner of the database with this name in the object store of `hosted`.
@@ -149,7 +169,7 @@ pub(super) async fn owner_of(
             .map_err(|why| failed(hosted, why))?,
         None => None,
     };
-    owner.filter(|owner| !owner.is_dropped()).ok_or_else(|| {
+    owner.filter(is_in_root).ok_or_else(|| {
         let what = format!(
             "\"{name}\" in the object-store root of group \"{}\"",
             hosted.group.name

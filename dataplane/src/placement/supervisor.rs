@@ -1,9 +1,10 @@
 //! Keeps one task running for each move, drain, takeover and other duty of the groups that this node leads.
 
 use super::driver::Driver;
-use super::{Placement, drain, failover, heartbeat, takeover, target, tenants};
+use super::{Placement, copy, drain, failover, heartbeat, takeover, target, tenants};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
+use orion_api::DatabaseId;
 use orion_api::admin::OperationId;
 use orion_engine::node::Hosted;
 use orion_group::group::moves::{MoveRecord, Side, Stage};
@@ -26,6 +27,7 @@ enum Job {
     Failover,
     Takeover(OperationId),
     Tenants,
+    Copy(DatabaseId),
 }
 
 #[derive(Default)]
@@ -124,6 +126,10 @@ impl Placement {
         for (job, _, duty) in duties.into_iter().filter(|(_, is_due, _)| *is_due) {
             tasks.ensure(job, || duty(Arc::clone(self), Arc::clone(hosted)));
         }
+        for id in hosted.group.catalog.copied() {
+            let run = || copy::run(Arc::clone(self), Arc::clone(hosted), id).boxed();
+            tasks.ensure(Job::Copy(id), run);
+        }
         for record in takeover::running(hosted) {
             let job = Job::Takeover(record.takeover.id);
             tasks.ensure(job, || {
@@ -140,6 +146,7 @@ impl Placement {
             records.retain(|record| {
                 (record.side, record.stage) == (Side::Source, Stage::Planned)
                     && record.peer == target.group.name
+                    && !record.copies
                     && target.group.catalog.moves.get(record.id).is_none()
             });
             found.extend(records.into_iter().map(|record| (Arc::clone(&source), record)));

@@ -32,6 +32,7 @@ pub(super) async fn accept(placement: Arc<Placement>, source: Arc<Hosted>, recor
         requires_tokens: placement.auth.needs_tokens(),
         uses_tls: placement.clients == ClientTransport::Tls,
         timeout_ms: record.timeout.as_millis() as u64,
+        source: None,
     };
     let Err(error) = placement.expect(&record.peer, record.id, &arrival).await else {
         return;
@@ -73,13 +74,17 @@ impl Driver {
             self.wait_until_archived(record).await;
         }
         let cause = record.promotion.map_or(Cause::Moved, |_| Cause::Promoted);
-        let owner = self.claim(record, offer, cause).await?;
-        fail::fail_point!("move::after_claim");
-        if self.has_won(&owner) {
-            return self.log(record, MoveStep::Attach(Box::new(offer.clone()))).await;
+        let mut keeper = record.peer.clone();
+        if !record.copies || record.promotion.is_some() || self.claim_at_source(record).await? {
+            let owner = self.claim(record, offer, cause).await?;
+            fail::fail_point!("move::after_claim");
+            if self.has_won(&owner) {
+                return self.log(record, MoveStep::Attach(Box::new(offer.clone()))).await;
+            }
+            keeper = owner.group;
         }
         let abort = entry::Abort {
-            reason: format!("group \"{}\" has kept the database", owner.group),
+            reason: format!("group \"{keeper}\" has kept the database"),
             is_cancel: false,
             is_epoch_lost: true,
         };

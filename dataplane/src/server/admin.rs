@@ -2,6 +2,7 @@
 
 mod placement;
 
+use super::history::Histories;
 use super::imports::Imports;
 use super::limits;
 use super::manifests::Manifests;
@@ -27,7 +28,7 @@ use orion_group::group;
 use orion_group::group::standby::TakeoverRecord;
 use orion_group::group::{NameLocks, place, to_its_end};
 use orion_http::auth::{PublicKey, SharedAuth};
-use orion_http::http::admin::{Admin, Copy, Created, Error, ImportAdmin, PlacementAdmin};
+use orion_http::http::admin::{Admin, Copy, Created, Error, HistoryAdmin, ImportAdmin, PlacementAdmin};
 use orion_storage::store::{Area, Operation};
 use serde_json::Value;
 use std::io;
@@ -60,6 +61,7 @@ pub(super) struct NodeAdmin {
     name_locks: NameLocks,
     copies: Arc<Semaphore>,
     imports: Imports,
+    histories: Histories,
     manifests: Arc<Manifests>,
     auth: SharedAuth,
     placement: Arc<Placement>,
@@ -75,6 +77,7 @@ impl NodeAdmin {
     ) -> NodeAdmin {
         NodeAdmin {
             imports: Imports::new(Arc::clone(&node)),
+            histories: Histories::new(Arc::clone(&node)),
             node,
             url,
             started_at_ms: now_ms(),
@@ -610,6 +613,10 @@ impl Admin for NodeAdmin {
 
     fn imports(&self) -> Option<&dyn ImportAdmin> {
         Some(&self.imports)
+    }
+
+    fn history(&self) -> Option<&dyn HistoryAdmin> {
+        Some(&self.histories)
     }
 
     fn placement(&self) -> Option<&dyn PlacementAdmin> {

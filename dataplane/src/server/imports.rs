@@ -171,6 +171,8 @@ impl Imports {
             id: upload.state.borrow().id,
             name: job.name.clone(),
             limits: job.limits,
+            policy: None,
+            token_keys: None,
             file: Arc::clone(&job.file),
             extent,
             cancel: upload.cancel.clone(),
@@ -182,7 +184,7 @@ impl Imports {
             .map_err(|why| match why {
                 ImportError::Create(why) => error(&job.hosted.group.name, why),
                 ImportError::Cancelled => cancelled(),
-                ImportError::Store(_) | ImportError::File(_) => {
+                ImportError::Store(_) | ImportError::File(_) | ImportError::History(_) => {
                     Error::new(Code::Unavailable, error_chain::text(&why))
                 }
             })

@@ -6,7 +6,9 @@
 
 mod admin;
 mod descriptors;
+mod history;
 mod imports;
+mod jobs;
 mod leaders;
 mod limits;
 mod live;
@@ -431,13 +433,14 @@ fn front(
             expiring.service.expire(Instant::now(), |id| groups.has_lost(id));
         }
     });
+    let transfers = http::admin::transfer_router(Arc::clone(&admin));
     let admin = http::admin::router(admin);
     let metrics = metrics::router(Arc::clone(node), Arc::clone(&shared), Arc::clone(connections));
     let metrics = match config.metrics_public {
         true => metrics,
         false => shared.guard_admin(metrics),
     };
-    let others = shared.guard_admin(admin).merge(metrics);
+    let others = shared.guard_admin(admin).merge(metrics).merge(transfers);
     let router = http::router(Arc::clone(&shared), others);
     let leaders = node.peers().map(|peers| {
         peers.set_router(router.clone());

@@ -112,6 +112,7 @@ impl StandbySeen {
                 let request = DeclareStandby {
                     database_id: Some(id),
                     read_service,
+                    ..DeclareStandby::default()
                 };
                 Some(StandbyAction::Declare(name.clone(), request))
             }

@@ -114,6 +114,7 @@ pub fn arrival(database: &Database) -> Arrival {
         requires_tokens: true,
         uses_tls: false,
         timeout_ms: 1000,
+        source: None,
     }
 }
 
@@ -137,6 +138,7 @@ pub fn planned(id: OperationId, arrival: Arrival, target: &str) -> Operation {
         updated_at_ms: at_ms,
         history: vec![PhaseChange { phase, at_ms }],
         promotion: None,
+        progress: None,
     }
 }
 
@@ -148,12 +150,16 @@ async fn plan(State(node): Own, Path(name): Path<String>, Json(request): Json<St
         flush_bytes: 0,
         refusals: Vec::new(),
         notes: Vec::new(),
+        copies: false,
     })
 }
 
 async fn check(State(node): Own) -> Answer {
     let refusals = node.cluster.lock().expect("no panic").moves().refusals.clone();
-    ok(&ArrivalCheck { refusals })
+    ok(&ArrivalCheck {
+        refusals,
+        copies: false,
+    })
 }
 
 async fn announce(

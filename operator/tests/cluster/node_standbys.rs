@@ -53,6 +53,7 @@ impl Shared {
             lag_ms: Some(1000),
             checked_at_ms: Some(1),
             error: None,
+            copies: false,
         });
         StandbyList {
             standbys: standbys.collect(),
@@ -72,6 +73,7 @@ impl Shared {
             promotion: Some(Promotion {
                 automatic,
                 complete_until_ms,
+                separate: false,
             }),
             ..planned(id, arrival(&database), own.as_str())
         };

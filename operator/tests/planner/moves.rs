@@ -52,6 +52,7 @@ pub fn record(id: OperationId, status: OperationStatus, phases: &[MovePhase]) ->
         updated_at_ms: last.at_ms,
         history,
         promotion: None,
+        progress: None,
     }
 }
 

@@ -41,6 +41,7 @@ fn taken(id: OperationId, status: OperationStatus, phase: MovePhase) -> Seen<Vec
     let promotion = Some(Promotion {
         automatic: false,
         complete_until_ms: Some(NOW_MS - 2000),
+        separate: false,
     });
     Seen::Known(vec![Operation {
         promotion,

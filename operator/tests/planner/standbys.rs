@@ -26,6 +26,7 @@ fn standby(declared: bool, state: StandbyState, lag_seconds: u64) -> Standby {
         lag_ms: Some(lag_seconds * 1000),
         checked_at_ms: None,
         error: None,
+        copies: false,
     }
 }
 

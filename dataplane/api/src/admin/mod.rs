@@ -6,6 +6,7 @@
 
 mod database;
 mod deprecated;
+mod history;
 mod import;
 mod metrics;
 mod moves;
@@ -14,6 +15,7 @@ mod placement;
 mod standby;
 mod token_keys;
 mod topology;
+mod transfer;
 
 pub use database::{
     ChangeDatabase, CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState,
@@ -21,11 +23,13 @@ pub use database::{
 };
 #[allow(deprecated, reason = "re-exports the former names")]
 pub use deprecated::{Trouble, TroubleKind};
+pub use history::{GetHistory, History, Job, JobPhase, RestoreSource, StartRestore};
 pub use import::{IMPORT_FORMAT, IMPORT_PART_BYTES, Import, ImportPart, ImportPhase, StartImport};
 pub use metrics::{BlobMetrics, IdempotencyMetrics, Metrics, PlacementMetrics, RaftMetrics, StorageMetrics};
 pub use moves::{
-    Arrival, ArrivalCheck, CancelOperation, MOVE_FORMAT, MovePhase, MovePlan, Operation, OperationId,
-    OperationList, OperationStatus, PhaseChange, Refusal, RefusalReason, RepairOperation, StartMove,
+    Arrival, ArrivalCheck, CancelOperation, CopyOptions, MOVE_FORMAT, MovePhase, MovePlan, Operation,
+    OperationId, OperationList, OperationStatus, PhaseChange, Refusal, RefusalReason, RepairOperation,
+    StartMove,
 };
 pub use object::{AppliedObject, ObjectList, Outcome};
 pub use placement::{
@@ -40,6 +44,9 @@ pub use token_keys::{TOKEN_KEYS_FORMAT, TOKEN_KEYS_MAX, TokenKeys};
 pub use topology::{
     ChangeFormatLevel, ChangeLeader, ChangeMembers, END_FORMAT, Group, GroupList, Member, Node, NodeList,
     Problem, ProblemKind, RaftState, Role,
+};
+pub use transfer::{
+    BANDWIDTH_MIN, COPY_TIMEOUT_MS, CopyProgress, Grant, RemoteSource, RequestGrant, TransferRequest,
 };
 
 /// The path prefix of all admin routes.

@@ -3,7 +3,7 @@
 //! A move has a record in its source group and another in its target group, under one [`OperationId`]. The
 //! leaders of the two groups carry it out by themselves, so the caller only starts it and watches.
 
-use super::Promotion;
+use super::{CopyProgress, Promotion, RemoteSource};
 use crate::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -36,9 +36,28 @@ pub struct StartMove {
     /// How long an open transaction may delay the move before it is rolled back. Default: 5,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain_timeout_ms: Option<u64>,
-    /// How long the move may take before it fails. Default: one hour.
+    /// How long the move may take before it fails. Default: one hour, or a day between roots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
+    /// Whether the target is in another object-store root, and so copies the database. The target's reply to
+    /// `POST /groups/{name}/arrivals/check` tells.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copies: bool,
+    /// For [`Client::start_move`](crate::client::Client::start_move): how a target in another root reaches the
+    /// source. It is not sent to the source.
+    #[serde(skip)]
+    pub copy: CopyOptions,
+}
+
+/// How a target in another root copies a database.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CopyOptions {
+    /// The URL at which the target's servers reach the source. Default: the URL of the source's client.
+    pub source_url: Option<String>,
+    /// Additional CA certificates (PEM) that the target trusts for that URL.
+    pub source_ca: Option<String>,
+    /// The most bytes that are copied per second.
+    pub bandwidth: Option<u64>,
 }
 
 impl StartMove {
@@ -51,6 +70,8 @@ impl StartMove {
             target_ca: None,
             drain_timeout_ms: None,
             timeout_ms: None,
+            copies: false,
+            copy: CopyOptions::default(),
         }
     }
 }
@@ -65,6 +86,9 @@ pub struct MovePlan {
     pub target_group: GroupName,
     /// The size of the database. A move within one object-store root copies none of it.
     pub size_bytes: u64,
+    /// Whether the target is in another root, and so copies the database. Only the target can tell.
+    #[serde(default)]
+    pub copies: bool,
     /// Bytes of recent changes that the source writes to the object store first.
     pub flush_bytes: u64,
     /// Why the move cannot start. Empty if it can.
@@ -97,6 +121,9 @@ pub struct Arrival {
     pub uses_tls: bool,
     /// How long the target waits for the database.
     pub timeout_ms: u64,
+    /// Where a target in another root copies the database from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<RemoteSource>,
 }
 
 /// Response of `POST /groups/{name}/arrivals/check`.
@@ -105,6 +132,9 @@ pub struct ArrivalCheck {
     /// Why the group cannot accept the database. Empty if it can.
     #[serde(default)]
     pub refusals: Vec<Refusal>,
+    /// Whether the group is in another root than the source. The arrival then needs a `source`.
+    #[serde(default)]
+    pub copies: bool,
 }
 
 /// One reason why a move cannot start.
@@ -145,7 +175,7 @@ pub enum RefusalReason {
     NoRoom,
     /// The target is being drained, or accepts no moves.
     NotSchedulable,
-    /// The groups do not share one object-store root.
+    /// The groups do not share an object-store root, and the database cannot be copied between them.
     OtherRoot,
     /// Only one of the groups requires tokens, or only one serves TLS.
     OtherAuth,
@@ -211,6 +241,9 @@ pub struct Operation {
     /// was recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promotion: Option<Promotion>,
+    /// Present in the source's record while a target in another root copies the database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<CopyProgress>,
 }
 
 /// Whether a move is running, and otherwise how it ended.
@@ -249,7 +282,7 @@ pub enum MovePhase {
     Fenced,
     /// Pages are copied to another root, or a promotion prepares the bases of a dead group.
     Cloning,
-    /// The target applies the commits made during the copy.
+    /// The target copies the pages that changed during the copy.
     CatchingUp,
     /// The source has released the database, and the target claims it.
     Switching,

@@ -1,9 +1,10 @@
-//! Standbys, promotions and automatic failover between groups that share an object-store root.
+//! Standbys, promotions and automatic failover between groups.
 //!
-//! A standby group follows the log archive of a source group. All requests about a standby go to the standby
-//! group, because the source may be gone.
+//! A standby in the source's object-store root follows the source's log archive. A standby in another root
+//! keeps a copy of one database. All requests about a standby go to the standby's group, because the source
+//! may be gone.
 
-use super::{OperationId, OperationStatus};
+use super::{OperationId, OperationStatus, RemoteSource};
 use crate::{DatabaseId, DatabaseName, GroupName, Version};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -113,6 +114,9 @@ pub struct Standby {
     /// Whether the standby's group answers `local` and `bounded_staleness` reads of the database.
     #[serde(default)]
     pub read_service: bool,
+    /// Whether the standby keeps its own copy, because it is in another root than the source.
+    #[serde(default)]
+    pub copies: bool,
     /// The newest version of the source that this node knows of: its own, if it is a member of the source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u64>)]
@@ -153,6 +157,13 @@ pub struct DeclareStandby {
     /// Whether the standby answers reads. If it is absent, an existing standby keeps its setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_service: Option<bool>,
+    /// Where a standby in another root copies the database from. It needs `database_id`. If this is absent,
+    /// an existing standby keeps its source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<RemoteSource>,
+    /// How often a standby in another root copies the source's changes. Default: 10,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refresh_interval_ms: Option<u64>,
 }
 
 /// Body of `PUT /databases/{name}/promotions/{operation}`.
@@ -172,6 +183,7 @@ pub struct StartPromotion {
     pub max_staleness_ms: Option<u64>,
     /// Takes over a dead source even if other databases go along, the data is too stale, the archive has a
     /// gap or damage, or the target has no room. A source that still writes to its archive is never taken.
+    /// A standby in another root always needs this, unless its source is healthy.
     #[serde(default)]
     pub force: bool,
     /// The client URL of the target group. If the source is healthy, it forwards requests there afterwards.
@@ -204,6 +216,10 @@ pub struct Promotion {
     /// The database has every write that was acknowledged before this Unix time in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete_until_ms: Option<u64>,
+    /// Whether the source is in another root. Nothing stops such a source, so if it comes back, it and the
+    /// promoted database are two separate databases.
+    #[serde(default)]
+    pub separate: bool,
 }
 
 /// The takeover of all databases of a dead group, as the group that takes them has recorded it.

@@ -6,12 +6,14 @@
 mod admin;
 mod download;
 mod error;
+mod history;
 mod import;
 mod placement;
 mod relay;
 mod sql;
 mod standby;
 mod stream;
+mod transfer;
 mod trust;
 
 use std::time::Duration;

@@ -2,8 +2,9 @@
 
 use super::{Client, Error};
 use crate::admin::{
-    Arrival, ArrivalCheck, CancelOperation, ChangePlacement, CreateGroup, Group, MemberSettings, MovePlan,
-    Operation, OperationId, OperationList, Refusal, RefusalReason, RepairOperation, StartMove,
+    Arrival, ArrivalCheck, COPY_TIMEOUT_MS, CancelOperation, ChangePlacement, CreateGroup, Group,
+    MemberSettings, MovePlan, Operation, OperationId, OperationList, Refusal, RefusalReason, RepairOperation,
+    RequestGrant, StartMove,
 };
 use crate::{Code, DatabaseName, GroupName, Kind, NodeId};
 use http::{HeaderMap, Method};
@@ -31,14 +32,16 @@ impl Client {
         let path = format!("/databases/{name}/plan");
         let mut plan: MovePlan = self.call(Method::POST, &path, request).await?;
         if let Some(target) = target {
-            let refusals = target.check_arrival(&request.target_group, &plan.arrival).await?;
-            plan.refusals.extend(refusals);
+            let check = target.check_arrival(&request.target_group, &plan.arrival).await?;
+            plan.refusals.extend(check.refusals);
+            plan.copies = check.copies;
         }
         Ok(plan)
     }
 
     /// Checks a move, announces it to `target` if there is one, and starts it at the source. The two groups
-    /// do the rest. The call may be repeated with the same `operation` until it succeeds.
+    /// do the rest. A target in another root gets a grant to copy the database. The call may be repeated with
+    /// the same `operation` until it succeeds.
     pub async fn start_move(
         &self,
         target: Option<&Client>,
@@ -53,18 +56,26 @@ impl Client {
             Err(error) if error.code() != Some(Code::NotFound) => return Err(error),
             Ok(_) | Err(_) => {}
         }
-        let plan = self.plan_move(target, name, request).await?;
+        let mut plan = self.plan_move(target, name, request).await?;
         if !plan.refusals.is_empty() {
             return Ok(Started::Refused(plan.refusals));
+        }
+        let mut request = StartMove {
+            database_id: Some(plan.arrival.database_id),
+            copies: plan.copies,
+            ..request.clone()
+        };
+        if plan.copies {
+            plan.arrival.timeout_ms = *request.timeout_ms.get_or_insert(COPY_TIMEOUT_MS);
+            let lifetime_ms = request.timeout_ms;
+            let grant = RequestGrant { lifetime_ms };
+            let grant = self.grant(name, &request.target_group, &grant).await?;
+            plan.arrival.source = Some(self.remote_source(grant, &request.copy));
         }
         if let Some(target) = target {
             let path = format!("/groups/{}/arrivals/{operation}", request.target_group);
             let _: Operation = target.call(Method::PUT, &path, &plan.arrival).await?;
         }
-        let request = StartMove {
-            database_id: Some(plan.arrival.database_id),
-            ..request.clone()
-        };
         let started = self.call(Method::PUT, &path_of(name, operation), &request).await;
         if let (Some(target), Err(error)) = (target, &started)
             && matches!(error.kind(), Kind::Conflict | Kind::NotFound | Kind::Forbidden)
@@ -147,16 +158,18 @@ impl Client {
         self.call(Method::PATCH, &path, change).await
     }
 
-    async fn check_arrival(&self, group: &GroupName, arrival: &Arrival) -> Result<Vec<Refusal>, Error> {
+    async fn check_arrival(&self, group: &GroupName, arrival: &Arrival) -> Result<ArrivalCheck, Error> {
         let path = format!("/groups/{group}/arrivals/check");
         match self.call(Method::POST, &path, arrival).await {
-            Ok(ArrivalCheck { refusals }) => Ok(refusals),
             // Every release that knows this route answers a missing group with a refusal.
             Err(error) if error.code() == Some(Code::NotFound) => {
                 let message = format!("the server at {} is too old for moves; upgrade it", self.root);
-                Ok(vec![Refusal::new(RefusalReason::FormatPending, message)])
+                Ok(ArrivalCheck {
+                    refusals: vec![Refusal::new(RefusalReason::FormatPending, message)],
+                    copies: false,
+                })
             }
-            Err(error) => Err(error),
+            checked => checked,
         }
     }
 

@@ -165,6 +165,12 @@ pub struct Import {
     /// Bytes in a page.
     #[prost(uint32, tag = "5")]
     pub page_size: u32,
+    /// The policies that an undropped database had.
+    #[prost(message, optional, tag = "6")]
+    pub policy: Option<Policy>,
+    /// The token keys that an undropped database had.
+    #[prost(message, optional, tag = "7")]
+    pub token_keys: Option<TokenKeys>,
 }
 
 /// A database is not served any more; its objects stay until retention is over.
@@ -222,6 +228,11 @@ pub struct Materialized {
     /// The checkpoint omits records that had expired by this time (leader's wall clock, ms since 1970).
     #[prost(uint64, tag = "6")]
     pub records_expired_ms: u64,
+    /// The number of a new base that has the checkpoint, and that replaces the database's base. The version
+    /// may then equal the materialized one. The entry is refused unless a marker names that base, and it
+    /// removes the marker. Since level 5.
+    #[prost(uint64, optional, tag = "7")]
+    pub base: Option<u64>,
 }
 
 /// The leader is about to delete a checkpoint that is no longer needed.

@@ -1,7 +1,7 @@
 //! The commit entry: pages and records that become visible together, as one version of a database.
 //!
 //! ```text
-//! Commit      body, chain
+//! Commit      body, chain, [time]
 //! CommitBody  database, epoch, base_version, page_count, page_size, pages*, records*, [transaction, parts]
 //! PageChange  number, checksum of the resulting image, image | delta
 //! ```
@@ -29,6 +29,10 @@ pub struct Commit {
     /// 16 bytes.
     #[prost(bytes = "bytes", tag = "2")]
     pub chain: Bytes,
+    /// When the leader proposed the commit, in Unix milliseconds. A restore stops at the first commit after
+    /// its time. This is 0 below level 5, because earlier releases drop the field when they pass an entry on.
+    #[prost(uint64, tag = "3")]
+    pub at_ms: u64,
 }
 
 impl Commit {
@@ -40,6 +44,7 @@ impl Commit {
             Commit {
                 body,
                 chain: Bytes::copy_from_slice(chain.as_bytes()),
+                at_ms: 0,
             },
             chain,
         )

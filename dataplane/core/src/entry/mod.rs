@@ -25,7 +25,7 @@ pub use command::{
 };
 pub use commit::{Commit, CommitBody, PageChange, PageContent, Record};
 pub use limits::Limits;
-pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer, Promotion};
+pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer, Progress, Promotion};
 pub use policy::Policy;
 pub use token_keys::{TokenKeys, keys_at_target};
 
@@ -34,11 +34,14 @@ use crate::page::{Image, PageNo};
 /// The newest format level that this release proposes. It reads all earlier ones too.
 ///
 /// Level 2 added token keys of databases, level 3 their policies and the end of groups, level 4 the removal
-/// of old tombstones, and level 5 imports, moves between groups and failover.
+/// of old tombstones, and level 5 imports, moves between groups, failover and the times of commits.
 pub const FORMAT_LEVEL: u32 = orion_api::admin::MOVE_FORMAT;
 
 /// The level since which tombstones leave the catalog.
 pub const FORGET_FORMAT: u32 = 4;
+
+/// The level since which commits record their time.
+pub const COMMIT_TIME_FORMAT: u32 = 5;
 
 /// A command that is proposed to Raft or read from its log.
 #[derive(Clone)]

@@ -18,7 +18,7 @@ pub struct Move {
     #[prost(uint64, tag = "3")]
     pub at_ms: u64,
     /// What happens.
-    #[prost(oneof = "MoveStep", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "MoveStep", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub step: Option<MoveStep>,
 }
 
@@ -52,6 +52,20 @@ pub enum MoveStep {
     /// A step failed with this error and is tried again.
     #[prost(string, tag = "12")]
     Retry(String),
+    /// The source records how far a target in another root has copied the database.
+    #[prost(message, tag = "13")]
+    Progress(Progress),
+}
+
+/// See [`MoveStep::Progress`].
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Progress {
+    /// The bytes of the database that the first pass has copied.
+    #[prost(uint64, tag = "1")]
+    pub copied_bytes: u64,
+    /// The size of the database.
+    #[prost(uint64, tag = "2")]
+    pub total_bytes: u64,
 }
 
 /// What both groups record when a move starts.
@@ -79,6 +93,9 @@ pub struct MoveTerms {
     /// so its record starts as if it had logged [`MoveStep::Claim`].
     #[prost(message, optional, tag = "7")]
     pub promotion: Option<Promotion>,
+    /// The groups are in different object-store roots, so the target copies the database.
+    #[prost(bool, tag = "8")]
+    pub copies: bool,
 }
 
 /// See [`MoveTerms::promotion`].
@@ -101,6 +118,9 @@ pub struct Endpoint {
     /// Additional CA certificates to trust (PEM).
     #[prost(string, optional, tag = "2")]
     pub ca: Option<String>,
+    /// The group is in another object-store root, so a local group of the same name is a different one.
+    #[prost(bool, tag = "3")]
+    pub in_other_root: bool,
 }
 
 /// See [`MoveStep::Fence`].

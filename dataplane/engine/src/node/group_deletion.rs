@@ -95,6 +95,17 @@ impl Hosted {
         let purge = |(database, _): (Arc<group::Database>, _)| async move { self.purge(&database).await };
         let dropped = stream::iter(self.dropped()).map(Ok);
         dropped.try_for_each_concurrent(PURGES_AT_ONCE, purge).await?;
+        self.tidy_copies(u64::MAX).await?;
+        for id in self.group.catalog.copied() {
+            if let Some(copy) = self
+                .group
+                .catalog
+                .copy_state(id)
+                .filter(|it| !self.has_arrived(id, it))
+            {
+                self.group.pages.bases.delete_base(id, copy.base).await?;
+            }
+        }
         let name = self.group.name.as_str();
         let begun = self
             .chains

@@ -8,7 +8,7 @@ use super::problems::Unsettled;
 use super::{Cluster, Error, Options, created, duplicate_id, first_entries, incarnation, superseded};
 use futures::FutureExt;
 use orion_api::admin::{CreateGroup, GroupPlacement, Role};
-use orion_api::{DatabaseId, DatabaseName, GroupName, NodeId};
+use orion_api::{DatabaseId, DatabaseName, GroupName, NodeId, Version};
 use orion_core::background_io::Urgent;
 use orion_core::clock::Clock;
 use orion_group::archive::{self, Archiver};
@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::SetOnce;
@@ -313,6 +313,35 @@ pub(super) fn vital<W: Future<Output = ()>>(
 }
 
 impl Hosted {
+    /// Waits until the base has every commit so far. False if the base is damaged.
+    pub async fn flush(&self, database: &group::Database) -> bool {
+        // The database's writes may be paused until this ends.
+        let _urgent = Urgent::new();
+        let wanted = database.published.load().version;
+        let is_stored = || {
+            database
+                .published
+                .load()
+                .checkpoint
+                .as_ref()
+                .map_or(Version(0), |at| at.version)
+                >= wanted
+        };
+        while !is_stored() {
+            if database.is_corrupt.load(Ordering::Relaxed) {
+                return false;
+            }
+            self.group.catalog.ask_for_materialization(database.id);
+            let _ = tokio::time::timeout(ASK_AGAIN, self.group.wait_applied(is_stored)).await;
+        }
+        true
+    }
+
+    /// How long the objects of a database stay after it was dropped or has left this root.
+    pub fn retention_of(&self, database: &group::Database) -> Duration {
+        database.policy().retention().unwrap_or(self.drop_retention)
+    }
+
     /// Hands leadership to another node, if this one leads and another can. This node stops standing for
     /// election.
     pub(super) async fn hand_over(&self) {
@@ -349,6 +378,9 @@ impl Hosted {
         }
     }
 }
+
+/// The materializer forgets a request while it pauses after a failure, so the request is repeated.
+const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 /// How long the local snapshot at the stop may take.
 const LAST_SNAPSHOT: Duration = Duration::from_secs(10);

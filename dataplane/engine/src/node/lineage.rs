@@ -281,7 +281,7 @@ async fn store_lags_catalog(group: &Group, chains: &Chains, database: &Database)
     let there = group
         .pages
         .bases
-        .checkpoints(database.id, database.base_epoch)
+        .checkpoints(database.id, database.base_epoch())
         .await;
     match there.map_err(|error| error.kind()) {
         Ok(there) => Ok(there.iter().all(|checkpoint| checkpoint.version < named.version)),

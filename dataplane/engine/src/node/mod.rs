@@ -5,6 +5,7 @@
 //! the log) → leadership → tasks. Shutdown runs in reverse, after requests in flight have their replies.
 
 mod cluster;
+mod copies;
 mod created;
 mod duplicate_id;
 mod error;
@@ -38,7 +39,7 @@ use orion_api::{GroupName, NodeId};
 use orion_group::group::{Group, Groups};
 use orion_raft::log::{self, Disk};
 use orion_raft::peer::{self, Peers};
-use orion_storage::base::Bases;
+use orion_storage::base::{self, Bases};
 use orion_storage::overlay::{DiskCache, PageCache, Pages};
 use orion_storage::owner::Chains;
 use orion_storage::store::Store;
@@ -53,6 +54,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+pub use copies::IDLE_REFRESH_MS;
 pub use error::Error;
 pub use hosted::Hosted;
 pub use lifecycle::{DatabaseInfo, LifecycleError, Meant};
@@ -118,7 +120,11 @@ impl Node {
         let temp_dir = options.database.temp_dir.clone();
         std::fs::create_dir_all(&temp_dir).map_err(io("create", &temp_dir))?;
         let store = Store::open(&options.store)?;
-        let bases = Arc::new(Bases::new(store.clone(), options.base.clone()));
+        let base = base::Options {
+            retention: options.archive.as_ref().map(|it| base::Retention(it.retention)),
+            ..options.base.clone()
+        };
+        let bases = Arc::new(Bases::new(store.clone(), base));
         let on_disk = (options.disk_cache_bytes > 0).then(|| DiskCache::start(dir, options.disk_cache_bytes));
         // A full disk must not prevent the node from starting.
         let on_disk = on_disk.and_then(|started| {

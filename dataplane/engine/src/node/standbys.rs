@@ -160,6 +160,7 @@ impl Node {
     pub fn standbys(&self, name: Option<&str>) -> Vec<Standby> {
         let mut standbys = Vec::new();
         for target in self.hosted() {
+            standbys.extend(target.mirrored(name));
             // The state is the same for all databases of a source, and costs parsing its settings.
             let mut states = BTreeMap::new();
             for covered in self.covered(&target, name) {
@@ -208,6 +209,7 @@ impl Node {
             state,
             declared: covered.declaration.is_some(),
             read_service: covered.declaration.is_some_and(|declared| declared.read_service),
+            copies: false,
             source_version: local.map(version).max(target_version),
             target_version,
             complete_until_ms: archive.and_then(|archive| archive.complete_until_ms),

@@ -30,6 +30,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_core::clock::now_ms;
 use orion_core::error_chain;
+use orion_storage::base::Retention;
 use orion_storage::owner::Incarnation;
 use orion_storage::store::PutOutcome;
 use std::sync::Arc;
@@ -81,7 +82,8 @@ impl Maintenance {
             let all = snapshots::list(&self.chain.store, &self.of(incarnation).archive_id).await?;
             marks.extend(all.into_iter().map(mark));
         }
-        if let Some(cut) = retention::cut(&marks, now_ms(), self.retention) {
+        let now_ms = now_ms();
+        if let Some(cut) = retention::cut(&marks, now_ms, Retention(self.retention).archive_age(now_ms)) {
             for number in 1..cut.incarnation.0 {
                 self.forget(Incarnation(number), u64::MAX).await?;
             }

@@ -17,7 +17,7 @@
 //!
 //! A recovery restores the newest snapshot and the chain after it. Without a snapshot, it replays the chain
 //! from index 0. A standby does the same continuously ([`Tail`]), and can then take the group's databases
-//! ([`Takeover`]).
+//! ([`Takeover`]). A restore replays a part of the archive for one database ([`history`]).
 //!
 //! # Writing ([`Archiver`], on the leader)
 //! 1. A new leader lists the chain once, from the index that the log records as archived, and continues after
@@ -40,6 +40,7 @@
 
 mod bundle;
 mod chain;
+pub mod history;
 mod maintenance;
 mod moves;
 mod object;

@@ -358,7 +358,7 @@ impl Recovery {
         let snapshot = database.published.load_full();
         let named = snapshot.checkpoint.as_deref().copied();
         let lost = |version| Ok(Choice::Lost(lost(database, version)));
-        let there = self.bases().checkpoints(database.id, database.base_epoch).await;
+        let there = self.bases().checkpoints(database.id, database.base_epoch()).await;
         let there = match there.map_err(Error::from) {
             Ok(there) => there,
             Err(error) if error.is_loss() => return lost(snapshot.version),

@@ -102,7 +102,7 @@ pub(crate) async fn replay(
 ///
 /// INVARIANT: the seeds of losing recovery attempts are excluded. Such an attempt may have dropped databases
 /// that the incarnation went on to serve. Tested by `a_replay_begins_with_the_seed_that_counted`.
-async fn list(chain: &Chain, upto: u64) -> Result<Vec<Stored>, Error> {
+pub(super) async fn list(chain: &Chain, upto: u64) -> Result<Vec<Stored>, Error> {
     let mut stored = snapshots::list(&chain.store, &chain.archive_id).await?;
     stored.retain(|stored| stored.index < upto);
     let chains = Chains::new(chain.store.clone());
@@ -277,7 +277,12 @@ async fn begin(
 }
 
 /// Downloads a snapshot to `file` and loads its state.
-async fn load(chain: &Chain, pages: &Arc<Pages>, stored: &Stored, file: &Path) -> Result<Replay, Error> {
+pub(super) async fn load(
+    chain: &Chain,
+    pages: &Arc<Pages>,
+    stored: &Stored,
+    file: &Path,
+) -> Result<Replay, Error> {
     snapshots::download(&chain.store, stored, file).await?;
     let mut state = Replay::new(Arc::clone(pages));
     state.load(file)?;

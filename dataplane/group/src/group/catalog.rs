@@ -40,6 +40,8 @@ pub struct Catalog {
     pub(crate) corrupt_bytes: AtomicU64,
     /// Databases whose last merge by this leader found damage.
     pub unmergeable: Mutex<HashSet<DatabaseId>>,
+    /// Databases that this leader has rebuilt, until its materializer has forgotten their damage.
+    pub rebuilt: Mutex<HashSet<DatabaseId>>,
     /// Whether the last attempt at a local snapshot failed on a full disk.
     pub snapshot_lacks_space: AtomicBool,
     /// The total length of the page version indexes of all databases.

@@ -54,8 +54,8 @@ pub struct Database {
     pub name_position: u64,
     /// The epoch in which this group owns it.
     pub epoch: Epoch,
-    /// The epoch in the path of its base. A move keeps the base, and a recovery clones it to a new path.
-    pub base_epoch: Epoch,
+    /// The number of its base, until it has a checkpoint. See [`Database::base_epoch`].
+    pub(super) first_base: Epoch,
     /// The secret of the group that created it, if it has ever been offered. Else this group's applies.
     pub secret: Option<Secret>,
     /// Where it went, once it has [moved](State::Moved).
@@ -117,7 +117,7 @@ impl Database {
             name,
             name_position: create.name_position,
             epoch,
-            base_epoch: epoch,
+            first_base: epoch,
             secret: None,
             destination: ArcSwapOption::empty(),
             created_at_ms: create.created_at_ms,
@@ -147,6 +147,24 @@ impl Database {
 
     /// The id of [that database](Database::of_views).
     pub const VIEWS: DatabaseId = DatabaseId::from_bytes([0; 16]);
+
+    /// The number in the path of its base. A move within one root keeps the base. A recovery, a rebuild and a
+    /// move between roots create a new one.
+    pub fn base_epoch(&self) -> Epoch {
+        self.base_of(&self.published.load())
+    }
+
+    pub(super) fn base_of(&self, snapshot: &Snapshot) -> Epoch {
+        snapshot
+            .checkpoint
+            .as_ref()
+            .map_or(self.first_base, |at| at.epoch)
+    }
+
+    /// The chunks of the uncommitted transaction, if there is one.
+    pub(crate) fn chunks(&self) -> Vec<entry::Pages> {
+        self.parts.lock().arrived().to_vec()
+    }
 
     /// The final entry of the owner chain, which `group` writes when it drops the database.
     pub fn tombstone(&self, group: &GroupName, incarnation: Incarnation, operation: Uuid) -> Owner {

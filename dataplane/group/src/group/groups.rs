@@ -69,7 +69,7 @@ impl Groups {
             .max_by_key(|database| database.recency())?
             .destination
             .load_full()?;
-        self.get(&destination.group).is_none().then_some(destination)
+        self.is_elsewhere(&destination).then_some(destination)
     }
 
     /// Whether this database was dropped, or has moved to a group that this node is not in.
@@ -80,9 +80,12 @@ impl Groups {
             .max_by_key(|database| database.epoch)
             .is_some_and(|database| {
                 let destination = database.destination.load();
-                database.is_dropped()
-                    || (destination.as_ref()).is_some_and(|to| self.get(&to.group).is_none())
+                database.is_dropped() || (destination.as_ref()).is_some_and(|to| self.is_elsewhere(to))
             })
+    }
+
+    fn is_elsewhere(&self, destination: &Destination) -> bool {
+        destination.is_in_other_root() || self.get(&destination.group).is_none()
     }
 
     /// Whether the home group lists a group that this node has not started yet.

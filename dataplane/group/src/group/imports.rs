@@ -1,7 +1,8 @@
 //! Imports in the catalog.
 //!
 //! An import writes the base of a database before the database exists. A *marker* among the group's objects
-//! records that, so that a later leader can delete the base if the import never ends.
+//! records that, so that a later leader can delete the base if the import never ends. A rebuild, which writes a
+//! second base for an existing database, uses a marker in the same way.
 //!
 //! INVARIANT: no database is created on a base that is being deleted, and no empty one on a base that has
 //! pages. A leader rewrites the marker before it deletes the base, which makes the entry `Import` fail, and a
@@ -29,6 +30,9 @@ pub struct ImportMarker {
     pub database: DatabaseId,
     /// The name that the database will have.
     pub name: DatabaseName,
+    /// The number of the new base, if this is a rebuild.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebuilds: Option<Epoch>,
     /// The base is to be deleted.
     pub is_abandoned: bool,
     /// The version of the marker in the catalog, or 0 if it is not stored yet.
@@ -87,6 +91,19 @@ impl Catalog {
         })
     }
 
+    /// The marker that permits `base` to replace the base of a database.
+    pub(super) fn rebuild_marker(&self, database: DatabaseId, base: Epoch) -> Result<ImportMarker, Refused> {
+        let marker = self.import_marker(database);
+        let marker = marker.filter(|marker| marker.rebuilds == Some(base) && !marker.is_abandoned);
+        marker.ok_or(Refused::Object)
+    }
+
+    /// Removes a marker, as the entry at `index`.
+    pub(super) fn remove_marker(&self, marker: &ImportMarker, index: u64) {
+        let removal = set(marker.database, marker.version, Bytes::new());
+        self.objects.set(&removal, index);
+    }
+
     /// Adds `database` with the pages that `import` names. `index` is that of the entry.
     pub(super) fn apply_import(
         &self,
@@ -112,6 +129,8 @@ impl Catalog {
         };
         let first = Snapshot::at_checkpoint(header.epoch, Arc::new(checkpoint), &header, Expiries::default());
         database.published.store(Arc::new(first));
+        database.set_policy(import.policy);
+        database.set_token_keys(import.token_keys.clone());
         if !self.insert(database) {
             return Err(Refused::Taken);
         }

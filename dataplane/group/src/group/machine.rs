@@ -386,7 +386,11 @@ impl Machine {
         let database = self.owned(&materialized.database)?;
         let before = database.published.load_full();
         let (epoch, version) = (Epoch(materialized.epoch), Version(materialized.version));
-        rules::materialized(&Position::of(&before), epoch, version)?;
+        let base = materialized.base.map(Epoch);
+        match base {
+            None => rules::materialized(&Position::of(&before), epoch, version)?,
+            Some(_) => rules::rebuilt(&Position::of(&before), epoch, version)?,
+        }
         let id = materialized
             .checkpoint
             .as_ref()
@@ -394,10 +398,12 @@ impl Machine {
             .map_err(|_| Refused::Malformed)?;
         let checkpoint = Checkpoint {
             database: database.id,
-            epoch: database.base_epoch,
+            epoch: base.unwrap_or(database.base_epoch()),
             id: uuid::Uuid::from_bytes(id),
             version,
         };
+        let marker = base.map(|base| self.catalog.rebuild_marker(database.id, base));
+        let marker = marker.transpose()?;
         self.note_stored(&database);
         let is_large = before.is_large();
         let publish = move || {
@@ -415,6 +421,9 @@ impl Machine {
             self.pages.discard(before);
         };
         block_in_place_if(is_large, publish);
+        if let Some(marker) = marker {
+            self.catalog.remove_marker(&marker, self.index());
+        }
         let most = self.catalog.version_index_max();
         if self.catalog.version_index_len() > most {
             block_in_place_if(true, || self.catalog.trim_version_index(most / 4 * 3));

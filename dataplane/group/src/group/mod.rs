@@ -11,6 +11,7 @@ mod catalog;
 mod catch_up;
 mod change;
 mod contact;
+pub mod copies;
 mod database;
 mod deferred;
 mod fencing;

@@ -158,7 +158,7 @@ impl Database {
             name: self.name.clone(),
             name_position: self.name_position,
             epoch,
-            base_epoch: epoch,
+            first_base: epoch,
             secret: self.secret.clone(),
             destination: arc_swap::ArcSwapOption::empty(),
             created_at_ms: self.created_at_ms,

@@ -55,6 +55,16 @@ pub(crate) fn materialized(at: &Position, epoch: Epoch, version: Version) -> Res
     Ok(())
 }
 
+/// INVARIANT: a rebuilt base has exactly the version of the base that it replaces, so the overlay fits both.
+pub(crate) fn rebuilt(at: &Position, epoch: Epoch, version: Version) -> Result<(), Refused> {
+    if epoch != at.epoch {
+        return Err(Refused::Epoch);
+    }
+    (version == at.materialized && version > Version(0))
+        .then_some(())
+        .ok_or(Refused::Version)
+}
+
 /// INVARIANT: the base has every commit of a released database, because the next owner has nothing else.
 /// Tested by `a_release_waits_for_the_last_materialization`.
 pub(crate) fn release(at: &Position) -> Result<(), Refused> {

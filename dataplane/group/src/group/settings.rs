@@ -3,6 +3,7 @@
 //!
 //! Each [`Setting`] is JSON in [`Objects`](super::objects::Objects), under a kind that no manifest can have.
 
+use super::copies::Mirror;
 use super::standby::{Declaration, Profile, TakeoverRecord};
 use super::{Catalog, Change, Error, Group, ObjectKey};
 use bytes::Bytes;
@@ -33,6 +34,7 @@ pub(super) fn affects_placement(kind: &str) -> bool {
         Profile::KIND,
         Declaration::KIND,
         TakeoverRecord::KIND,
+        Mirror::KIND,
     ]
     .contains(&kind)
 }

@@ -87,6 +87,8 @@ async fn attempt(
     if database.is_corrupt.load(Ordering::Relaxed) {
         check(&group.pages, &database.published.load_full()).await?;
     }
+    // A rebuild has replaced the base since the writer was opened.
+    open.take_if(|base| base.writer.epoch() != database.base_epoch());
     let base = match open {
         Some(base) => base,
         // INVARIANT: the base of a dropped database is never opened, here or in `tidy`. After a purge that
@@ -125,6 +127,7 @@ async fn attempt(
         checkpoint: Bytes::copy_from_slice(checkpoint.id.as_bytes()),
         page_count: snapshot.extent.page_count,
         records_expired_ms: now_ms,
+        base: None,
     };
     group.write(Kind::Materialized(materialized)).await?;
     base.used = Instant::now();
@@ -174,7 +177,7 @@ async fn writer(group: &Group, database: &group::Database) -> Result<Writer, Err
     if let Some(named) = named.filter(|named| !there.contains(named)) {
         return Err(lost(&named).into());
     }
-    Ok(bases.writer(database.id, database.base_epoch).await?)
+    Ok(bases.writer(database.id, database.base_epoch()).await?)
 }
 
 /// INVARIANT: changes are written only on top of the checkpoint that the log names. If the base has lost it
@@ -309,6 +312,8 @@ pub enum Left {
     /// A checkpoint that is being copied, or many manifests of deleted checkpoints that are too new to
     /// collect.
     More,
+    /// Restore points, which have all expired after the retention period.
+    RestorePoints,
 }
 
 /// Deletes the outdated checkpoints of an idle database, and the objects that only they referenced.
@@ -332,9 +337,11 @@ async fn tidy_base(group: &Arc<Group>, database: &Arc<group::Database>) -> Resul
         give_up_outdated(group, database, &mut writer, &current).await?;
         writer.collect_garbage().await?;
     }
+    let has_restore_points = group.pages.bases.retention().is_some() && writer.checkpoints().len() > 1;
     writer.close().await?;
     Ok(match is_held || outdated.len() > MANIFESTS_LEFT_MAX {
         true => Left::More,
+        false if has_restore_points => Left::RestorePoints,
         false => Left::Little,
     })
 }

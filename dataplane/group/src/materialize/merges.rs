@@ -159,7 +159,7 @@ pub async fn merge(group: &Group, database: &Database, tables: Tables) -> Result
     let merged = group
         .pages
         .bases
-        .merge(database.id, database.base_epoch, tables)
+        .merge(database.id, database.base_epoch(), tables)
         .await;
     orphans::note(group, database, merged.is_err());
     let mut unmergeable = group.catalog.unmergeable.lock();

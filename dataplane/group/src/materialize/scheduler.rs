@@ -15,6 +15,7 @@ use super::outage::Outage;
 use crate::group::{self, Group, Groups};
 use orion_api::{DatabaseId, Epoch};
 use orion_core::error_chain;
+use orion_storage::base::Retention;
 use orion_storage::store;
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -276,8 +277,14 @@ impl Scheduler {
         let (mut pause, mut is_news) = (RETRY_AFTER, true);
         let failure = match ended {
             Ok((_, Ended::Tidying(left))) => {
-                if left == Left::More {
-                    self.tidy_later(id);
+                let longest = self.group.pages.bases.retention().map(Retention::longest);
+                match left {
+                    Left::More => self.tidy_later(id),
+                    Left::RestorePoints => {
+                        let at = longest.and_then(|longest| Instant::now().checked_add(longest));
+                        self.untidy.extend(at.map(|at| (id, at)));
+                    }
+                    Left::Little => {}
                 }
                 None
             }
@@ -326,6 +333,11 @@ impl Scheduler {
     /// losing leadership, clears both the corrupt and the unmergeable flags.
     fn count_corrupt(&mut self) {
         let (catalog, leads) = (&self.group.catalog, self.group.serves());
+        for id in std::mem::take(&mut *catalog.rebuilt.lock()) {
+            self.corrupt.remove(&id);
+            self.retry_after.remove(&id);
+            (catalog.get(id)).inspect(|database| database.is_corrupt.store(false, Ordering::Relaxed));
+        }
         let mut bytes = 0;
         self.corrupt.retain(|id, _| {
             let Some(database) = catalog.get(*id) else {

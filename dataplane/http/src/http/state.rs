@@ -523,7 +523,7 @@ fn hidden(error: HttpError, grant: &Grant, names: &[String]) -> HttpError {
 }
 
 /// Returns the token from `Authorization: Bearer`.
-fn bearer(headers: &HeaderMap) -> Option<&str> {
+pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
     let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, token) = value.split_once(' ')?;
     let token = token.trim();

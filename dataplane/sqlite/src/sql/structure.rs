@@ -43,11 +43,11 @@ impl From<rusqlite::Error> for FileError {
     }
 }
 
-/// Checks a file that nothing else uses, and returns its extent. The check ends early once `is_cancelled`.
-pub fn check_file(
+/// Opens a file that may be damaged. Its statements end early once `is_cancelled`.
+pub(super) fn open_for_check(
     path: &Path,
     is_cancelled: impl FnMut() -> bool + Send + 'static,
-) -> Result<Extent, FileError> {
+) -> rusqlite::Result<Connection> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let mut file = Connection::open_with_flags(path, flags)?;
     file.busy_timeout(Duration::ZERO)?;
@@ -55,7 +55,17 @@ pub fn check_file(
     file.progress_handler(10_000, Some(is_cancelled))?;
     // Applications register collations of their own, and the check cannot open an index without one.
     file.collation_needed(|file, name| file.create_collation(name, |a: &str, b: &str| a.cmp(b)))?;
-    file.execute_batch("PRAGMA cell_size_check=ON; PRAGMA ignore_check_constraints=ON")?;
+    file.execute_batch("PRAGMA cell_size_check=ON")?;
+    Ok(file)
+}
+
+/// Checks a file that nothing else uses, and returns its extent. The check ends early once `is_cancelled`.
+pub fn check_file(
+    path: &Path,
+    is_cancelled: impl FnMut() -> bool + Send + 'static,
+) -> Result<Extent, FileError> {
+    let file = open_for_check(path, is_cancelled)?;
+    file.execute_batch("PRAGMA ignore_check_constraints=ON")?;
     let first = file.prepare("PRAGMA quick_check(1)")?.query_row([], |row| {
         Ok(row.get_ref(0)?.as_bytes().unwrap_or_default().to_vec())
     });

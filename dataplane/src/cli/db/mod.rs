@@ -2,6 +2,7 @@
 
 mod drain;
 mod groups;
+mod history;
 mod limits;
 mod moves;
 mod settings;
@@ -64,7 +65,7 @@ enum Command {
         #[command(flatten)]
         limits: LimitOptions,
     },
-    /// Show a database's state, size, limits and endpoint.
+    /// Show a database's state, size, limits, endpoint and earliest restorable time.
     Get {
         /// The name of the database.
         name: DatabaseName,
@@ -144,11 +145,13 @@ enum Command {
         #[arg(long, group = "policy", conflicts_with = "dropped_retention_ms")]
         reset_dropped_retention: bool,
     },
-    /// Drop a database. This cannot be undone. Its objects are deleted after the retention period.
+    /// Drop a database. `orion db undrop` can bring it back until its retention period ends.
     Drop {
         /// The name of the database.
         name: DatabaseName,
     },
+    #[command(flatten)]
+    History(history::Command),
     #[command(flatten)]
     Moves(moves::Command),
     #[command(flatten)]
@@ -214,7 +217,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             };
             format.print(&client.create_database(&requested).await?, fields, out)
         }
-        Command::Get { name } => format.print(&client.get_database(name).await?, fields, out),
+        Command::Get { name } => format.print(&history::describe(client, name).await?, fields, out),
         Command::Placement { name } => {
             let database = client.get_database(name).await?;
             anyhow::ensure!(
@@ -281,6 +284,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             format.print(&client.change_database(name, &change).await?, fields, out)
         }
         Command::Drop { name } => format.print(&drop_database(client, name).await?, fields, out),
+        Command::History(command) => history::ask(client, command, format, out).await,
         Command::Moves(command) => moves::ask(client, command, format, out).await,
         Command::Standbys(command) => standbys::ask(client, command, format, out).await,
         Command::Groups(command) => groups::ask(client, command, format, out).await,

@@ -33,8 +33,8 @@ pub(super) enum Command {
     },
     /// Move a database to another group while it is in use, and wait for the move to finish.
     ///
-    /// Both groups must share an object-store root. No pages are copied. Writes wait briefly while the last
-    /// changes are flushed and ownership is transferred.
+    /// Within one object-store root, no pages are copied. A target in another root copies them from the source
+    /// first. Writes wait briefly while the last changes are flushed and ownership is transferred.
     Move {
         /// The name of the database.
         name: DatabaseName,
@@ -45,7 +45,8 @@ pub(super) enum Command {
         /// [default: 5000].
         #[arg(long)]
         drain_timeout_ms: Option<u64>,
-        /// How long the move may take before it fails, in milliseconds [default: 3600000].
+        /// How long the move may take before it fails, in milliseconds [default: an hour, or a day between
+        /// roots].
         #[arg(long)]
         timeout_ms: Option<u64>,
         /// Return as soon as the move has started.
@@ -106,6 +107,15 @@ pub(super) struct Target {
     /// The URL at which the source's servers reach the target, if it is not --target-url.
     #[arg(long, value_name = "URL", requires = "target_url")]
     forward_url: Option<String>,
+    /// For a target in another object-store root: the URL at which it reaches the source, if that is not --url.
+    #[arg(long, value_name = "URL", requires = "target_url")]
+    source_url: Option<String>,
+    /// For a target in another root: additional CA certificates that it trusts for the source (PEM).
+    #[arg(long, value_name = "FILE", requires = "target_url")]
+    source_ca_cert: Option<PathBuf>,
+    /// For a target in another root: the most bytes that it copies per second, such as 20MiB.
+    #[arg(long, value_name = "SIZE", value_parser = crate::config::parse_size, requires = "target_url")]
+    bandwidth: Option<u64>,
 }
 
 impl Target {
@@ -133,6 +143,12 @@ impl Target {
             request.target_ca = Some(certificates_in(&text));
         }
         request.target_url = self.forward_url().cloned();
+        if let Some(file) = &self.source_ca_cert {
+            let text = orion_api::text::read(file)
+                .with_context(|| format!("--source-ca-cert {}", file.display()))?;
+            request.copy.source_ca = Some(certificates_in(&text));
+        }
+        (request.copy.source_url, request.copy.bandwidth) = (self.source_url.clone(), self.bandwidth);
         let client = Client::trusting(url, self.target_token.as_deref(), &trust)?;
         Ok((request, Some(client.of_server())))
     }
@@ -191,7 +207,21 @@ pub(super) async fn ask(
             (request.drain_timeout_ms, request.timeout_ms) = (*drain_timeout_ms, *timeout_ms);
             let database = client.get_database(name).await?;
             let is_settled = database.operation.is_none() && database.state != DatabaseState::Dropped;
-            if is_settled && database.group == *target_group {
+            let is_there = database.group == *target_group;
+            if let Some(target) = target.as_ref().filter(|_| is_settled && is_there)
+                && target
+                    .get_database(name)
+                    .await
+                    .ok()
+                    .is_none_or(|it| it.id != database.id)
+                && database.state != DatabaseState::Released
+            {
+                bail!(
+                    "both groups are named \"{target_group}\"\nhelp: create a group with another name at the \
+                     target, with `orion db groups create`"
+                );
+            }
+            if is_settled && is_there {
                 eprintln!("Database \"{name}\" is in group \"{target_group}\" already.");
                 return format.print(&database, |it| databases(std::slice::from_ref(it)), out);
             }
@@ -302,7 +332,7 @@ pub(super) async fn wait(
     let (name, id) = (operation.database.clone(), operation.id);
     let mut shown = None;
     while operation.status == OperationStatus::Running {
-        let state = Some((operation.phase, operation.reason.clone()));
+        let state = Some((operation.phase, operation.reason.clone(), operation.progress));
         if shown != state {
             changed(&operation);
             shown = state;
@@ -354,7 +384,11 @@ pub(super) fn show_phase(operation: &Operation) {
     if !std::io::stderr().is_terminal() {
         return;
     }
+    let copied = (operation.progress)
+        .map(|it| format!("{} of {} are copied", size(it.copied_bytes), size(it.total_bytes)));
     let doing = match operation.phase {
+        MovePhase::Cloning if copied.is_some() => copied.as_deref().unwrap_or_default(),
+        MovePhase::CatchingUp => "the target copies what changed meanwhile",
         MovePhase::Planned => "the groups prepare while the database serves",
         MovePhase::Fenced => "writes wait while the last changes are flushed",
         MovePhase::Cloning => "the target recovers the databases of the lost group",
@@ -381,13 +415,16 @@ fn refuse_if_any(name: &DatabaseName, refusals: &[Refusal]) -> anyhow::Result<()
 }
 
 fn plan_table(plan: &MovePlan) -> Rows {
-    let mut rows = Rows::new(&["DATABASE", "FROM", "TO", "SIZE", "TO FLUSH", "POSSIBLE"]);
+    let mut rows = Rows::new(&[
+        "DATABASE", "FROM", "TO", "SIZE", "TO FLUSH", "TO COPY", "POSSIBLE",
+    ]);
     rows.add(vec![
         plan.arrival.database.to_string(),
         plan.arrival.source_group.to_string(),
         plan.target_group.to_string(),
         size(plan.size_bytes),
         size(plan.flush_bytes),
+        size(if plan.copies { plan.size_bytes } else { 0 }),
         if plan.refusals.is_empty() { "yes" } else { "no" }.to_owned(),
     ]);
     if plan.notes.is_empty() {
@@ -416,7 +453,13 @@ pub(super) fn operations(all: &[Operation]) -> Rows {
             operation.source_group.to_string(),
             operation.target_group.to_string(),
             operation.status.as_str().to_owned(),
-            operation.phase.as_str().to_owned(),
+            match operation
+                .progress
+                .filter(|_| operation.phase == MovePhase::Cloning)
+            {
+                Some(it) => format!("cloning ({} %)", it.copied_bytes * 100 / it.total_bytes.max(1)),
+                None => operation.phase.as_str().to_owned(),
+            },
             operation
                 .pause_ms
                 .map_or_else(|| "-".to_owned(), |ms| format!("{ms} ms")),

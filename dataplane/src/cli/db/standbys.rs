@@ -8,8 +8,8 @@ use crate::cli::output::{Format, Rows};
 use anyhow::{Context, bail};
 use k8s_openapi::jiff::Timestamp;
 use orion_api::admin::{
-    ChangePlacement, DatabaseState, DeclareStandby, Group, Operation, OperationId, OperationStatus, Standby,
-    StandbyState, StartMove, StartPromotion,
+    ChangePlacement, CopyOptions, DatabaseState, DeclareStandby, Group, Operation, OperationId,
+    OperationStatus, Standby, StandbyState, StartMove, StartPromotion,
 };
 use orion_api::client::{Client, Error};
 use orion_api::{Code, DatabaseName, GroupName, Kind};
@@ -34,9 +34,9 @@ pub(super) enum Command {
     },
     /// Declare a standby of a database in another group, or make an existing one catch up.
     ///
-    /// Both groups must share an object-store root. The standby keeps following the database from then on.
-    /// Send the command to a server of the target group. Or send it to the source and pass --target-url,
-    /// which also turns the source's heartbeats on.
+    /// The standby keeps following the database from then on. Send the command to the source and pass
+    /// --target-url. Within one object-store root, that also turns the source's heartbeats on, and you may
+    /// instead send the command to a server of the target group. A standby in another root keeps a copy.
     RefreshStandby {
         /// The name of the database.
         name: DatabaseName,
@@ -47,6 +47,9 @@ pub(super) enum Command {
         /// false].
         #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         read_service: Option<bool>,
+        /// For a standby in another root: the pause between two refreshes, in milliseconds [default: 10000].
+        #[arg(long)]
+        refresh_interval_ms: Option<u64>,
         /// Remove the standby instead.
         #[arg(long, conflicts_with = "read_service")]
         remove: bool,
@@ -56,8 +59,8 @@ pub(super) enum Command {
     /// Make another group the owner of a database, even if its present group is lost.
     ///
     /// From a healthy source this is a move, which loses nothing. From a dead source the target takes all
-    /// databases of that group, as far as its log archive has them. Send the command to a server of the
-    /// target group, or pass --target-url.
+    /// databases of that group, as far as its log archive has them. A standby in another root takes only this
+    /// database, and needs --force. Send the command to a server of the target group, or pass --target-url.
     Promote {
         /// The name of the database.
         name: DatabaseName,
@@ -68,8 +71,8 @@ pub(super) enum Command {
         /// group's setting].
         #[arg(long)]
         max_staleness_ms: Option<u64>,
-        /// Accept that other databases go along, that the data is too stale, or that the archive has a gap or
-        /// damage.
+        /// Accept that other databases go along, that the data is too stale, that the archive has a gap or
+        /// damage, or that nothing stops a source in another root.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -93,26 +96,22 @@ pub(super) async fn ask(
             name,
             target_group,
             read_service,
+            refresh_interval_ms,
             remove,
             target,
         } => {
-            let (_, remote) = target.connect(target_group)?;
+            let (start, remote) = target.connect(target_group)?;
             let holder = holder(client, remote.as_ref(), target_group).await?;
+            let source = remote.as_ref().map(|_| (client, &start.copy));
             if *remove {
-                holder.remove_standby(name, target_group).await?.standbys
+                remove_standby(holder, source.map(|_| client), name, target_group).await?
             } else {
                 let request = DeclareStandby {
-                    database_id: None,
                     read_service: *read_service,
+                    refresh_interval_ms: *refresh_interval_ms,
+                    ..DeclareStandby::default()
                 };
-                let standby = refresh(
-                    holder,
-                    remote.as_ref().map(|_| client),
-                    name,
-                    target_group,
-                    &request,
-                )
-                .await?;
+                let standby = refresh(holder, source, name, target_group, &request).await?;
                 format.print(&standby, |it| table(std::slice::from_ref(it)), out)?;
                 return match standby.error.filter(|_| standby.state == StandbyState::Failed) {
                     Some(error) => bail!("the standby is declared, but cannot be used: {error}"),
@@ -148,6 +147,15 @@ pub(super) async fn ask(
                 );
             };
             format.print(&operation, promotion_table, out)?;
+            if operation.promotion.is_some_and(|it| it.separate)
+                && operation.status == OperationStatus::Completed
+            {
+                eprintln!(
+                    "Nothing has stopped group \"{}\". If it comes back, its \"{name}\" and this one are two separate \
+                     databases: point all applications here, and drop the other one.",
+                    operation.source_group
+                );
+            }
             if operation.promotion.is_some() && operation.status == OperationStatus::Failed {
                 bail!(
                     "the promotion of database \"{name}\" failed: {}",
@@ -180,17 +188,44 @@ async fn holder<'a>(
     }
 }
 
+/// Removes a standby, and revokes its grant if it has one. Returns the remaining standbys.
+async fn remove_standby(
+    holder: &Client,
+    source: Option<&Client>,
+    name: &DatabaseName,
+    group: &GroupName,
+) -> anyhow::Result<Vec<Standby>> {
+    let before = holder.list_standbys(name).await?.standbys;
+    let remaining = holder.remove_standby(name, group).await?.standbys;
+    match source {
+        _ if !before.iter().any(|it| it.copies && it.target_group == *group) => {}
+        Some(source) => (source.revoke_grant(name, group).await)
+            .context("the standby is removed, but the source could not revoke its grant")?,
+        None => {
+            eprintln!("The source still has a grant for this standby. Pass --target-url to revoke it too.")
+        }
+    }
+    Ok(remaining)
+}
+
 /// Declares a standby and waits until it has loaded.
 async fn refresh(
     holder: &Client,
-    source: Option<&Client>,
+    source: Option<(&Client, &CopyOptions)>,
     name: &DatabaseName,
     group: &GroupName,
     request: &DeclareStandby,
 ) -> anyhow::Result<Standby> {
     let began = Instant::now();
-    let mut standby = holder.declare_standby(name, group, request).await?;
-    if let Some(source) = source {
+    let mut standby = match source {
+        Some((source, copy)) => {
+            source
+                .declare_standby_at(holder, (name, group), request, copy)
+                .await?
+        }
+        None => holder.declare_standby(name, group, request).await?,
+    };
+    if let Some((source, _)) = source.filter(|_| !standby.copies) {
         let change = ChangePlacement {
             heartbeats: Some(true),
             ..ChangePlacement::default()
@@ -219,7 +254,12 @@ async fn promote(
     if is_there().await {
         return Ok(None);
     }
-    if let Some((source, start)) = source {
+    // A source in another root may answer without its bucket, so only the target can tell what is possible.
+    let standbys = target.list_standbys(name).await?.standbys;
+    let copies = standbys
+        .iter()
+        .any(|it| it.copies && it.target_group == request.target_group);
+    if let Some((source, start)) = source.filter(|_| !copies) {
         let planned = source
             .clone()
             .within(SOURCE_ANSWER)

@@ -3,12 +3,14 @@
 use super::{NodeAdmin, error};
 use crate::placement::no_operation;
 use async_trait::async_trait;
+use bytes::Bytes;
 use orion_api::admin::{
     Arrival, ArrivalCheck, CancelOperation, ChangeMembers, ChangePlacement, CreateGroup, DeclareStandby,
-    Group, MOVE_FORMAT, MemberSettings, MovePlan, Operation, OperationId, OperationList, OperationStatus,
-    RepairOperation, Standby, StandbyList, StartMove, StartPromotion,
+    Grant, Group, MOVE_FORMAT, MemberSettings, MovePlan, Operation, OperationId, OperationList,
+    OperationStatus, RepairOperation, RequestGrant, Standby, StandbyList, StartMove, StartPromotion,
+    TransferRequest,
 };
-use orion_api::{Code, DatabaseName, GroupName, NodeId};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
 use orion_engine::database::Databases;
 use orion_engine::node::{Hosted, LifecycleError};
 use orion_http::http::admin::{Admin, Error, PlacementAdmin};
@@ -109,8 +111,7 @@ impl PlacementAdmin for NodeAdmin {
         if let Some(group) = self.node.groups.get(&group) {
             Databases::catch_up_with(&group).await?;
         }
-        let refusals = self.placement.check_arrival(&group, &arrival).await?;
-        Ok(ArrivalCheck { refusals })
+        self.placement.check_arrival(&group, &arrival).await
     }
 
     async fn expect_arrival(
@@ -214,6 +215,30 @@ impl PlacementAdmin for NodeAdmin {
         request: StartPromotion,
     ) -> Result<Operation, Error> {
         self.placement.promote(&name, id, &request).await
+    }
+
+    async fn grant(
+        &self,
+        name: DatabaseName,
+        group: GroupName,
+        request: RequestGrant,
+    ) -> Result<Grant, Error> {
+        self.find_in_all_groups(&name).await?;
+        self.placement.grant(&name, &group, request).await
+    }
+
+    async fn revoke_grant(&self, name: DatabaseName, group: GroupName) -> Result<(), Error> {
+        self.find_in_all_groups(&name).await?;
+        self.placement.revoke_grant(&name, &group).await
+    }
+
+    async fn transfer(
+        &self,
+        (database, group): (DatabaseId, GroupName),
+        token: &str,
+        request: TransferRequest,
+    ) -> Result<Bytes, Error> {
+        self.placement.transfer((database, &group), token, request).await
     }
 }
 

@@ -4,12 +4,13 @@
 use super::merge::Merging;
 use super::prefetch::Prefetcher;
 use super::reader::Reader;
-use super::{Checkpoint, Error, Header, StoredPage, Writer};
+use super::{Checkpoint, Error, Header, Retention, StoredPage, Writer};
 use crate::store::{Area, Operation, Store};
 use bytes::Bytes;
 use object_store::ObjectStore;
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
+use orion_core::entry::Record;
 use orion_core::page::PageNo;
 use parking_lot::Mutex;
 use slatedb::db_cache::DbCache;
@@ -65,6 +66,8 @@ pub struct Options {
     /// materializations a second of one database (16 MB/s of changes) mean 1,800 checkpoints, 240 MB of
     /// manifests, and 180 MB of memory during a collection.
     pub outdated_for: Duration,
+    /// Which replaced checkpoints are kept as restore points. Without a log archive there are none.
+    pub retention: Option<Retention>,
     /// SlateDB's own attempts on top of those of the object store's client.
     pub retries: u32,
 }
@@ -85,6 +88,7 @@ impl Default for Options {
             compaction_poll: Duration::from_millis(250),
             garbage_age: Duration::from_secs(900),
             outdated_for: Duration::from_secs(900),
+            retention: None,
             retries: 3,
         }
     }
@@ -138,6 +142,11 @@ impl Bases {
         }))
     }
 
+    /// Returns a handle to the same bases that shares no cached block or manifest with this one.
+    pub fn uncached(&self) -> Bases {
+        Bases::with_wall(self.0.store.clone(), self.0.options.clone(), self.0.wall)
+    }
+
     /// The object store that holds the bases.
     pub fn store(&self) -> &Store {
         &self.0.store
@@ -185,6 +194,18 @@ impl Bases {
         self.or_gone(at, reader.record_keys(now_ms, max).await).await
     }
 
+    /// Returns up to `max` records as of `at`, ordered by expiry time and key, that follow `after` in that
+    /// order. A record that has been deleted or replaced has an empty value.
+    pub async fn records(
+        &self,
+        at: &Checkpoint,
+        after: (u64, &[u8]),
+        max: usize,
+    ) -> Result<Vec<Record>, Error> {
+        let reader = self.reader(at).await?;
+        self.or_gone(at, reader.records(after, max).await).await
+    }
+
     /// Opens the base of a database and epoch for writing, and creates it if necessary. This fences every
     /// other writer. It is the first step of a materialization, and the caller's barrier follows it.
     pub async fn writer(&self, database: DatabaseId, epoch: Epoch) -> Result<Writer, Error> {
@@ -206,6 +227,16 @@ impl Bases {
     /// Lists the checkpoints that [`Writer::checkpoint`] created in this base and that still exist, oldest
     /// first.
     pub async fn checkpoints(&self, database: DatabaseId, epoch: Epoch) -> Result<Vec<Checkpoint>, Error> {
+        let dated = self.dated_checkpoints(database, epoch).await?;
+        Ok(dated.into_iter().map(|(checkpoint, _)| checkpoint).collect())
+    }
+
+    /// Like [`Bases::checkpoints`], with the creation time of each in Unix milliseconds.
+    pub async fn dated_checkpoints(
+        &self,
+        database: DatabaseId,
+        epoch: Epoch,
+    ) -> Result<Vec<(Checkpoint, u64)>, Error> {
         super::garbage::checkpoints(self, database, epoch).await
     }
 
@@ -235,6 +266,11 @@ impl Bases {
     /// How long checkpoints stay after newer ones.
     pub fn outdated_for(&self) -> Duration {
         self.0.options.outdated_for
+    }
+
+    /// Which replaced checkpoints are kept as restore points.
+    pub fn retention(&self) -> Option<Retention> {
+        self.0.options.retention
     }
 
     /// Deletes objects older than [`Options::garbage_age`] that neither a checkpoint nor the latest manifest

@@ -23,7 +23,7 @@ pub(super) async fn delete_checkpoint(bases: &Bases, at: &Checkpoint) -> Result<
 
 pub(super) async fn checkpoint_exists(bases: &Bases, at: &Checkpoint) -> Result<bool, Error> {
     let all = checkpoints(bases, at.database, at.epoch).await?;
-    Ok(all.iter().any(|one| one.id == at.id))
+    Ok(all.iter().any(|(one, _)| one.id == at.id))
 }
 
 /// Reads the checkpoints from the newest manifest. A base without a manifest has none.
@@ -31,7 +31,7 @@ pub(super) async fn checkpoints(
     bases: &Bases,
     database: DatabaseId,
     epoch: Epoch,
-) -> Result<Vec<Checkpoint>, Error> {
+) -> Result<Vec<(Checkpoint, u64)>, Error> {
     let admin = admin(bases, database, epoch);
     let read = admin.read_manifest(None);
     let timeout = bases.0.options.read_timeout;
@@ -39,7 +39,10 @@ pub(super) async fn checkpoints(
     let all = manifest.map_or(Vec::new(), |manifest| {
         checkpoint::all_in(&manifest, database, epoch)
     });
-    Ok(all.into_iter().map(|kept| kept.checkpoint).collect())
+    Ok(all
+        .into_iter()
+        .map(|kept| (kept.checkpoint, kept.made_ms))
+        .collect())
 }
 
 /// CRASH: deletions are independent of each other; the next collection does the rest.

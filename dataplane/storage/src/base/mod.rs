@@ -11,7 +11,8 @@
 //! db/<database id>/<epoch>/gc/…                       how far manifests were deleted
 //! db/<database id>/owner/<epoch>                      see [`crate::owner`]
 //! ```
-//! `<epoch>` has 20 digits. There is no `wal/`: see [`no_wal`]. [`format`] describes keys and values.
+//! `<epoch>` has 20 digits; [`numbers`] lists its exceptions. There is no `wal/`: see [`no_wal`]. [`format`]
+//! describes keys and values.
 //!
 //! ## Rules
 //! - INVARIANT: readers never read SlateDB's latest state, only a [`Checkpoint`]. [`Writer::checkpoint`]
@@ -39,10 +40,12 @@ mod format;
 mod garbage;
 mod merge;
 mod no_wal;
+mod numbers;
 mod opening;
 mod prefetch;
 mod purge;
 mod reader;
+mod retention;
 mod sealed;
 mod writer;
 
@@ -54,6 +57,7 @@ pub use error::{Error, Kind};
 pub use format::{Header, StoredPage};
 #[cfg(any(test, feature = "testing"))]
 pub use garbage::tables;
+pub use retention::Retention;
 pub use writer::Writer;
 
 #[cfg(test)]

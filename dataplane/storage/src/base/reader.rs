@@ -5,13 +5,18 @@ use super::format::{self, Damage, Header, StoredPage};
 use super::opening::Opening;
 use super::{Checkpoint, Error};
 use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
+use orion_core::entry::Record;
 use orion_core::page::PageNo;
 use slatedb::config::{DbReaderOptions, ScanOptions};
 use slatedb::{DbReader, DbReaderMode, PathResolver};
-use std::ops::{RangeBounds, RangeInclusive};
+use std::ops::{Bound, RangeBounds, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Records that are read at once: each may be a request.
+const RECORDS_AT_ONCE: usize = 16;
 
 #[derive(Clone)]
 pub(super) struct Reader {
@@ -88,6 +93,26 @@ impl Reader {
             Ok((key.slice_ref(own), expires_at_ms))
         };
         found.iter().map(decode).collect()
+    }
+
+    pub(super) async fn records(&self, after: (u64, &[u8]), max: usize) -> Result<Vec<Record>, Error> {
+        let from = Bound::Excluded(format::expiry_key(after.0, after.1));
+        let keys = (from, Bound::Excluded(format::expiries_after(0).end));
+        let read = |(key, _): (Bytes, Bytes)| async move {
+            let (own, expires_at_ms) =
+                format::expiry(&key).ok_or_else(|| self.corrupt("an expiry key is malformed"))?;
+            let stored = self.get(format::record_key(own)).await?;
+            let stored = stored.map(|value| format::decode_record(own, &value)).transpose();
+            let stored = stored.map_err(|damage| self.damaged(damage, "record", "a record"))?;
+            let current = stored.filter(|(at_ms, _)| *at_ms == expires_at_ms);
+            Ok(Record {
+                key: Bytes::copy_from_slice(own),
+                value: current.map(|(_, value)| value).unwrap_or_default(),
+                expires_at_ms,
+            })
+        };
+        let found = stream::iter(self.scan(keys, max).await?);
+        found.map(read).buffered(RECORDS_AT_ONCE).try_collect().await
     }
 
     async fn scan(&self, keys: impl RangeBounds<Bytes>, max: usize) -> Result<Vec<(Bytes, Bytes)>, Error> {

@@ -325,13 +325,19 @@ impl Writer {
         }
     }
 
-    /// Returns the checkpoints that have had a successor for [`Options::outdated_for`](super::Options),
-    /// whichever node created them.
+    /// Returns the checkpoints that have had a successor for [`Options::outdated_for`](super::Options) and are
+    /// no restore points, whichever node created them.
     pub fn outdated(&self) -> Vec<Checkpoint> {
-        let before = now_ms().saturating_sub(self.bases.0.options.outdated_for.as_millis() as u64);
+        let (options, now_ms) = (&self.bases.0.options, now_ms());
+        let before = now_ms.saturating_sub(options.outdated_for.as_millis() as u64);
+        let made_ms = Vec::from_iter(self.checkpoints.iter().map(|kept| kept.made_ms));
+        let points = options.retention.map(|it| it.restore_points(&made_ms, now_ms));
+        let is_point = |index: usize| points.as_ref().is_some_and(|points| points[index]);
         let and_next = self.checkpoints.iter().zip(self.checkpoints.iter().skip(1));
-        let outdated = and_next.filter(|(kept, next)| next.made_ms.max(kept.replaced_ms) <= before);
-        outdated.map(|(kept, _)| kept.checkpoint).collect()
+        let outdated = (and_next.enumerate()).filter(|(index, (kept, next))| {
+            next.made_ms.max(kept.replaced_ms) <= before && !is_point(*index)
+        });
+        outdated.map(|(_, (kept, _))| kept.checkpoint).collect()
     }
 
     /// Deletes a checkpoint of this base; see [`Bases::delete_checkpoint`].

@@ -21,11 +21,13 @@
 //! INVARIANT: an image is returned only if its checksum matches the one in the log.
 
 mod cache;
+mod changes;
 mod checksum;
 mod cold;
 mod disk_cache;
 mod expiries;
 mod pages;
+mod pass;
 mod preload;
 mod read_ahead;
 mod slot;
@@ -41,6 +43,7 @@ pub use disk_cache::DiskCache;
 pub use disk_cache::Ring;
 pub use expiries::Expiries;
 pub use pages::{Pages, ReadMode, SnapshotView};
+pub use pass::{Cursor, Pull};
 pub use read_ahead::ReadAhead;
 pub use slot::{Content, Prior, Slot};
 pub use snapshot::{CHAIN_MAX, Footprint, Snapshot, StoredRecord, remove_above};

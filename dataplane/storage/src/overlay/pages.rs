@@ -93,6 +93,12 @@ impl Pages {
         Pages::new(PageCache::new(0), bases, runtime, self.waits.longest)
     }
 
+    /// Returns a reader that takes every page of a base from the object store, and so finds any damage there.
+    pub fn uncached(&self) -> Pages {
+        let (bases, runtime) = (Arc::new(self.bases.uncached()), self.runtime.clone());
+        Pages::new(PageCache::new(0), bases, runtime, self.waits.longest)
+    }
+
     /// The image of a page of `snapshot`. On SQL threads only.
     pub fn page(&self, snapshot: &Snapshot, no: PageNo) -> Result<Image, ReadError> {
         self.read(snapshot, no, ReadMode::Blocking)

@@ -20,7 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 /// 8 MB/s. With more, all of them would time out on a slow link.
 const AHEAD_BYTES: usize = 4 << 20;
 
-type Images = HashMap<PageNo, Image>;
+pub(super) type Images = HashMap<PageNo, Image>;
 
 /// Why not all pages were read.
 #[derive(Debug, thiserror::Error)]
@@ -54,7 +54,7 @@ pub struct Walked(Mutex<Vec<Weak<Checkpoint>>>);
 
 impl Walked {
     /// Registers the checkpoint until the returned handle is dropped.
-    fn hold(&self, checkpoint: Checkpoint) -> Arc<Checkpoint> {
+    pub fn hold(&self, checkpoint: Checkpoint) -> Arc<Checkpoint> {
         let held = Arc::new(checkpoint);
         let mut all = self.0.lock();
         all.retain(|other| other.strong_count() > 0);
@@ -137,7 +137,7 @@ impl Walk {
 }
 
 /// What the checkpoint has of these pages.
-async fn stored(
+pub(super) async fn stored(
     pages: Arc<Pages>,
     snapshot: Arc<Snapshot>,
     numbers: RangeInclusive<u32>,
@@ -165,7 +165,12 @@ async fn stored(
     }
 }
 
-fn image(pages: &Pages, snapshot: &Snapshot, stored: &Images, no: PageNo) -> Result<Image, ReadError> {
+pub(super) fn image(
+    pages: &Pages,
+    snapshot: &Snapshot,
+    stored: &Images,
+    no: PageNo,
+) -> Result<Image, ReadError> {
     let is_in_base = snapshot.slot(no).is_none() && snapshot.stored_version(no).is_some();
     match stored.get(&no) {
         Some(image) if is_in_base => Ok(image.clone()),

@@ -3,12 +3,16 @@
 use super::sequence::{Added, Sequence};
 use super::{Chains, Error};
 use crate::base::Checkpoint;
+use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch, GroupName, Version};
 use orion_core::incarnation::Incarnation;
 use orion_core::page::Chain;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+/// Entries of a chain that are read concurrently.
+const READS: usize = 16;
 
 /// Why an epoch began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -28,6 +32,8 @@ pub enum Cause {
     Promoted,
     /// Its group was recovered after all disks were lost.
     Recovered,
+    /// The owner of this epoch is in another object-store root. This root has none of the epoch's pages.
+    OtherRoot,
     /// It was dropped. No epoch comes after this one.
     Dropped,
 }
@@ -106,6 +112,48 @@ impl Chains {
     /// The owner of one epoch, if it was claimed. One request.
     pub async fn owner_in(&self, database: DatabaseId, epoch: Epoch) -> Result<Option<Owner>, Error> {
         self.owners(database).get(epoch.0).await
+    }
+
+    /// The owners since the database last came from another root, or else all of them, oldest first. The list
+    /// is empty if the database is not in this root.
+    pub async fn owners_in_root(&self, database: DatabaseId) -> Result<Vec<Owner>, Error> {
+        let Some(current) = self.current(database).await? else {
+            return Ok(Vec::new());
+        };
+        let read = |epoch| self.owner_in(database, Epoch(epoch));
+        let mut earlier = stream::iter((1..current.epoch.0).rev()).map(read).buffered(READS);
+        let (mut owners, mut next) = (Vec::new(), Some(current));
+        while let Some(owner) = next.filter(|owner| owner.cause != Cause::OtherRoot) {
+            owners.push(owner);
+            next = earlier.try_next().await?.flatten();
+        }
+        owners.reverse();
+        Ok(owners)
+    }
+
+    /// Extends the chain up to `last.epoch` with entries like `last`, whose cause is [`Cause::OtherRoot`]. A
+    /// database that arrives from another root keeps its epoch, and a chain has no gaps.
+    ///
+    /// Returns the conflicting owner if this root has a history of its own that the other root does not
+    /// continue.
+    pub async fn fill_up_to(&self, last: &Owner) -> Result<Option<Owner>, Error> {
+        let current = self.current(last.database).await?;
+        let is_foreign = |owner: &Owner| owner.cause == Cause::OtherRoot && owner.epoch <= last.epoch;
+        if current.as_ref().is_some_and(|owner| !is_foreign(owner)) {
+            return Ok(current);
+        }
+        for epoch in current.map_or(0, |owner| owner.epoch.0) + 1..=last.epoch.0 {
+            let next = Owner {
+                epoch: Epoch(epoch),
+                ..last.clone()
+            };
+            if let Claim::Lost(owner) = self.claim(&next).await?
+                && !is_foreign(&owner)
+            {
+                return Ok(Some(owner));
+            }
+        }
+        Ok(None)
     }
 
     /// The newest owner after `known`, or `None` if `known` is still the newest: one request then.

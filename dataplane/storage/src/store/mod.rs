@@ -130,6 +130,12 @@ impl Store {
         Ok(paths)
     }
 
+    /// The folders directly below `prefix`. One request.
+    pub(crate) async fn folders(&self, prefix: &Path) -> Result<Vec<Path>, Error> {
+        let listed = self.objects.list_with_delimiter(Some(prefix));
+        Ok(self.bounded(prefix, listed).await?.common_prefixes)
+    }
+
     /// Lists up to 1,000 objects below `prefix` in any order with one request. Also returns whether that is
     /// all.
     pub(crate) async fn list_some(&self, prefix: &Path) -> Result<(Vec<Path>, bool), Error> {

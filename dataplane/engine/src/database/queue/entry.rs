@@ -5,7 +5,7 @@ use super::Queue;
 use super::propose::ProposalDraft;
 use crate::database::head::{Below, PAGE_HEAD};
 use bytes::Bytes;
-use orion_core::entry::{Commit, CommitBody, PageChange, PageContent, Pages as Part};
+use orion_core::entry::{COMMIT_TIME_FORMAT, Commit, CommitBody, PageChange, PageContent, Pages as Part};
 use orion_core::page::{Delta, Image, PageNo, checksum};
 use orion_group::group::PartsHash;
 use orion_storage::overlay::CHAIN_MAX;
@@ -48,7 +48,10 @@ impl Queue {
             ..CommitBody::default()
         };
         let parts = self.split(&mut body);
-        let (commit, chain) = Commit::link(below.chain(), &body);
+        let (mut commit, chain) = Commit::link(below.chain(), &body);
+        if self.group.catalog.format_level() >= COMMIT_TIME_FORMAT {
+            commit.at_ms = orion_core::clock::now_ms();
+        }
         proposed.set_entry(depths, chain);
         Load {
             parts,

@@ -5,6 +5,7 @@
 //! leader does within a minute.
 
 use super::{DatabaseInfo, LifecycleError, Meant};
+use crate::database::Databases;
 use crate::node::Hosted;
 use bytes::Bytes;
 use futures::{StreamExt, future, stream};
@@ -29,6 +30,13 @@ const FINISHED_PER_PASS_MAX: usize = 1000;
 /// After this time, a drop is no longer recorded in the object store until the database is purged.
 const FINISHED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
+/// Earlier bases are thinned once a day, and first after this node has led for an hour.
+const PASSES_A_DAY: u64 = 24 * 60;
+const FIRST_THINNING: u64 = 60;
+
+/// How long a drop waits for the last changes to reach the base.
+const FLUSH_MAX: Duration = Duration::from_secs(20);
+
 /// Databases that are purged at once: each is some seven requests in a row.
 pub(in crate::node) const PURGES_AT_ONCE: usize = 16;
 
@@ -37,10 +45,13 @@ impl Hosted {
     pub(in crate::node) async fn drop_database(
         &self,
         meant: Meant<'_>,
+        databases: &Databases,
     ) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
         let database = self.find_meant(meant).await?;
         self.check_owns(&database).await?;
+        let flushed = tokio::time::timeout(FLUSH_MAX, self.flush_for_undrop(&database, databases));
+        let _write_lock = flushed.await;
         // As long as its versions are there to be named.
         let tombstone = self.tombstone(&database);
         fail::fail_point!("lifecycle::before_drop");
@@ -58,6 +69,28 @@ impl Hosted {
         fail::fail_point!("lifecycle::after_drop");
         self.bury(&database, tombstone).await?;
         Ok(self.info(&database))
+    }
+
+    /// Stops the writes and flushes a database whose retention outlasts the log archive, because an undrop
+    /// would find its last changes nowhere else. A failure does not prevent the drop.
+    async fn flush_for_undrop(
+        &self,
+        database: &Arc<group::Database>,
+        databases: &Databases,
+    ) -> Option<impl Sized + use<>> {
+        let archived_for = self
+            .group
+            .pages
+            .bases
+            .retention()
+            .map_or(Duration::ZERO, |it| it.0);
+        if self.retention_of(database) <= archived_for {
+            return None;
+        }
+        let handle = databases.open(Arc::clone(&self.group), database);
+        let write_lock = handle.lock_writes(Duration::ZERO).await.ok()?;
+        self.flush(database).await;
+        Some(write_lock)
     }
 
     fn tombstone(&self, database: &group::Database) -> Owner {
@@ -118,11 +151,18 @@ impl Hosted {
             ticks.tick().await;
             self.group.wait_until_serving().await
         };
-        let mut finished = HashSet::new();
+        let (mut finished, mut passes) = (HashSet::new(), 0_u64);
         while let Some(Ok(())) = stop.run_until_cancelled(next()).await {
             let tidied = stop.run_until_cancelled(self.tidy_dropped(&finished)).await;
             finished = tidied.unwrap_or_default();
             stop.run_until_cancelled(self.sweep_imports()).await;
+            if let Some(Err(error)) = stop.run_until_cancelled(self.tidy_copies(now_ms())).await {
+                tracing::warn!(group = %self.group.name, error = error_chain::text(&*error), "cannot clean up after a move to another root; retrying later");
+            }
+            passes += 1;
+            if passes % PASSES_A_DAY == FIRST_THINNING {
+                stop.run_until_cancelled(self.thin_earlier_bases()).await;
+            }
             if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms())).await {
                 tracing::warn!(group = %self.group.name, error = error_chain::text(&error), "cannot remove old tombstones; retrying later");
             }
@@ -134,7 +174,7 @@ impl Hosted {
         let (mut due, mut unfinished, mut still_finished) = (Vec::new(), Vec::new(), HashSet::new());
         for (database, at_ms) in self.dropped() {
             let age = Duration::from_millis(now_ms().saturating_sub(at_ms));
-            if age >= database.policy().retention().unwrap_or(self.drop_retention) {
+            if age >= self.retention_of(&database) {
                 due.push((database, true));
             } else if age < FINISHED_WITHIN && finished.contains(&database.id) {
                 still_finished.insert(database.id);

@@ -17,9 +17,9 @@ use super::create::usable_name;
 use crate::node::{Hosted, Node};
 use bytes::Bytes;
 use orion_api::admin::IMPORT_FORMAT;
-use orion_api::{DatabaseId, DatabaseName};
+use orion_api::{DatabaseId, DatabaseName, Epoch};
 use orion_core::background_io::Urgent;
-use orion_core::entry::{self, Limits};
+use orion_core::entry::{self, Limits, Policy, TokenKeys};
 use orion_core::page::{Extent, PageNo, PageSize};
 use orion_core::{durable, error_chain};
 use orion_group::group::{self, ImportMarker, imported_header};
@@ -45,6 +45,10 @@ pub struct FileImport {
     pub name: DatabaseName,
     /// The limits of the new database.
     pub limits: Limits,
+    /// The policies of the new database.
+    pub policy: Option<Policy>,
+    /// The token keys of the new database.
+    pub token_keys: Option<TokenKeys>,
     /// The SQLite file to import.
     pub file: Arc<File>,
     /// The page count and page size of the file.
@@ -65,13 +69,16 @@ pub enum ImportError {
     /// The file could not be read.
     #[error("the server's copy of the file could not be read")]
     File(#[from] std::io::Error),
+    /// An earlier state of the database could not be reconstructed.
+    #[error(transparent)]
+    History(#[from] orion_group::archive::history::Error),
     /// The import was cancelled.
     #[error("the import was cancelled")]
     Cancelled,
 }
 
 /// Keeps the sweep away from an import for as long as it exists.
-struct Running<'a>(&'a Hosted, DatabaseId);
+pub(super) struct Running<'a>(pub(super) &'a Hosted, pub(super) DatabaseId);
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
@@ -109,7 +116,7 @@ impl Node {
         let _running = Running(hosted, import.id);
         // The client waits for these writes.
         let _urgent = Urgent::new();
-        let marker = hosted.mark_import(import).await?;
+        let marker = hosted.mark_import(import.id, &import.name, None).await?;
         let Err(error) = self.store_and_create(hosted, import, &marker, progress).await else {
             return Ok(());
         };
@@ -130,7 +137,7 @@ impl Node {
         hosted.chains.claim(&first).await.map_err(LifecycleError::from)?;
         let header = imported_header(import.id, import.extent);
         let mut writer = hosted.group.pages.bases.writer(import.id, header.epoch).await?;
-        let stored = store(&mut writer, import, &header, progress).await;
+        let stored = store(&mut writer, (&import.file, &header), &import.cancel, progress).await;
         let closed = writer.close().await;
         let checkpoint = stored?;
         closed?;
@@ -141,6 +148,8 @@ impl Node {
             checkpoint: Bytes::copy_from_slice(checkpoint.id.as_bytes()),
             page_count: import.extent.page_count,
             page_size: import.extent.page_size.map_or(0, PageSize::bytes),
+            policy: import.policy,
+            token_keys: import.token_keys.clone(),
         };
         let (name, groups) = (import.name.as_str(), self.hosted());
         hosted
@@ -150,10 +159,11 @@ impl Node {
     }
 }
 
-async fn store(
+/// Writes the pages of `file` and the header, and makes a checkpoint.
+pub(super) async fn store(
     writer: &mut Writer,
-    import: &FileImport,
-    header: &Header,
+    (file, header): (&Arc<File>, &Header),
+    cancel: &CancellationToken,
     progress: impl Fn(u64),
 ) -> Result<Checkpoint, ImportError> {
     let (bytes, size) = (
@@ -161,10 +171,10 @@ async fn store(
         header.extent.page_size.unwrap_or(PageSize::DEFAULT),
     );
     for offset in (0..bytes).step_by(READ_BYTES as usize) {
-        if import.cancel.is_cancelled() {
+        if cancel.is_cancelled() {
             return Err(ImportError::Cancelled);
         }
-        let (file, length) = (Arc::clone(&import.file), (bytes - offset).min(READ_BYTES));
+        let (file, length) = (Arc::clone(file), (bytes - offset).min(READ_BYTES));
         let read = durable::run_blocking(move || {
             let mut part = vec![0; length as usize];
             file.read_exact_at(&mut part, offset).map(|()| Bytes::from(part))
@@ -183,16 +193,22 @@ async fn store(
 }
 
 impl Hosted {
-    async fn mark_import(&self, import: &FileImport) -> Result<ImportMarker, LifecycleError> {
+    pub(super) async fn mark_import(
+        &self,
+        database: DatabaseId,
+        name: &DatabaseName,
+        rebuilds: Option<Epoch>,
+    ) -> Result<ImportMarker, LifecycleError> {
         let new = ImportMarker {
-            database: import.id,
-            name: import.name.clone(),
+            database,
+            name: name.clone(),
+            rebuilds,
             is_abandoned: false,
             version: 0,
         };
         self.group.write(new.stored()).await?;
         // Only another leader can have changed it meanwhile.
-        let marker = self.group.catalog.import_marker(import.id);
+        let marker = self.group.catalog.import_marker(database);
         Ok(marker
             .filter(|marker| !marker.is_abandoned)
             .ok_or(group::Error::NotLeader)?)
@@ -209,7 +225,7 @@ impl Hosted {
 
     /// Frees the name and deletes the base, unless the import has created its database. After a failure the
     /// marker stays for the next sweep.
-    async fn abandon_import(&self, marker: &ImportMarker) {
+    pub(super) async fn abandon_import(&self, marker: &ImportMarker) {
         let (id, catalog) = (marker.database, &self.group.catalog);
         let abandoned = ImportMarker {
             is_abandoned: true,
@@ -219,14 +235,27 @@ impl Hosted {
         let _ = self.group.write(abandoned.stored()).await;
         let is_decided = || catalog.import_marker(id).is_none_or(|now| now.is_abandoned);
         let decided = tokio::time::timeout(OUTCOME_WAIT, self.group.wait_applied(is_decided)).await;
-        if decided.is_err() || !is_decided() || catalog.get(id).is_some() {
+        let current = || {
+            catalog
+                .import_marker(id)
+                .filter(|now| now.rebuilds == marker.rebuilds)
+        };
+        let may_be_in_use = match marker.rebuilds {
+            None => catalog.get(id).is_some(),
+            Some(_) => current().is_none(),
+        };
+        if decided.is_err() || !is_decided() || may_be_in_use {
             return;
         }
         let discard = async {
-            let released = self.chains.release_name(&marker.name, id, Uuid::new_v4()).await;
-            released.map_err(LifecycleError::from)?;
-            self.group.pages.bases.purge(id).await?;
-            if let Some(marker) = catalog.import_marker(id).filter(|_| self.group.serves()) {
+            if let Some(base) = marker.rebuilds {
+                self.group.pages.bases.delete_base(id, base).await?;
+            } else {
+                let released = self.chains.release_name(&marker.name, id, Uuid::new_v4()).await;
+                released.map_err(LifecycleError::from)?;
+                self.group.pages.bases.purge(id).await?;
+            }
+            if let Some(marker) = current().filter(|_| self.group.serves()) {
                 self.group
                     .write(marker.removed())
                     .await

@@ -7,7 +7,9 @@ mod create;
 mod drop;
 mod error;
 mod import;
+mod leftovers;
 mod lookup;
+mod rebuild;
 mod routing;
 mod settings;
 

@@ -142,7 +142,7 @@ impl Node {
         database: impl Into<Meant<'_>>,
     ) -> Result<DatabaseInfo, LifecycleError> {
         let meant = database.into();
-        self.of(meant.name).drop_database(meant).await
+        self.of(meant.name).drop_database(meant, &self.databases).await
     }
 
     /// Frees the name of a dropped database whose drop was interrupted.

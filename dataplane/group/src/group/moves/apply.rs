@@ -41,6 +41,14 @@ impl Catalog {
             MoveStep::Complete(()) => self.complete(advance(Step::Complete)?)?,
             MoveStep::Abort(abort) if abort.is_epoch_lost => self.abort(advance(Step::LoseEpoch)?, abort),
             MoveStep::Abort(abort) => self.abort(advance(Step::Abort)?, abort),
+            MoveStep::Progress(progress) => {
+                let record = self.moves.get(id).filter(|record| record.stage == Stage::Planned);
+                let record = record.ok_or(Refused::MoveStage)?;
+                MoveRecord {
+                    progress: Some(*progress),
+                    ..record.at(record.stage, entry.at_ms)
+                }
+            }
             MoveStep::Retry(error) => {
                 let record = self.moves.get(id).filter(|record| record.stage.is_running());
                 let record = record.ok_or(Refused::MoveStage)?;

@@ -89,6 +89,11 @@ impl Moves {
         self.find_running(|record| record.side == Side::Source && record.database == database)
     }
 
+    /// The running move that brings this database into the group.
+    pub fn arrival_of(&self, database: DatabaseId) -> Option<Arc<MoveRecord>> {
+        self.find_running(|record| record.side == Side::Target && record.database == database)
+    }
+
     /// How many running moves bring a database into the group.
     pub fn arrivals(&self) -> usize {
         let table = self.0.read();

@@ -21,7 +21,17 @@ impl Catalog {
         database: &Database,
         target_token_keys: Option<TokenKeys>,
     ) -> Option<Offer> {
-        let snapshot = database.published.load();
+        self.offer_at(&database.published.load(), object, database, target_token_keys)
+    }
+
+    /// Like [`Catalog::offer`], for any version of a database.
+    pub fn offer_at(
+        &self,
+        snapshot: &Snapshot,
+        object: Option<String>,
+        database: &Database,
+        target_token_keys: Option<TokenKeys>,
+    ) -> Option<Offer> {
         let secret = database.secret.as_ref().unwrap_or(self.secret()).bytes()?;
         let object = object.and_then(|name| {
             let kind = DATABASE_OBJECTS.to_owned();
@@ -37,7 +47,7 @@ impl Catalog {
                 limits: Some(**database.limits.load()),
                 name_position: database.name_position,
             }),
-            base_epoch: database.base_epoch.0,
+            base_epoch: database.base_of(snapshot).0,
             version: snapshot.version.0,
             chain: Bytes::copy_from_slice(snapshot.chain.as_bytes()),
             checkpoint: (snapshot.checkpoint.as_ref())
@@ -78,7 +88,7 @@ impl Database {
             start_version: Version(*start_version),
         });
         let database = Database {
-            base_epoch,
+            first_base: base_epoch,
             secret: Some(Secret::from_bytes(offer.secret.as_ref().try_into().ok()?)),
             origins: origins.collect(),
             ..Database::new(&create, id, create.name.parse().ok()?)

@@ -2,7 +2,9 @@
 
 use super::{Side, Stage};
 use bytes::Bytes;
-use orion_api::admin::{MovePhase, Operation, OperationId, OperationStatus, PhaseChange, Promotion};
+use orion_api::admin::{
+    CopyProgress, MovePhase, Operation, OperationId, OperationStatus, PhaseChange, Promotion,
+};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use orion_core::entry::{self, Endpoint, Kind, MoveStep};
 use std::time::Duration;
@@ -36,6 +38,10 @@ pub struct MoveRecord {
     pub timeout: Duration,
     /// Present if this group takes the database from a dead one.
     pub promotion: Option<entry::Promotion>,
+    /// Whether the other group is in another object-store root.
+    pub copies: bool,
+    /// How far the target has copied the database. A snapshot omits it, because it is only for display.
+    pub progress: Option<entry::Progress>,
     /// The name of the manifest object that travels with the database.
     pub object: Option<String>,
     pub(crate) fenced_version: Option<Version>,
@@ -58,6 +64,13 @@ pub struct Destination {
     pub group: GroupName,
     /// Absent if the source's nodes are members of that group.
     pub endpoint: Option<Endpoint>,
+}
+
+impl Destination {
+    /// Whether the database has left this object-store root.
+    pub fn is_in_other_root(&self) -> bool {
+        self.endpoint.as_ref().is_some_and(|to| to.in_other_root)
+    }
 }
 
 impl MoveRecord {
@@ -86,6 +99,8 @@ impl MoveRecord {
             drain_timeout: Duration::from_millis(terms.drain_timeout_ms),
             timeout: Duration::from_millis(terms.timeout_ms),
             promotion: terms.promotion,
+            copies: terms.copies,
+            progress: None,
             object: None,
             fenced_version: None,
             abort: None,
@@ -106,6 +121,7 @@ impl MoveRecord {
             drain_timeout_ms: self.drain_timeout.as_millis() as u64,
             timeout_ms: self.timeout.as_millis() as u64,
             promotion: self.promotion,
+            copies: self.copies,
         }
     }
 
@@ -159,6 +175,7 @@ impl MoveRecord {
             phase: phase(*stage),
             at_ms: *at_ms,
         });
+        let progress = self.progress.filter(|_| self.stage == Stage::Planned);
         Operation {
             id: self.id,
             database: self.name.clone(),
@@ -168,7 +185,15 @@ impl MoveRecord {
             recorded_by: group.clone(),
             source_epoch: self.epoch,
             status,
-            phase: phase(self.stage),
+            phase: match progress {
+                Some(it) if it.copied_bytes < it.total_bytes => MovePhase::Cloning,
+                Some(_) => MovePhase::CatchingUp,
+                None => phase(self.stage),
+            },
+            progress: progress.map(|it| CopyProgress {
+                copied_bytes: it.copied_bytes,
+                total_bytes: it.total_bytes,
+            }),
             fenced_version: self.fenced_version,
             pause_ms: pause.map(|(_, at_ms)| self.updated_at_ms.saturating_sub(*at_ms)),
             attempts: self.attempts,
@@ -179,6 +204,7 @@ impl MoveRecord {
             promotion: self.promotion.map(|promotion| Promotion {
                 automatic: promotion.automatic,
                 complete_until_ms: promotion.complete_until_ms,
+                separate: self.copies,
             }),
         }
     }

@@ -313,7 +313,7 @@ fn restore(message: DatabaseMessage) -> Option<Database> {
         stored_below: 0.into(),
         parts: Mutex::new(parts),
         origins,
-        base_epoch,
+        first_base: base_epoch,
         secret,
         ..database
     })

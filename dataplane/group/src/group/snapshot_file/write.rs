@@ -256,7 +256,7 @@ impl CapturedDatabase {
                 .collect(),
             token_keys: self.token_keys.as_deref().cloned(),
             policy: Some(self.policy).filter(|policy| *policy != Policy::default()),
-            base_epoch: (database.base_epoch != database.epoch).then_some(database.base_epoch.0),
+            base_epoch: Some(database.base_of(snapshot).0).filter(|base| *base != database.epoch.0),
             secret: secret.map_or_else(Bytes::new, |secret| Bytes::copy_from_slice(&secret)),
             is_fenced: self.state == State::Fenced,
             is_released: self.state == State::Released,

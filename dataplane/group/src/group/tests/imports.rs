@@ -16,6 +16,7 @@ fn mark(member: &mut Member, is_abandoned: bool) -> ImportMarker {
             .catalog
             .import_marker(member.id)
             .map_or(0, |marker| marker.version),
+        rebuilds: None,
     };
     assert!(matches!(member.apply(marker.stored()), Applied::Done(_)));
     member.catalog.import_marker(member.id).expect("stored")
@@ -28,6 +29,8 @@ fn import(member: &mut Member, marker: u64) -> Applied {
         checkpoint: vec![7; 16].into(),
         page_count: 3,
         page_size: PAGE as u32,
+        policy: None,
+        token_keys: None,
     })))
 }
 

@@ -215,6 +215,7 @@ impl Member {
             version,
             checkpoint: Bytes::copy_from_slice(uuid::Uuid::new_v4().as_bytes()),
             page_count: 3,
+            base: None,
         }
     }
 

@@ -18,10 +18,12 @@ fn terms(epoch: u64, peer: &str) -> MoveTerms {
         endpoint: Some(Endpoint {
             url: "http://elsewhere".into(),
             ca: None,
+            in_other_root: false,
         }),
         drain_timeout_ms: 5,
         timeout_ms: 6,
         promotion: None,
+        copies: false,
     }
 }
 
@@ -72,6 +74,7 @@ impl Member {
             checkpoint: Bytes::from_static(&[3; 16]),
             page_count: 3,
             records_expired_ms: 0,
+            base: None,
         };
         assert_eq!(self.apply(Kind::Materialized(materialized)), DONE);
     }
@@ -175,7 +178,7 @@ async fn the_target_goes_on_with_the_base_the_secret_and_the_object_of_the_sourc
     assert_eq!(source.step(operation, MoveStep::Complete(())), DONE);
 
     let database = target.database();
-    assert_eq!((database.epoch, database.base_epoch), (Epoch(5), Epoch(4)));
+    assert_eq!((database.epoch, database.base_epoch()), (Epoch(5), Epoch(4)));
     assert_eq!(
         database.secret.as_ref().and_then(|secret| secret.bytes()),
         Some([9; 32])
@@ -302,7 +305,7 @@ async fn a_snapshot_holds_every_stage_of_a_move() {
             );
             let base = (
                 database.epoch,
-                database.base_epoch,
+                database.base_epoch(),
                 member.snapshot().checkpoint.clone(),
             );
             (place, base, secret, member.catalog.moves.all())

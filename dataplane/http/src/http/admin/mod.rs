@@ -4,6 +4,7 @@
 //! implements. Authentication is a layer around these routes. The OpenAPI document is generated from the
 //! handlers and checked in as `dataplane/api/openapi.json`.
 
+mod history;
 mod imports;
 mod openapi;
 mod placement;
@@ -11,6 +12,7 @@ mod reply;
 mod standbys;
 #[cfg(test)]
 mod tests;
+mod transfers;
 
 use std::sync::Arc;
 
@@ -34,10 +36,12 @@ use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
 use serde_json::Value;
 
 use super::path::{NamePair, NamePath};
+pub use history::HistoryAdmin;
 pub use imports::ImportAdmin;
 pub use openapi::document;
 pub use placement::PlacementAdmin;
 use reply::{Json, body, invalid, no_such_path, query};
+pub use transfers::transfer_router;
 
 /// The error of an admin request.
 pub use crate::http::HttpError as Error;
@@ -101,6 +105,10 @@ pub trait Admin: Send + Sync + 'static {
     fn imports(&self) -> Option<&dyn ImportAdmin> {
         None
     }
+    /// The restore operations. Without them, their routes return 404.
+    fn history(&self) -> Option<&dyn HistoryAdmin> {
+        None
+    }
     /// The placement operations. Without them, the placement routes return 404.
     fn placement(&self) -> Option<&dyn PlacementAdmin> {
         None
@@ -150,7 +158,9 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
         .route("/nodes", get(list_nodes))
         .route("/metrics", get(metrics))
         .route("/openapi.json", get(openapi))
+        .merge(history::routes())
         .merge(imports::routes())
+        .merge(transfers::routes())
         .merge(placement::routes())
         .fallback(no_such_path)
         .method_not_allowed_fallback(reply::no_such_method)

@@ -8,14 +8,15 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::routing::{get, patch, post, put};
+use bytes::Bytes;
 use http::HeaderMap;
 use orion_api::admin::{
-    Arrival, ArrivalCheck, CancelOperation, ChangePlacement, CreateGroup, DeclareStandby, Group,
-    MemberSettings, MovePlan, Operation, OperationId, OperationList, RepairOperation, Standby, StandbyList,
-    StartMove, StartPromotion,
+    Arrival, ArrivalCheck, CancelOperation, ChangePlacement, CreateGroup, DeclareStandby, Grant, Group,
+    MemberSettings, MovePlan, Operation, OperationId, OperationList, RepairOperation, RequestGrant, Standby,
+    StandbyList, StartMove, StartPromotion, TransferRequest,
 };
 use orion_api::error::ErrorBody;
-use orion_api::{Code, DatabaseName, GroupName, NodeId};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
 use std::sync::Arc;
 
 /// The server's side of the placement routes. Every change is idempotent.
@@ -92,6 +93,22 @@ pub trait PlacementAdmin: Send + Sync {
         id: OperationId,
         request: StartPromotion,
     ) -> Result<Operation, Error>;
+    /// Permits a group in another root to copy a database.
+    async fn grant(
+        &self,
+        name: DatabaseName,
+        group: GroupName,
+        request: RequestGrant,
+    ) -> Result<Grant, Error>;
+    /// Revokes that permission.
+    async fn revoke_grant(&self, name: DatabaseName, group: GroupName) -> Result<(), Error>;
+    /// Serves a request of such a group, if `token` is that of its grant.
+    async fn transfer(
+        &self,
+        of: (DatabaseId, GroupName),
+        token: &str,
+        request: TransferRequest,
+    ) -> Result<Bytes, Error>;
 }
 
 pub(super) fn routes() -> Router<Arc<dyn Admin>> {

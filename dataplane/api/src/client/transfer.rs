@@ -1,0 +1,73 @@
+//! Calls that let a group in another object-store root copy a database.
+
+use super::{Client, Error};
+use crate::admin::{
+    CopyOptions, DeclareStandby, Grant, RemoteSource, RequestGrant, Standby, TransferRequest,
+};
+use crate::{Code, DatabaseId, DatabaseName, GroupName};
+use bytes::Bytes;
+use http::{HeaderMap, Method};
+
+impl Client {
+    /// Permits `group` to copy a database of this server. Repeating the call returns the same token.
+    pub async fn grant(
+        &self,
+        name: &DatabaseName,
+        group: &GroupName,
+        request: &RequestGrant,
+    ) -> Result<Grant, Error> {
+        let path = format!("/databases/{name}/grants/{group}");
+        self.call(Method::PUT, &path, request).await
+    }
+
+    /// Revokes the grant of a database for `group`, if there is one.
+    pub async fn revoke_grant(&self, name: &DatabaseName, group: &GroupName) -> Result<(), Error> {
+        let url = self.admin_url(&format!("/databases/{name}/grants/{group}"));
+        let revoked = self.send(Method::DELETE, url, HeaderMap::new(), Bytes::new());
+        revoked.await.map(drop)
+    }
+
+    /// Declares a standby in `group` at `target`, in whichever root that group is. This client speaks to the
+    /// source. It issues a grant only if the target must copy the database.
+    pub async fn declare_standby_at(
+        &self,
+        target: &Client,
+        (name, group): (&DatabaseName, &GroupName),
+        request: &DeclareStandby,
+        copy: &CopyOptions,
+    ) -> Result<Standby, Error> {
+        let source = self.get_database(name).await?;
+        let mut request = DeclareStandby {
+            database_id: request.database_id.or(Some(source.id)),
+            ..request.clone()
+        };
+        match target.declare_standby(name, group, &request).await {
+            Ok(standby) if standby.copies => {}
+            Err(error) if error.code() == Some(Code::DatabaseNotFound) => {}
+            in_one_root => return in_one_root,
+        }
+        let grant = self.grant(name, group, &RequestGrant::default()).await?;
+        request.source = Some(self.remote_source(grant, copy));
+        target.declare_standby(name, group, &request).await
+    }
+
+    /// Sends a request of a copying group. The client's token must be that of a grant.
+    pub async fn transfer(
+        &self,
+        (database, group): (DatabaseId, &GroupName),
+        request: &TransferRequest,
+    ) -> Result<Bytes, Error> {
+        let url = self.admin_url(&format!("/transfers/{database}/{group}"));
+        let body = serde_json::to_vec(request).map_err(|error| Error::Protocol(error.to_string()))?;
+        self.send(Method::POST, url, HeaderMap::new(), body.into()).await
+    }
+
+    pub(super) fn remote_source(&self, grant: Grant, copy: &CopyOptions) -> RemoteSource {
+        RemoteSource {
+            url: copy.source_url.clone().unwrap_or_else(|| self.root.clone()),
+            ca: copy.source_ca.clone(),
+            token: grant.token,
+            bandwidth: copy.bandwidth,
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! Reconstructs an earlier state of one database as an SQLite file, for a restore or a rebuild.
+//!
+//! The [`History`] of a database has one *segment* for each epoch in its owner chain. A segment has the
+//! checkpoints that were made in its epoch, and the archive of the epoch's owner has its commits.
+//!
+//! 1. [`History::points`] picks the newest checkpoint before the goal, and its pages are written to a file.
+//! 2. [`anchor`] finds a snapshot in the archive that precedes the next commit.
+//! 3. [`replay`] runs the archive through the group's state machine from there, and applies each commit that
+//!    the machine accepts to the file. At the end of a segment it continues with step 2 in the next.
+//!
+//! INVARIANT: the result is never older than the goal. A replay succeeds only when it meets a later commit,
+//! the drop, a version that the caller has seen, or an archive object that is complete up to the goal. Tested
+//! by `a_gap_in_the_archive_fails_a_restore`.
+//! INVARIANT: nothing here writes to the object store.
+//! LIMIT: the file takes the database's size on the local disk. The state machine takes as much memory as the
+//! overlays of a member of the group.
+
+mod anchor;
+mod earliest;
+mod file;
+mod replay;
+
+pub use earliest::ArchiveStarts;
+pub use file::DatabaseFile;
+pub use replay::{Reconstruction, Step};
+
+use super::chain::Chain;
+use super::object::ArchiveId;
+use orion_api::{DatabaseId, Epoch, Version};
+use orion_storage::base::{self, Bases, Checkpoint};
+use orion_storage::overlay::{Pages, WalkError};
+use orion_storage::owner::{Cause, Chains, Owner};
+use std::sync::Arc;
+
+/// Why a state cannot be reconstructed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The object store lacks a part of the history. A retry does not help.
+    #[error("{0}")]
+    Missing(String),
+    /// The newest commits have not reached the archive.
+    #[error("the log archive has not caught up with the database")]
+    Lagging,
+    /// The archive ends before the goal, and only the database's own group knows whether commits are missing.
+    #[error("the source is on other servers and its newest version is unknown here; pass that version")]
+    UnknownEnd,
+    /// The pages of the starting checkpoint could not be read.
+    #[error("a checkpoint cannot be read")]
+    Checkpoint(#[from] WalkError),
+    /// The archive or the owner chain could not be read.
+    #[error(transparent)]
+    Archive(#[from] super::Error),
+    /// The temporary file could not be written.
+    #[error("the temporary file cannot be written")]
+    File(#[from] std::io::Error),
+}
+
+impl Error {
+    /// Whether the starting checkpoint is damaged or was deleted, so that an earlier one may work.
+    pub fn is_of_checkpoint(&self) -> bool {
+        match self {
+            Error::Checkpoint(WalkError::Base(error)) if error.kind() == base::Kind::NotFound => true,
+            Error::Checkpoint(error) => error.is_damage(),
+            _ => false,
+        }
+    }
+}
+
+/// The state to reconstruct: the last one that is within both limits. Without limits it is the state at the
+/// drop.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Goal {
+    /// No commit that was proposed after this Unix time in milliseconds is applied.
+    pub time_ms: Option<u64>,
+    /// No later version is applied. The database must have reached this one.
+    pub version: Option<Version>,
+}
+
+/// A state that needs no replay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Point {
+    /// `None` for the empty database that the history starts with.
+    pub checkpoint: Option<Checkpoint>,
+    made_ms: u64,
+    segment: usize,
+}
+
+impl Point {
+    /// The version of the state.
+    pub fn version(&self) -> Version {
+        self.checkpoint.map_or(Version(0), |at| at.version)
+    }
+}
+
+/// What the object store has of one database's past.
+pub struct History {
+    pages: Arc<Pages>,
+    database: DatabaseId,
+    /// The owners of the segments, oldest first. Never empty.
+    owners: Vec<Owner>,
+    /// The tombstone, if the database was dropped.
+    tombstone: Option<Owner>,
+    /// Oldest first.
+    points: Vec<Point>,
+}
+
+impl History {
+    /// Reads the owner chain and lists the checkpoints. Returns `None` if the database is not in this root,
+    /// or was purged. A base whose manifest is damaged contributes no checkpoints.
+    pub async fn load(pages: &Arc<Pages>, database: DatabaseId) -> Result<Option<History>, super::Error> {
+        let bases = &pages.bases;
+        let chains = Chains::new(bases.store().clone());
+        let mut owners = chains.owners_in_root(database).await?;
+        let tombstone = owners.pop_if(|last| last.is_dropped());
+        let Some(first) = owners.first() else {
+            return Ok(None);
+        };
+        let mut points = Vec::from_iter((first.start_version == Version(0)).then(|| {
+            Point {
+                checkpoint: None,
+                made_ms: 0,
+                segment: owners
+                    .iter()
+                    .take_while(|it| it.start_version == Version(0))
+                    .count()
+                    - 1,
+            }
+        }));
+        for base in bases.numbers(database).await? {
+            let is_named = |owner: &Owner| owner.checkpoint.is_some_and(|at| at.epoch == base);
+            let epoch = match Bases::created_in(base) {
+                Some(epoch) => epoch,
+                // The database arrived empty, or with this copy.
+                None if is_named(first) || (first.epoch > Epoch(1) && first.checkpoint.is_none()) => {
+                    first.epoch
+                }
+                None => continue,
+            };
+            let dated = match bases.dated_checkpoints(database, base).await {
+                Err(error) if error.kind() == base::Kind::Corrupt => continue,
+                dated => dated?,
+            };
+            points.extend(dated.into_iter().filter_map(|(checkpoint, made_ms)| {
+                Some(Point {
+                    checkpoint: Some(checkpoint),
+                    made_ms,
+                    segment: segment_of(&owners, epoch, checkpoint.version)?,
+                })
+            }));
+        }
+        points.sort_by_key(|point| (point.version(), point.made_ms));
+        Ok(Some(History {
+            pages: Arc::clone(pages),
+            database,
+            owners,
+            tombstone,
+            points,
+        }))
+    }
+
+    /// The last owner of the database.
+    pub fn owner(&self) -> &Owner {
+        &self.owners[self.owners.len() - 1]
+    }
+
+    /// Whether the database was dropped.
+    pub fn is_dropped(&self) -> bool {
+        self.tombstone.is_some()
+    }
+
+    /// The points from which a replay can reach `goal`, newest first.
+    pub fn points(&self, goal: Goal) -> Vec<Point> {
+        let precedes = |point: &&Point| {
+            goal.time_ms.is_none_or(|time_ms| point.made_ms <= time_ms)
+                && goal.version.is_none_or(|version| point.version() <= version)
+        };
+        self.points.iter().rev().filter(precedes).copied().collect()
+    }
+
+    /// The size of the newest checkpoint before `goal`, or 0 if that cannot be read.
+    pub async fn size_near(&self, goal: Goal) -> u64 {
+        let Some(checkpoint) = self.points(goal).first().and_then(|point| point.checkpoint) else {
+            return 0;
+        };
+        let header = self.pages.bases.header(&checkpoint).await;
+        header.map_or(0, |header| header.extent.bytes())
+    }
+
+    /// Deletes the checkpoints that are no restore points from the bases before `current`. No materialization
+    /// visits those bases, and the bases that were cloned from them keep the tables that they share.
+    pub async fn thin_earlier_bases(&self, current: Epoch, now_ms: u64) -> Result<(), base::Error> {
+        let bases = &self.pages.bases;
+        let dated = self
+            .points
+            .iter()
+            .filter_map(|it| Some((it.checkpoint?, it.made_ms)));
+        let (checkpoints, made_ms): (Vec<Checkpoint>, Vec<u64>) = dated.unzip();
+        let Some(replaced) = checkpoints.iter().position(|at| at.epoch == current) else {
+            return Ok(());
+        };
+        // A reader or a repeated recovery may still use the last checkpoint of an earlier base.
+        if made_ms[replaced].saturating_add(bases.outdated_for().as_millis() as u64) > now_ms {
+            return Ok(());
+        }
+        let kept = bases.retention().map(|it| it.restore_points(&made_ms, now_ms));
+        let mut thinned = Vec::new();
+        for (index, checkpoint) in checkpoints[..replaced].iter().enumerate() {
+            if !kept.as_ref().is_some_and(|kept| kept[index]) {
+                bases.delete_checkpoint(checkpoint).await?;
+                thinned.push(checkpoint.epoch);
+            }
+        }
+        thinned.dedup();
+        for base in thinned {
+            bases.collect_garbage(self.database, base).await?;
+        }
+        Ok(())
+    }
+
+    /// The version at which a segment ends, unless it is the last.
+    fn end_of(&self, segment: usize) -> Option<Version> {
+        self.owners.get(segment + 1).map(|next| next.start_version)
+    }
+
+    fn chain(&self, segment: usize) -> Chain {
+        let Owner {
+            group, incarnation, ..
+        } = self.owners[segment].clone();
+        Chain {
+            store: self.pages.bases.store().clone(),
+            archive_id: ArchiveId { group, incarnation },
+        }
+    }
+}
+
+/// The segment that has the commits after a checkpoint of `version`, whose base was created in `epoch`.
+/// Returns `None` if a recovery has discarded that version, or if the base belongs to no owner.
+fn segment_of(owners: &[Owner], epoch: Epoch, version: Version) -> Option<usize> {
+    let mut segment = owners.iter().position(|owner| owner.epoch == epoch)?;
+    if version == Version(0) || version < owners[segment].start_version {
+        return None;
+    }
+    while let Some(next) = owners
+        .get(segment + 1)
+        .filter(|next| next.start_version <= version)
+    {
+        if matches!(next.cause, Cause::Recovered | Cause::Promoted) && next.start_version < version {
+            return None;
+        }
+        segment += 1;
+    }
+    Some(segment)
+}
+
+#[cfg(test)]
+mod tests;

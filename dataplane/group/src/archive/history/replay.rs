@@ -1,0 +1,375 @@
+//! A [`Reconstruction`] writes the pages of a checkpoint to a file, and replays the later commits on it.
+
+use super::anchor::{Anchor, Standing, Start};
+use super::file::{Accepted, DatabaseFile};
+use super::{Error, Goal, History, Point};
+use crate::archive;
+use crate::archive::chain::{self, Chain};
+use crate::archive::object::{Entries, Object};
+use futures::{StreamExt, stream};
+use openraft::EntryPayload;
+use openraft::entry::RaftEntry;
+use orion_api::{Epoch, Version};
+use orion_core::entry::{Kind, Record};
+use orion_core::{durable, error_chain};
+use orion_raft::raft::{Applied, Entry};
+use orion_storage::overlay::{Expiries, Snapshot, WalkError};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The number of archive objects that are prefetched. Each has up to 16 MiB.
+const AHEAD: usize = 2;
+
+/// How long a replay waits for an archive that does not grow.
+const LAG_MAX: Duration = Duration::from_secs(30);
+
+/// The pause between two listings of an archive that lags.
+const LAG_POLL: Duration = Duration::from_millis(200);
+
+/// After this many damaged checkpoints, those within [`NEAR_MS`] of the last one are skipped. A busy database
+/// has hundreds of recent checkpoints, which share nearly all tables.
+const NEAR_ATTEMPTS: usize = 8;
+const NEAR_MS: u64 = 120_000;
+
+/// Records that are read from a checkpoint at once.
+const RECORDS_AT_ONCE: usize = 256;
+
+/// The progress of a reconstruction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// So many bytes of a checkpoint's total have been read.
+    Read(u64, u64),
+    /// So many bytes of the archive have been replayed.
+    Replayed(u64),
+}
+
+/// Reconstructs one state of a database.
+pub struct Reconstruction<'a> {
+    /// The history of the database.
+    pub history: &'a History,
+    /// The state to reconstruct.
+    pub goal: Goal,
+    /// Receives the pages. Its earlier content is discarded.
+    pub file: Arc<File>,
+    /// A directory for temporary files.
+    pub dir: &'a Path,
+    /// Whether the result includes the idempotency records.
+    pub keeps_records: bool,
+    /// Is told of the progress.
+    pub progress: &'a (dyn Fn(Step) + Sync),
+}
+
+/// How the replay of one segment has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reached {
+    Goal,
+    NextSegment,
+}
+
+/// The replay of one segment.
+struct Run {
+    anchor: Anchor,
+    file: DatabaseFile,
+    goal: Goal,
+    epoch: Epoch,
+    /// The version at which the next segment starts.
+    end: Option<Version>,
+    /// The time of the last applied commit.
+    at_ms: u64,
+}
+
+impl Reconstruction<'_> {
+    /// Reconstructs the goal from the newest checkpoint before it that is intact.
+    pub async fn run(&self) -> Result<DatabaseFile, Error> {
+        let (mut first_error, mut tried_ms) = (None, u64::MAX);
+        for (attempt, point) in self.history.points(self.goal).into_iter().enumerate() {
+            if attempt >= NEAR_ATTEMPTS && tried_ms.abs_diff(point.made_ms) < NEAR_MS {
+                continue;
+            }
+            tried_ms = point.made_ms;
+            match (self.run_from(point).await, first_error.take()) {
+                (Err(error), earlier) if error.is_of_checkpoint() => first_error = earlier.or(Some(error)),
+                (Err(Error::Missing(why)), Some(damage)) => {
+                    let damage = error_chain::text(&damage);
+                    return Err(Error::Missing(format!("{damage}; from an earlier state, {why}")));
+                }
+                (result, _) => return result,
+            }
+        }
+        let none = || Error::Missing("the database has no checkpoint that is old enough".to_owned());
+        Err(first_error.unwrap_or_else(none))
+    }
+
+    /// Copies a version that this node has.
+    pub async fn copy(&self, snapshot: &Arc<Snapshot>) -> Result<DatabaseFile, Error> {
+        let progress = |done| (self.progress)(Step::Read(done, snapshot.extent.bytes()));
+        let mut file = DatabaseFile::read(&self.history.pages, snapshot, &self.file, progress).await?;
+        if self.keeps_records {
+            self.read_records(snapshot, &mut file)
+                .await
+                .map_err(WalkError::from)?;
+        }
+        Ok(file)
+    }
+
+    async fn run_from(&self, point: Point) -> Result<DatabaseFile, Error> {
+        let history = self.history;
+        let _held = point.checkpoint.map(|at| history.pages.walked.hold(at));
+        let mut start = Start {
+            segment: point.segment,
+            version: point.version(),
+            at_ms: point.made_ms,
+            takes_overlay: true,
+        };
+        let anchor = match self.goal.version == Some(start.version) {
+            true => None,
+            false => match history.anchor(start, self.goal, self.dir).await {
+                Err(Error::Missing(_)) if self.is_final(point) => None,
+                anchor => Some(anchor?),
+            },
+        };
+        let overlay = anchor.as_ref().and_then(|anchor| anchor.overlay.as_deref());
+        let snapshot = self.snapshot_at(point, overlay).await?;
+        let mut file = self.copy(&Arc::new(snapshot)).await?;
+        let Some(mut anchor) = anchor else {
+            return Ok(file);
+        };
+        loop {
+            let run = Run {
+                anchor,
+                file,
+                goal: self.goal,
+                epoch: history.owners[start.segment].epoch,
+                end: history.end_of(start.segment),
+                at_ms: start.at_ms,
+            };
+            let (run, reached) = self.replay(&history.chain(start.segment), run).await?;
+            if reached == Reached::Goal {
+                return Ok(run.file);
+            }
+            (file, start.at_ms, start.takes_overlay) = (run.file, run.at_ms, false);
+            start.version = file.version;
+            while history.end_of(start.segment) == Some(file.version) {
+                start.segment += 1;
+            }
+            anchor = history.anchor(start, self.goal, self.dir).await?;
+        }
+    }
+
+    /// Whether the tombstone names `point` as the last state. A drop flushes the database if its retention
+    /// outlasts the archive.
+    fn is_final(&self, point: Point) -> bool {
+        let tombstone = self.history.tombstone.as_ref();
+        tombstone.is_some_and(|it| point.checkpoint.is_some() && it.start_version == point.version())
+    }
+
+    async fn snapshot_at(&self, point: Point, overlay: Option<&Snapshot>) -> Result<Snapshot, WalkError> {
+        let history = self.history;
+        let epoch = history.owners[point.segment].epoch;
+        let Some(checkpoint) = point.checkpoint else {
+            let empty = || Snapshot::empty(history.database, epoch);
+            return Ok(overlay.cloned().unwrap_or_else(empty));
+        };
+        let header = history.pages.bases.header(&checkpoint).await?;
+        Ok(match overlay {
+            Some(overlay) => overlay.materialized(Arc::new(checkpoint), header.extent.page_count, 0),
+            None => Snapshot::at_checkpoint(epoch, Arc::new(checkpoint), &header, Expiries::default()),
+        })
+    }
+
+    async fn read_records(
+        &self,
+        snapshot: &Snapshot,
+        file: &mut DatabaseFile,
+    ) -> Result<(), orion_storage::base::Error> {
+        file.records = Some(BTreeMap::new());
+        let mut after = Some((orion_core::clock::now_ms(), bytes::Bytes::new()));
+        while let (Some(checkpoint), Some((at_ms, key))) = (&snapshot.checkpoint, &after) {
+            let bases = &self.history.pages.bases;
+            let some = bases.records(checkpoint, (*at_ms, key), RECORDS_AT_ONCE).await?;
+            after = some.last().map(|last| (last.expires_at_ms, last.key.clone()));
+            some.iter()
+                .filter(|it| !it.value.is_empty())
+                .for_each(|it| file.keep(it));
+        }
+        for (key, stored) in snapshot.records() {
+            file.keep(&Record {
+                key: key.clone(),
+                value: stored.value.clone(),
+                expires_at_ms: stored.expires_at_ms,
+            });
+        }
+        Ok(())
+    }
+
+    /// Replays the archive of one segment, and waits for it if it lags.
+    async fn replay(&self, chain: &Chain, mut run: Run) -> Result<(Run, Reached), Error> {
+        let (mut bytes, mut grew_at, mut obstacle) = (0, Instant::now(), None);
+        loop {
+            if let Some(reached) = run.reached()? {
+                return Ok((run, reached));
+            }
+            let (before, listed) = (run.anchor.next, chain.parts(0).await?);
+            let parts = chain::overlapping(listed.clone(), before).into_iter();
+            let parts = Vec::from_iter(parts.chain(chain::behind(listed, before)));
+            let fetch = |part: chain::Part| async move { (part.bytes, chain.read(part).await) };
+            let mut fetched = stream::iter(parts).map(fetch).buffered(AHEAD);
+            let mut found = None;
+            while found.is_none()
+                && let Some((length, objects)) = fetched.next().await
+            {
+                let objects = objects?.unwrap_or_default();
+                let applied = durable::run_blocking(move || (run.take(objects), run)).await?;
+                (found, run) = (applied.0?, applied.1);
+                bytes += length;
+                (self.progress)(Step::Replayed(bytes));
+            }
+            if run.anchor.next > before {
+                (grew_at, obstacle) = (Instant::now(), None);
+            }
+            let (group, version) = (&chain.archive_id.group, run.file.version);
+            let what = match found {
+                Some(Ok(reached)) => return Ok((run, reached)),
+                Some(Err(what)) => what,
+                None if run.end.is_some() => "ends early".to_owned(),
+                None if run.goal.version.is_none() && !self.history.is_dropped() => {
+                    return Err(Error::UnknownEnd);
+                }
+                None if grew_at.elapsed() > LAG_MAX => return Err(Error::Lagging),
+                None => {
+                    tokio::time::sleep(LAG_POLL).await;
+                    continue;
+                }
+            };
+            // A merge may have replaced objects since the listing, so only a second pass is proof.
+            if obstacle.replace(what.clone()).is_some() {
+                let message = format!("the log archive of group \"{group}\" {what}, after version {version}");
+                return Err(Error::Missing(message));
+            }
+        }
+    }
+}
+
+impl Run {
+    /// Replays consecutive objects. The inner error says why the archive cannot be continued.
+    fn take(&mut self, objects: Vec<chain::Found>) -> Result<Option<Result<Reached, String>>, Error> {
+        for (first, object) in objects {
+            match object {
+                _ if first > self.anchor.next => return Ok(Some(Err("has a gap".to_owned()))),
+                Ok(Object::Entries(entries)) => {
+                    if let Some(reached) = self.apply_all(&entries)? {
+                        return Ok(Some(Ok(reached)));
+                    }
+                }
+                // If this object had entries that are still needed, the next one shows a gap.
+                Ok(Object::Seal(_)) | Err(archive::Error::Damaged { .. }) if first < self.anchor.next => {}
+                Ok(Object::Seal(_)) => return Ok(Some(Err("ends with the loss of the group".to_owned()))),
+                Err(error @ archive::Error::Damaged { .. }) => {
+                    return Ok(Some(Err(format!("is unreadable ({error})"))));
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(None)
+    }
+
+    fn apply_all(&mut self, object: &Entries) -> Result<Option<Reached>, Error> {
+        let next = self.anchor.next;
+        let mut entries = object
+            .entries
+            .iter()
+            .filter(|entry| entry.index() >= next)
+            .peekable();
+        if entries.peek().is_none() {
+            return Ok(None);
+        }
+        for entry in entries {
+            if let Some(reached) = self.apply(entry, object.complete_until_ms)? {
+                return Ok(Some(reached));
+            }
+        }
+        if object.complete_until_ms > 0 {
+            self.anchor.complete_until_ms = object.complete_until_ms;
+        }
+        self.reached()
+    }
+
+    /// `archived_ms` stands in for the time of a commit from before format level 5.
+    fn apply(&mut self, entry: &Entry, archived_ms: u64) -> Result<Option<Reached>, Error> {
+        let kind = match &entry.payload {
+            EntryPayload::Normal(proposal) => proposal.command.kind.as_ref(),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        };
+        let id = self.file.database;
+        let mut own = None;
+        if let Some(Kind::Commit(commit)) = kind
+            && let Ok(body) = commit.body()
+            && (body.database(), body.epoch(), body.base_version())
+                == (Some(id), self.epoch, self.file.version)
+        {
+            let at_ms = if commit.at_ms > 0 {
+                commit.at_ms
+            } else {
+                archived_ms
+            };
+            if self.goal.time_ms.is_some_and(|time_ms| at_ms > time_ms) {
+                return Ok(Some(Reached::Goal));
+            }
+            let entry = self.anchor.state.catalog().get(id).filter(|_| body.parts > 0);
+            own = Some((body, entry.map(|it| it.chunks()).unwrap_or_default(), at_ms));
+        }
+        let is_drop = matches!(kind, Some(Kind::Drop(drop)) if drop.database[..] == id.as_bytes()[..]);
+        if is_drop {
+            self.check_has_all()?;
+        }
+        let applied = self.anchor.state.apply(entry).map_err(archive::Error::from)?;
+        self.anchor.next = entry.index() + 1;
+        let entry = self.anchor.state.catalog().get(id);
+        let (Applied::Done(_), Some(entry)) = (applied, entry) else {
+            return Ok(None);
+        };
+        let Some((body, chunks, at_ms)) = own else {
+            return Ok(is_drop.then_some(Reached::Goal));
+        };
+        let chain = entry.published.load().chain;
+        match self.file.apply(&Accepted { body, chunks, chain }) {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                Err(Error::Missing(error.to_string()))
+            }
+            applied => Ok(applied?),
+        }?;
+        self.at_ms = at_ms;
+        Ok(self.reached_by_version())
+    }
+
+    fn reached_by_version(&self) -> Option<Reached> {
+        match Some(self.file.version) {
+            version if version == self.goal.version => Some(Reached::Goal),
+            version if version == self.end => Some(Reached::NextSegment),
+            _ => None,
+        }
+    }
+
+    fn reached(&self) -> Result<Option<Reached>, Error> {
+        // Only an archive that has the database can vouch for it. Another group may have had the same name.
+        let is_present = matches!(self.check_has_all()?, Standing::Within { .. });
+        let is_complete = (self.goal.time_ms).is_some_and(|time_ms| self.anchor.complete_until_ms > time_ms);
+        Ok((self.reached_by_version()).or((is_present && is_complete).then_some(Reached::Goal)))
+    }
+
+    /// Fails if the group has a version that no commit in the archive has created, as after an import.
+    fn check_has_all(&self) -> Result<Standing, Error> {
+        let entry = self.anchor.state.catalog().get(self.file.database);
+        match Standing::of(entry.as_deref(), self.epoch) {
+            Standing::Within { version, .. } if version > self.file.version => Err(Error::Missing(format!(
+                "the log archive does not have the pages of version {}",
+                self.file.version.next()
+            ))),
+            standing => Ok(standing),
+        }
+    }
+}

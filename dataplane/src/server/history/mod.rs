@@ -1,0 +1,169 @@
+//! Implements the history routes: the restorable period, restores (`restore.rs`) and repairs (`repair.rs`).
+//!
+//! All three jobs first put one version of a database into a local file. SQLite can check such a file, an
+//! import can store it, and memory does not grow with its size.
+
+mod repair;
+mod restore;
+
+use super::admin::error;
+use super::jobs::{Jobs, Running, cancelled, disk_error};
+use async_trait::async_trait;
+use k8s_openapi::jiff::Timestamp;
+use orion_api::admin::{self, GetHistory, Job, JobPhase, OperationId, StartRestore};
+use orion_api::{Code, DatabaseId, DatabaseName, Epoch, GroupName};
+use orion_core::clock::now_ms;
+use orion_core::error_chain;
+use orion_engine::node::{DatabaseInfo, ImportError, LifecycleError, Node};
+use orion_group::archive::history::{self, ArchiveStarts, History, Step};
+use orion_http::http::admin::{Error, HistoryAdmin};
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// A computed earliest time is forgotten after this long.
+const EARLIEST_KEPT: Duration = Duration::from_secs(24 * 3600);
+
+/// The earliest restorable time of a database in one epoch, and when it was computed.
+type Earliest = (Epoch, Instant, Option<u64>);
+
+/// The history routes of one node.
+#[derive(Clone)]
+pub(super) struct Histories {
+    node: Arc<Node>,
+    jobs: Jobs,
+    starts: Arc<ArchiveStarts>,
+    earliest: Arc<Mutex<HashMap<DatabaseId, Earliest>>>,
+}
+
+impl Histories {
+    pub(super) fn new(node: Arc<Node>) -> Histories {
+        Histories {
+            jobs: Jobs::new(Arc::clone(&node)),
+            node,
+            starts: Arc::default(),
+            earliest: Arc::default(),
+        }
+    }
+
+    /// Reads the history of a database from the object store.
+    async fn load(&self, id: DatabaseId) -> Result<Option<History>, Error> {
+        let pages = &self.node.home.group.pages;
+        History::load(pages, id).await.map_err(unavailable)
+    }
+
+    /// The databases that have or had a name, oldest first. A name is missing only if all groups confirm it.
+    async fn named(&self, name: &DatabaseName) -> Result<Vec<DatabaseInfo>, Error> {
+        let caught_up = self.node.databases.catch_up().await;
+        let mut all = self.node.named(name.as_str());
+        all.sort_by_key(|info| info.left_at_ms().unwrap_or(u64::MAX));
+        if all.is_empty() {
+            caught_up?;
+            return Err(Error::new(
+                Code::DatabaseNotFound,
+                format!("there is no database {name}"),
+            ));
+        }
+        Ok(all)
+    }
+
+    /// The first whole second that can be restored, within the retention period.
+    async fn earliest_ms(&self, history: &History, max_age: Duration) -> Result<Option<u64>, Error> {
+        let scratch = self.jobs.scratch(0).await?;
+        let found = history.earliest_ms(&self.starts, max_age, scratch.dir()).await;
+        found.map_err(unavailable)
+    }
+
+    /// Narrows what the object store has to the retention period and the life of the database.
+    fn within_life(&self, earliest_ms: Option<u64>, info: Option<&DatabaseInfo>) -> Option<u64> {
+        let horizon_ms = self.node.pages().bases.retention()?.horizon_ms(now_ms());
+        let earliest_ms = earliest_ms?
+            .max(horizon_ms)
+            .max(info.map_or(0, |it| it.created_at_ms));
+        let dropped_at_ms = info.and_then(|it| it.dropped_at_ms);
+        Some(earliest_ms.next_multiple_of(1000)).filter(|at_ms| dropped_at_ms.is_none_or(|end| *at_ms <= end))
+    }
+}
+
+#[async_trait]
+impl HistoryAdmin for Histories {
+    async fn history(&self, name: DatabaseName, query: GetHistory) -> Result<admin::History, Error> {
+        let info = self.named(&name).await?.pop().ok_or_else(Error::moving)?;
+        let max_age = Duration::from_millis(query.max_age_ms);
+        let known = self.earliest.lock().get(&info.id).copied();
+        let earliest_ms = match known {
+            _ if info.purged_at_ms.is_some() => None,
+            Some((epoch, at, earliest_ms)) if epoch == info.epoch && at.elapsed() < max_age => earliest_ms,
+            _ => {
+                let earliest_ms = match self.load(info.id).await? {
+                    Some(history) => self.earliest_ms(&history, max_age).await?,
+                    None => None,
+                };
+                let mut all = self.earliest.lock();
+                all.retain(|_, (_, at, _)| at.elapsed() < EARLIEST_KEPT);
+                // The archive of a new group may not have begun yet, so a missing time is not kept.
+                all.extend(earliest_ms.map(|_| (info.id, (info.epoch, Instant::now(), earliest_ms))));
+                earliest_ms
+            }
+        };
+        Ok(admin::History {
+            database_id: info.id,
+            earliest_ms: self.within_life(earliest_ms, Some(&info)),
+            latest_ms: info.dropped_at_ms,
+        })
+    }
+
+    async fn restore(&self, request: StartRestore) -> Result<Job, Error> {
+        self.start_restore(request).await
+    }
+
+    async fn verify(&self, name: DatabaseName, job: OperationId) -> Result<Job, Error> {
+        self.start_verify(name, job).await
+    }
+
+    async fn rebuild(&self, name: DatabaseName, job: OperationId) -> Result<Job, Error> {
+        self.start_rebuild(name, job).await
+    }
+}
+
+impl Running {
+    fn show(&self, step: Step) {
+        match step {
+            Step::Read(done, total) => self.update(|job| {
+                (job.phase, job.done_bytes, job.total_bytes) = (JobPhase::Reading, done, total)
+            }),
+            Step::Replayed(done) => self.enter(JobPhase::Replaying, done),
+        }
+    }
+}
+
+fn unavailable(error: impl std::error::Error + 'static) -> Error {
+    Error::new(Code::Unavailable, error_chain::text(&error))
+}
+
+/// The API error for a failed reconstruction or import in `group`.
+fn failed(group: &GroupName, why: impl Into<ImportError>) -> Error {
+    use history::Error as Why;
+    match why.into() {
+        ImportError::Create(why) => error(group, why),
+        ImportError::Cancelled => cancelled(),
+        ImportError::File(why) | ImportError::History(Why::File(why)) => disk_error(why),
+        ImportError::History(why @ Why::UnknownEnd) => Error::new(Code::InvalidRequest, why.to_string()),
+        ImportError::History(why) if why.is_of_checkpoint() || matches!(why, Why::Missing(_)) => {
+            Error::new(Code::Corrupt, error_chain::text(&why))
+        }
+        why @ (ImportError::History(_) | ImportError::Store(_)) => unavailable(why),
+    }
+}
+
+fn not_leader(group: &GroupName, why: orion_group::group::Error) -> Error {
+    error(group, LifecycleError::from(why))
+}
+
+fn time(at_ms: u64) -> String {
+    let at = i64::try_from(at_ms)
+        .ok()
+        .and_then(|ms| Timestamp::from_millisecond(ms).ok());
+    at.map_or_else(|| format!("{at_ms} ms"), |at| at.to_string())
+}

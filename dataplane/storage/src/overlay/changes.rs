@@ -1,0 +1,133 @@
+//! Finds the pages of a version that differ from an earlier version, so that a copy can be brought up to date.
+//!
+//! The overlay and the page version index name those pages without a request. If the index is younger than
+//! the earlier version, the base is scanned instead, because each stored page records its version.
+
+use super::walk::{Images, WalkError, image};
+use super::{Pages, Snapshot};
+use crate::base::{self, StoredPage};
+use futures::{StreamExt, TryStreamExt, stream};
+use orion_api::Version;
+use orion_core::backend::ReadError;
+use orion_core::page::{Image, PageNo};
+use std::collections::{BTreeSet, HashSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+/// Ranges of the base that are read concurrently.
+const RANGES_AT_ONCE: usize = 8;
+
+/// The earlier version. The default is an empty database, from which every page differs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Since {
+    /// The version that the copy has.
+    pub(super) version: Version,
+    /// The page count at that version. A copy may have outdated content above it.
+    pub(super) page_count: u32,
+}
+
+/// One batch of changed pages.
+#[derive(Debug)]
+pub(super) struct Changed {
+    /// The pages, in order.
+    pub(super) pages: Vec<(PageNo, Image)>,
+    /// Where the next batch starts. `None` after the last.
+    pub(super) next: Option<PageNo>,
+}
+
+/// Examines up to `most` pages of `snapshot` from `from` on, and returns those that may differ from `since`.
+pub(super) async fn changed(
+    pages: &Arc<Pages>,
+    snapshot: &Arc<Snapshot>,
+    since: Since,
+    (from, most): (PageNo, usize),
+) -> Result<Changed, WalkError> {
+    let mut numbers = candidates(snapshot, since, from, most + 1);
+    let next = (numbers.len() > most).then(|| numbers.pop()).flatten();
+    let is_in_base = |no: &PageNo| snapshot.slot(*no).is_none() && snapshot.stored_version(*no).is_some();
+    // A copy of everything would only evict the cache's pages one by one.
+    let is_scan = |no: PageNo| snapshot.origin > since.version || no.get() > since.page_count;
+    let (mut images, mut to_read) = (Images::new(), Vec::new());
+    for no in numbers.iter().copied().filter(is_in_base) {
+        match (!is_scan(no)).then(|| pages.in_memory(snapshot, no)).flatten() {
+            Some(image) => drop(images.insert(no, image)),
+            None => to_read.push(no),
+        }
+    }
+    let mut unchanged = HashSet::new();
+    for (no, page) in read(pages, snapshot, &to_read).await? {
+        if page.version <= since.version && no.get() <= since.page_count {
+            unchanged.insert(no);
+        }
+        images.insert(no, page.image);
+    }
+    numbers.retain(|no| !unchanged.contains(no));
+    let (pages, snapshot) = (Arc::clone(pages), Arc::clone(snapshot));
+    // Resolving deltas may read the base, so it runs on the blocking pool.
+    let resolved = tokio::task::spawn_blocking(move || {
+        let one = |no| Ok((no, image(&pages, &snapshot, &images, no)?));
+        numbers
+            .into_iter()
+            .map(one)
+            .collect::<Result<Vec<_>, ReadError>>()
+    });
+    let pages = resolved.await.map_err(|_| WalkError::Stopped)??;
+    Ok(Changed { pages, next })
+}
+
+/// The first `most` pages from `from` on that may have changed.
+///
+/// INVARIANT: these include the pages that were cut off and have become zeros, because later deltas build on
+/// those zeros. Tested by `a_copy_that_follows_the_changes_equals_its_source`.
+fn candidates(snapshot: &Snapshot, since: Since, from: PageNo, most: usize) -> Vec<PageNo> {
+    let known_below = match snapshot.origin > since.version {
+        true => 0,
+        false => snapshot.base_limit.min(since.page_count),
+    };
+    let is_old_slot = |no: &PageNo| {
+        let slot = snapshot.slot(*no).filter(|_| no.get() <= since.page_count);
+        slot.is_some_and(|slot| slot.version <= since.version)
+    };
+    let unknown = from.get().max(known_below.saturating_add(1))..=snapshot.extent.page_count;
+    let unknown = unknown.filter_map(PageNo::new).filter(|no| !is_old_slot(no));
+    let slots = snapshot.slots().map(|(no, _)| no);
+    let slots = slots.filter(|no| *no >= from && !is_old_slot(no));
+    let indexed = snapshot.version_index.range(from..);
+    let indexed = indexed.filter(|(_, version)| **version > since.version);
+    let mut all = BTreeSet::from_iter(unknown.take(most));
+    all.extend(slots.take(most));
+    all.extend(indexed.map(|(no, _)| *no).take(most));
+    all.into_iter().take(most).collect()
+}
+
+/// Reads these pages from the snapshot's checkpoint, with one scan for each run of neighbours.
+async fn read(
+    pages: &Pages,
+    snapshot: &Snapshot,
+    numbers: &[PageNo],
+) -> Result<Vec<(PageNo, StoredPage)>, base::Error> {
+    let Some(checkpoint) = snapshot.checkpoint.as_deref() else {
+        return Ok(Vec::new());
+    };
+    let runs = numbers.chunk_by(|a, b| a.get() + 1 == b.get());
+    let runs = runs.flat_map(|run| run.chunks(base::READ_AHEAD_MAX as usize));
+    let ranges = Vec::from_iter(runs.map(|run| run[0]..=run[run.len() - 1]));
+    let scan = |range: RangeInclusive<PageNo>| async move {
+        let mut found: Vec<(PageNo, StoredPage)> = Vec::new();
+        let mut first = Some(*range.start());
+        // The base may return fewer pages than were requested.
+        while let Some(from) = first.filter(|first| first <= range.end()) {
+            let some = pages.bases.pages(checkpoint, from..=*range.end()).await?;
+            first = some
+                .last()
+                .and_then(|(no, _)| PageNo::new(no.get().checked_add(1)?));
+            found.extend(some);
+        }
+        Ok(found)
+    };
+    stream::iter(ranges)
+        .map(scan)
+        .buffered(RANGES_AT_ONCE)
+        .try_concat()
+        .await
+}
