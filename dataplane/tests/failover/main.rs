@@ -1,4 +1,5 @@
-//! Standbys, promotion and automatic failover between groups of real processes that share one S3 bucket.
+//! Surviving the loss of a group, a bucket or data, with real processes on S3 servers: standbys, failover,
+//! restores, rebuilds and copies between roots.
 //!
 //! Faults are seeded: `ORION_SEED` repeats a run, and `ORION_ROUNDS` makes it longer.
 
@@ -11,6 +12,9 @@ mod automatic;
 mod crashes;
 mod partition;
 mod promotion;
+mod rebuild;
+mod restore;
+mod roots;
 #[path = "../support/s3.rs"]
 #[allow(dead_code, reason = "shared with the tests of the store")]
 mod s3;

@@ -3,7 +3,9 @@
 
 use crate::s3::{BUCKET, FaultRates, KEY_ID, S3Server, SECRET};
 use orion_api::Value;
-use orion_api::admin::{CreateDatabase, Group, MOVE_FORMAT, OperationStatus, StandbyState, Takeover};
+use orion_api::admin::{
+    CreateDatabase, Database, Group, MOVE_FORMAT, Metrics, OperationStatus, StandbyState, Takeover,
+};
 use orion_api::client::{Client, Error, SqlOptions};
 use orion_api::hrana::Statement;
 use orion_core::port::free_address;
@@ -72,6 +74,30 @@ impl Root {
     /// The file or folder of an object path.
     pub fn object(&self, path: &str) -> PathBuf {
         self.dir.path().join("s3").join(BUCKET).join("root").join(path)
+    }
+
+    /// The files below an object path, in order.
+    pub fn files(&self, path: &str) -> Vec<PathBuf> {
+        let (mut files, mut folders) = (Vec::new(), vec![self.object(path)]);
+        while let Some(folder) = folders.pop() {
+            for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+                let list = if entry.path().is_dir() {
+                    &mut folders
+                } else {
+                    &mut files
+                };
+                list.push(entry.path());
+            }
+        }
+        files.sort();
+        files
+    }
+
+    /// Deletes the whole bucket.
+    pub async fn delete_bucket(&self) {
+        let bucket = self.dir.path().join("s3").join(BUCKET);
+        // A server may write an object meanwhile.
+        eventually("the bucket is deleted", async || std::fs::remove_dir_all(&bucket)).await;
     }
 
     /// Starts a group of one server.
@@ -235,6 +261,31 @@ impl Site {
 
     pub fn reconnect(&self) {
         self.store.make(FaultRates::default());
+    }
+
+    /// Restarts the first server, which then kills itself at a failpoint.
+    pub async fn restart_to_die_at(&mut self, point: &str) {
+        self.nodes[0].kill();
+        self.nodes[0].spawn(Some(point));
+        self.start().await;
+    }
+
+    /// Waits until the object store has every write so far.
+    pub async fn materialized(&self) {
+        let is_flushed = |it: &Metrics| it.storage.overlay_bytes == 0;
+        until(
+            "all is materialized",
+            async || self.admin().metrics().await,
+            is_flushed,
+        )
+        .await;
+    }
+
+    pub async fn database(&self, database: &str) -> Database {
+        self.admin()
+            .get_database(&name(database))
+            .await
+            .expect("it exists")
     }
 
     pub fn url(&self) -> &str {

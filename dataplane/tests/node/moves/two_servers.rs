@@ -223,7 +223,7 @@ async fn the_source_never_takes_a_moved_database_for_dropped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_target_with_another_root_or_other_auth_settings_is_refused() {
+async fn a_target_with_a_taken_name_or_other_auth_settings_is_refused() {
     let [dir, other_dir] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
     let (us, far) = tokio::join!(
         Site::start(dir.path(), "us"),
@@ -234,6 +234,7 @@ async fn a_target_with_another_root_or_other_auth_settings_is_refused() {
         .expect("starts");
     wait_for_format(&open.client, "open").await;
     us.create("app").await;
+    far.create("app").await;
     for (target, group, reason) in [
         (far.admin(), "far", RefusalReason::OtherRoot),
         (far.admin(), "mars", RefusalReason::NoSuchGroup),

@@ -8,7 +8,7 @@ use orion_core::backend::ReadError;
 use orion_core::entry::{Commit, CommitBody, PageChange, PageContent, Record};
 use orion_core::page::{Delta, PageNo, checksum};
 use orion_storage::base::{Bases, Checkpoint, Options, Writer};
-use orion_storage::overlay::{CHAIN_MAX, PageCache, Pages, Ring, Snapshot, sum};
+use orion_storage::overlay::{CHAIN_MAX, Cursor, PageCache, Pages, Pull, Ring, Snapshot, sum};
 use orion_storage::store::Store;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -834,4 +834,84 @@ fn a_miss_in_a_busy_database_brings_its_stretch_to_the_disk() {
     );
     read(&run, 2048);
     assert_eq!(disk_misses(&run), misses + 1);
+}
+
+/// A copy in another root: its pages and records, and the cursor that it has saved.
+#[derive(Default)]
+struct Copy {
+    pages: BTreeMap<u32, Bytes>,
+    records: BTreeMap<Bytes, Bytes>,
+    cursor: Cursor,
+    saved: Cursor,
+}
+
+impl Copy {
+    /// Stores one small batch. Returns whether that ended an exact pass.
+    fn pull(&mut self, run: &Run<'_>) -> bool {
+        let pull = Pull {
+            at_ms: run.now,
+            bytes_max: 3 * PAGE as u64,
+            records_kept_ms: 0,
+        };
+        let advance = self.cursor.advance(&run.pages, &run.current, pull);
+        let batch = run.runtime.block_on(advance).expect("a batch");
+        self.pages
+            .extend(batch.pages.into_iter().map(|page| (page.number, page.image)));
+        self.records
+            .extend(batch.records.into_iter().map(|it| (it.key, it.value)));
+        batch.is_exact
+    }
+}
+
+#[test]
+fn a_copy_that_follows_the_changes_equals_its_source() {
+    let runtime = Runtime::new().expect("a runtime");
+    for seed in 0..orion_testkit::tier::pick(12, 100) {
+        let (mut run, mut copy, mut exact) = (Run::new(&runtime, seed), Copy::default(), 0);
+        for _ in 0..150 {
+            (0..run.random.random_range(0..4)).for_each(|_| run.step());
+            match run.random.random_range(0..10) {
+                // The target crashes. Its base keeps what it wrote after it saved the cursor.
+                0 => copy.cursor = copy.saved.clone(),
+                1..4 => copy.saved = copy.cursor.clone(),
+                4..8 => drop(copy.pull(&run)),
+                _ => {
+                    while !copy.pull(&run) {}
+                    for (at, page) in run.model.pages.iter().enumerate() {
+                        assert_eq!(
+                            copy.pages[&(at as u32 + 1)],
+                            *page,
+                            "seed {seed}, page {}",
+                            at + 1
+                        );
+                    }
+                    for (key, (value, _)) in run.model.records.iter().filter(|(_, (_, at))| *at > run.now) {
+                        assert_eq!(copy.records[&key[..]], *value, "seed {seed}");
+                    }
+                    exact += 1;
+                }
+            }
+        }
+        assert!(exact > 10);
+    }
+}
+
+#[test]
+fn a_pass_sends_only_the_pages_that_changed() {
+    let runtime = Runtime::new().expect("a runtime");
+    let (mut run, mut copy) = (stored(&runtime, 300), Copy::default());
+    while !copy.pull(&run) {}
+    assert_eq!(std::mem::take(&mut copy.pages).len(), 300);
+    commit(&mut run, 300, &[(7, vec![1; PAGE]), (250, vec![2; PAGE])]);
+    run.materialize_everything();
+    // Without the page version index, the source has to scan its base.
+    for snapshot in [
+        Arc::clone(&run.current),
+        Arc::new(run.current.without_version_index()),
+    ] {
+        let (cursor, mut next) = (copy.cursor.clone(), Copy::default());
+        (run.current, next.cursor) = (snapshot, cursor);
+        while !next.pull(&run) {}
+        assert_eq!(Vec::from_iter(next.pages.into_keys()), [7, 250]);
+    }
 }
