@@ -11,6 +11,7 @@
 #[path = "../support/admitted.rs"]
 mod admitted;
 mod auth;
+mod backups;
 mod clouds;
 mod descriptors;
 mod files;

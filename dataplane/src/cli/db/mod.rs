@@ -22,7 +22,6 @@ use orion_api::hrana::ReadPolicy;
 use orion_api::{DatabaseName, GroupName};
 use orion_http::auth::PublicKey;
 use std::io::Write;
-use std::path::PathBuf;
 use tables::{Placement, databases, fields, metrics, nodes, placement};
 
 /// Options of `orion db`.
@@ -78,7 +77,8 @@ enum Command {
     /// Create a database from an SQLite file, an SQL dump or a CSV file.
     ///
     /// An SQLite file is uploaded page by page. A dump or a CSV file is first converted to a temporary SQLite
-    /// file on this machine. A failed import leaves no database behind.
+    /// file on this machine. An object is first downloaded, with the credentials, region and endpoint from
+    /// the provider's environment variables. A failed import leaves no database behind.
     Import {
         /// The name of the new database.
         name: DatabaseName,
@@ -90,13 +90,11 @@ enum Command {
         #[command(flatten)]
         limits: LimitOptions,
     },
-    /// Write a consistent snapshot of a database to a new SQLite file. Writes continue meanwhile.
-    Export {
-        /// The name of the database.
-        name: DatabaseName,
-        /// The file to create. It must not exist.
-        file: PathBuf,
-    },
+    /// Write a consistent snapshot of a database to a new SQLite file or object. Writes continue meanwhile.
+    ///
+    /// For a URL, the credentials, region and endpoint come from the provider's environment variables, and
+    /// the snapshot passes through a temporary file on this machine.
+    Export(transfer::Export),
     /// Read every page of a database on the node and show the checksum. All members show the same checksum
     /// for the same version.
     Checksum {
@@ -242,7 +240,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             };
             format.print(&transfer::import(client, requested, source).await?, fields, out)
         }
-        Command::Export { name, file } => transfer::export(client, name, file).await,
+        Command::Export(export) => transfer::export(client, export).await,
         Command::Checksum { name } => format.print(&client.checksum(name).await?, fields, out),
         Command::SetLimits { name, limits, reset } => {
             let change = ChangeDatabase {

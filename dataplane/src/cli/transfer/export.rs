@@ -1,23 +1,150 @@
-//! `orion db export`: downloads a snapshot of a database into an SQLite file.
+//! `orion db export`: downloads a snapshot of a database into an SQLite file or an object.
 
-use super::{byte_progress, show_total};
-use anyhow::Context;
-use orion_api::client::Client;
-use orion_api::{DatabaseName, Kind};
+use super::object::Object;
+use super::{Interrupted, byte_progress, show_total, unless_interrupted};
+use anyhow::{Context, bail, ensure};
+use k8s_openapi::jiff::Timestamp;
+use orion_api::admin::DatabaseState;
+use orion_api::client::{Client, Error};
+use orion_api::{Code, DatabaseName, Kind};
 use orion_core::durable::{folder_of, sync_name};
 use orion_core::signals::Signals;
-use std::io::Write;
-use std::path::Path;
+use std::fs::File;
+use std::io::{Write, stderr};
+use std::path::{Path, PathBuf};
+
+/// What to export, and where to.
+#[derive(Clone, Debug, clap::Args)]
+pub(in crate::cli) struct Export {
+    /// The name of the database.
+    #[arg(required_unless_present = "all")]
+    name: Option<DatabaseName>,
+    /// The file to create, or the s3://, gs:// or az:// URL of the object to create. It must not exist.
+    #[arg(required_unless_present = "all")]
+    file: Option<PathBuf>,
+    /// Export every database of the server as NAME.db into this directory, or below this URL. {date} and
+    /// {time} in it become the date and the time in UTC, such as 2027-01-31 and 093000.
+    #[arg(long, value_name = "PREFIX", conflicts_with_all = ["name", "file"])]
+    all: Option<String>,
+    /// With --all: skip the databases whose export exists, so that a repeated command completes the set.
+    #[arg(long, requires = "all", conflicts_with_all = ["name", "file"])]
+    skip_existing: bool,
+}
+
+/// The target of an export exists.
+#[derive(Debug, thiserror::Error)]
+#[error("{0} already exists")]
+struct Exists(String);
+
+/// Exports one database or all of them.
+pub(in crate::cli) async fn export(client: &Client, options: &Export) -> anyhow::Result<()> {
+    let signals = &mut Signals::catch_with_hangup()?;
+    match (&options.all, &options.name, &options.file) {
+        (Some(prefix), ..) => export_all(client, prefix, options, signals).await,
+        (None, Some(name), Some(path)) => match Object::at(path)? {
+            Some(object) => to_object(client, name, &object, signals).await,
+            None => to_file(client, name, path, signals).await,
+        },
+        _ => bail!("name a database and a file, or pass --all"),
+    }
+}
+
+/// A database that fails does not keep the others from being exported.
+async fn export_all(
+    client: &Client,
+    prefix: &str,
+    options: &Export,
+    signals: &mut Signals,
+) -> anyhow::Result<()> {
+    let prefix = dated(prefix, Timestamp::now())?;
+    let folder = Path::new(&prefix);
+    let objects = Object::prefix_at(folder)?;
+    let mut all = unless_interrupted(signals, async { Ok(client.all_databases(false).await?) }).await?;
+    all.retain(|database| database.state != DatabaseState::Creating);
+    if objects.is_none() {
+        std::fs::create_dir_all(folder).with_context(|| format!("{prefix} cannot be created"))?;
+    }
+    let (mut exported, mut failed) = (0, 0);
+    for name in all.iter().map(|database| &database.name) {
+        let file = format!("{name}.db");
+        let outcome = match &objects {
+            Some(objects) => to_object(client, name, &objects.child(&file), signals).await,
+            None => to_file(client, name, &folder.join(&file), signals).await,
+        };
+        match outcome {
+            Ok(()) => exported += 1,
+            Err(error) if error.is::<Interrupted>() => return Err(error),
+            Err(error) if is_gone(&error) || (options.skip_existing && error.is::<Exists>()) => {
+                writeln!(stderr(), "orion: skipped database \"{name}\": {error}")?
+            }
+            Err(error) => {
+                failed += 1;
+                let why = orion_core::error_chain::text(&*error);
+                writeln!(stderr(), "orion: database \"{name}\" was not exported: {why}")?
+            }
+        }
+    }
+    let total = all.len();
+    ensure!(failed == 0, "{failed} of {total} databases were not exported");
+    Ok(writeln!(
+        stderr(),
+        "Exported {exported} of {total} databases to {prefix}."
+    )?)
+}
+
+/// Whether the database was dropped after it was listed.
+fn is_gone(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<Error>().and_then(Error::code) == Some(Code::DatabaseNotFound)
+}
+
+/// Fills in the placeholders. A misspelled one is refused, because every run would then use the same prefix.
+fn dated(prefix: &str, now: Timestamp) -> anyhow::Result<String> {
+    let prefix = prefix
+        .replace("{date}", &now.strftime("%Y-%m-%d").to_string())
+        .replace("{time}", &now.strftime("%H%M%S").to_string());
+    ensure!(!prefix.is_empty(), "--all needs a directory or a URL");
+    ensure!(
+        !prefix.contains(['{', '}']),
+        "{prefix} has an unknown placeholder\nhelp: the placeholders are {{date}} and {{time}}"
+    );
+    Ok(prefix)
+}
+
+/// The snapshot goes through a temporary file, so that a slow upload does not keep it open on the server.
+async fn to_object(
+    client: &Client,
+    name: &DatabaseName,
+    object: &Object,
+    signals: &mut Signals,
+) -> anyhow::Result<()> {
+    let unwritable = || format!("{object} cannot be written");
+    let exists = unless_interrupted(signals, object.exists()).await;
+    ensure!(!exists.with_context(unwritable)?, Exists(object.to_string()));
+    let file = tempfile::tempfile();
+    let file = file.with_context(|| {
+        format!(
+            "no temporary file can be created in {}",
+            std::env::temp_dir().display()
+        )
+    })?;
+    unless_interrupted(signals, download(client, name, &file)).await?;
+    object.create(&file, signals).await.with_context(unwritable)
+}
 
 /// Writes one version of a database to a new file. The file gets its name only when it is complete.
-pub(in crate::cli) async fn export(client: &Client, name: &DatabaseName, path: &Path) -> anyhow::Result<()> {
-    anyhow::ensure!(!path.exists(), "{} already exists", path.display());
+async fn to_file(
+    client: &Client,
+    name: &DatabaseName,
+    path: &Path,
+    signals: &mut Signals,
+) -> anyhow::Result<()> {
+    ensure!(!path.exists(), Exists(path.display().to_string()));
     // INVARIANT: no stale journal is next to the new file. SQLite would apply it, and so write pages of an
     // old database into the export. Tested by `nothing_is_exported_beside_the_journal_of_another_file`.
     for ending in ["-wal", "-journal"] {
         let mut left = path.to_owned();
         left.as_mut_os_string().push(ending);
-        anyhow::ensure!(
+        ensure!(
             !left.exists(),
             "{} is left over from another database\nhelp: remove it, or export to another file name",
             left.display()
@@ -26,28 +153,49 @@ pub(in crate::cli) async fn export(client: &Client, name: &DatabaseName, path: &
     let part = tempfile::Builder::new()
         .prefix(".orion-export-")
         .tempfile_in(folder_of(path));
-    let mut part = part.with_context(|| format!("{} cannot be written", path.display()))?;
-    let copy = async {
-        let progress = byte_progress("exporting", None);
-        if !progress.is_hidden() {
-            show_total(&progress, client.get_database(name).await?.size_bytes);
-        }
-        let mut file = progress.wrap_write(&mut part);
-        match client.copy_database(name, |piece| file.write_all(&piece)).await {
-            // The usual hint about an unknown outcome makes no sense for a read.
-            Err(error) if error.kind() == Kind::CommitUnknown => {
-                anyhow::bail!(
-                    "the export failed, and no file was created: {}\nhelp: run it again; if it fails \
-                     again, see the server's log for the cause",
-                    orion_core::error_chain::text(&error)
-                )
-            }
-            copied => Ok(copied?),
-        }
-    };
-    Signals::catch_with_hangup()?.unless(copy).await?;
+    let part = part.with_context(|| format!("{} cannot be written", path.display()))?;
+    unless_interrupted(signals, download(client, name, part.as_file())).await?;
     part.as_file().sync_all()?;
     part.persist_noclobber(path)?;
     sync_name(path)?;
     Ok(())
+}
+
+async fn download(client: &Client, name: &DatabaseName, file: &File) -> anyhow::Result<()> {
+    let progress = byte_progress("exporting", None);
+    if !progress.is_hidden() {
+        show_total(&progress, client.get_database(name).await?.size_bytes);
+    }
+    let mut file = progress.wrap_write(file);
+    match client.copy_database(name, |piece| file.write_all(&piece)).await {
+        // The usual hint about an unknown outcome makes no sense for a read.
+        Err(error) if error.kind() == Kind::CommitUnknown => {
+            bail!(
+                "the export failed, and no file was created: {}\nhelp: run it again; if it fails \
+                     again, see the server's log for the cause",
+                orion_core::error_chain::text(&error)
+            )
+        }
+        copied => Ok(copied?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_gets_the_date_and_the_time_in_utc() {
+        let now = "2027-02-01T01:30:05+02:00".parse().unwrap();
+        assert_eq!(
+            dated("s3://b/{date}/{time}", now).unwrap(),
+            "s3://b/2027-01-31/233005"
+        );
+        assert!(
+            dated("s3://b/{day}", now)
+                .unwrap_err()
+                .to_string()
+                .contains("unknown placeholder")
+        );
+    }
 }

@@ -2,10 +2,11 @@
 //!
 //! An SQLite file is uploaded page for page (`pages`). A CSV file or an SQL script is first loaded into a
 //! temporary SQLite file (`convert`). Where the server cannot take pages, the rows are sent as SQL
-//! (`replay`).
+//! (`replay`). An object in a bucket passes through a temporary file in both directions (`object`).
 
 mod convert;
 mod export;
+mod object;
 mod pages;
 mod replay;
 
@@ -13,6 +14,7 @@ use super::csv_file::CsvOptions;
 use anyhow::Context;
 use convert::FileKind;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use object::Object;
 use orion_api::Kind;
 use orion_api::admin::{CreateDatabase, Database};
 use orion_api::client::{Client, Error};
@@ -22,7 +24,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub(super) use export::export;
+pub(super) use export::{Export, export};
 
 /// The maximum number of attempts of a request, and the pause between them.
 const ATTEMPTS: u32 = 10;
@@ -32,7 +34,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Source {
     /// The file to import: an SQLite database, which may be in use, an SQL dump (.sql) or a CSV file (.csv,
-    /// .tsv).
+    /// .tsv). It can be the s3://, gs:// or az:// URL of an object.
     file: PathBuf,
     /// Send the rows as SQL statements instead of copying pages. This is slower, and rebuilds all indexes.
     #[arg(long)]
@@ -44,17 +46,48 @@ pub(super) struct Source {
     csv: CsvOptions,
 }
 
-/// Creates a database with the contents of a file. A failed import leaves no database.
+/// A signal has ended the command.
+#[derive(Debug, thiserror::Error)]
+#[error("interrupted by {0}")]
+struct Interrupted(&'static str);
+
+/// Creates a database with the contents of a file or an object. A failed import leaves no database.
 pub(super) async fn import(
     client: &Client,
     database: CreateDatabase,
     source: &Source,
 ) -> anyhow::Result<Database> {
     let unreadable = || format!("{} cannot be imported", source.file.display());
-    let kind = FileKind::of(source).with_context(unreadable)?;
-    // Fail at once if the server is unreachable, instead of retrying.
-    client.list_nodes().await?;
-    let mut signals = Signals::catch_with_hangup()?;
+    let begin = async {
+        // Fail at once if the server is unreachable, instead of retrying.
+        client.list_nodes().await?;
+        anyhow::Ok(Signals::catch_with_hangup()?)
+    };
+    let Some(object) = Object::at(&source.file)? else {
+        let kind = FileKind::of(source).with_context(unreadable)?;
+        return import_file(client, database, (source, kind), begin.await?, &unreadable).await;
+    };
+    let mut signals = begin.await?;
+    let folder = tempfile::TempDir::with_prefix("orion-import-").with_context(unreadable)?;
+    // The file keeps the object's name, which decides its format and the name of a CSV file's table.
+    let local = Source {
+        file: folder.path().join(object.name()),
+        ..source.clone()
+    };
+    let downloaded = signals.unless(object.download(&local.file)).await;
+    let kind = downloaded
+        .and_then(|()| FileKind::of(&local))
+        .with_context(unreadable)?;
+    import_file(client, database, (&local, kind), signals, &unreadable).await
+}
+
+async fn import_file(
+    client: &Client,
+    database: CreateDatabase,
+    (source, kind): (&Source, FileKind),
+    mut signals: Signals,
+    unreadable: &impl Fn() -> String,
+) -> anyhow::Result<Database> {
     let converted = match kind {
         FileKind::Sqlite => None,
         _ => Some(
@@ -77,6 +110,18 @@ pub(super) async fn import(
         }
     }
     replay::import(client, database, path, &mut signals).await
+}
+
+/// Like [`Signals::unless`], with an error that a caller can tell from a failure of `work`.
+async fn unless_interrupted<T>(
+    signals: &mut Signals,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    tokio::select! {
+        biased;
+        name = signals.first() => Err(Interrupted(name).into()),
+        done = work => done,
+    }
 }
 
 /// A count of bytes on standard error, if that is a terminal. It vanishes when it is dropped.

@@ -1,0 +1,51 @@
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: backup
+  namespace: demo
+spec:
+  schedule: "0 2 * * *"
+  timeZone: Etc/UTC
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      # A run that hangs must not prevent the next one.
+      activeDeadlineSeconds: 72000
+      template:
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          securityContext:
+            runAsNonRoot: true
+            seccompProfile:
+              type: RuntimeDefault
+          containers:
+          - name: export
+            # Use the image of the group's nodes.
+            image: orion:0.1.0
+            # orion fills in {date}. With --skip-existing, a retry exports only the databases that are missing.
+            args: [db, export, --all, "s3://backups/orion/{date}", --skip-existing]
+            env:
+            # This Service leads to the group's leader, on which a long export does not expire.
+            - name: ORION_URL
+              value: http://main-rw.demo.svc:8091
+            # ORION_AUTH_TOKEN, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION.
+            envFrom:
+            - secretRef:
+                name: backup
+            resources:
+              requests: {cpu: 100m, memory: 128Mi}
+              limits: {memory: 256Mi}
+            securityContext:
+              allowPrivilegeEscalation: false
+              readOnlyRootFilesystem: true
+              capabilities:
+                drop: [ALL]
+            volumeMounts:
+            - name: tmp
+              mountPath: /tmp
+          volumes:
+          # This holds one database at a time, so the machine needs disk space for the largest one.
+          - name: tmp
+            emptyDir: {}
