@@ -206,11 +206,11 @@ materialize:
   # While the overlays are large, the interval grows to at most four times this size.
   snapshot_log_bytes: {snapshot}
 
-  # How long the objects of a dropped database are kept before they are purged.
+  # How long `orion db undrop` can bring back a dropped database. Its objects are then purged.
   dropped_retention_seconds: {retention}
 
 # The log archive, a copy of the log in the object store. `orion recover` needs it to restore a
-# group that has lost all of its disks.
+# group that has lost all of its disks, and `orion db restore` needs it to reach an earlier time.
 archive:
   # Whether the log is archived.
   enabled: true
@@ -222,7 +222,8 @@ archive:
   # is purged anyway, which leaves a gap in the archive. At least 1MiB.
   log_bytes_max: {archive_log}
 
-  # How long old log entries and snapshots are kept in the archive. At least 1.
+  # How far back a database can be restored. At least 1. The archive and the checkpoints that a
+  # restore needs are kept up to a day longer, or up to an hour longer if this is at most 24.
   retention_hours: {archive_hours}
 
 # Authentication. If none of public_keys, public_key_files and tokens is set, every request is

@@ -1,0 +1,7 @@
+# A server with an object-store root of its own. docs/other-roots.md copies a database to it from us.yaml.
+data_dir: /tmp/orion-placement/dr
+listen: 127.0.0.1:8097
+group: dr
+default_database: ""
+object_store:
+  url: file:///tmp/orion-placement/dr-objects
