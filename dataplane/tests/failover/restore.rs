@@ -247,6 +247,12 @@ async fn without_an_archive_a_branch_and_an_undrop_work_and_a_restore_is_refused
     site.db("drop app").await.expect("dropped");
     site.db("undrop app").await.expect("undropped");
     site.owns("app", 10).await;
+    site.db("create empty").await.expect("created");
+    site.db("branch empty copy").await.expect("branched");
+    assert_eq!(site.database("copy").await.size_bytes, 0);
+    site.sql("copy", "CREATE TABLE t (x)")
+        .await
+        .expect("it takes writes");
 }
 
 #[tokio::test(flavor = "multi_thread")]

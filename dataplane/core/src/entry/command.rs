@@ -146,7 +146,7 @@ pub struct Create {
     pub name_position: u64,
 }
 
-/// Creates a database at version 1, with the pages of a checkpoint.
+/// Creates a database at version 1, with the pages of a checkpoint. Without pages, it stays at version 0.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Import {
     /// Id, name and limits.

@@ -116,19 +116,10 @@ impl Catalog {
         if marker.is_none_or(|marker| marker.version != import.marker) {
             return Err(Refused::Object);
         }
-        let extent = Extent {
-            page_count: import.page_count,
-            page_size: Some(PageSize::new(import.page_size).ok_or(Refused::Malformed)?),
-        };
-        let header = imported_header(id, extent);
-        let checkpoint = Checkpoint {
-            database: id,
-            epoch: header.epoch,
-            version: header.version,
-            id: uuid::Uuid::from_slice(&import.checkpoint).map_err(|_| Refused::Malformed)?,
-        };
-        let first = Snapshot::at_checkpoint(header.epoch, Arc::new(checkpoint), &header, Expiries::default());
-        database.published.store(Arc::new(first));
+        // The restore of an empty database has no pages.
+        if import.page_count > 0 {
+            database.published.store(Arc::new(imported_snapshot(id, import)?));
+        }
         database.set_policy(import.policy);
         database.set_token_keys(import.token_keys.clone());
         if !self.insert(database) {
@@ -138,4 +129,24 @@ impl Catalog {
         self.objects.set(&set(id, import.marker, Bytes::new()), index);
         Ok(())
     }
+}
+
+fn imported_snapshot(id: DatabaseId, import: &entry::Import) -> Result<Snapshot, Refused> {
+    let extent = Extent {
+        page_count: import.page_count,
+        page_size: Some(PageSize::new(import.page_size).ok_or(Refused::Malformed)?),
+    };
+    let header = imported_header(id, extent);
+    let checkpoint = Checkpoint {
+        database: id,
+        epoch: header.epoch,
+        version: header.version,
+        id: uuid::Uuid::from_slice(&import.checkpoint).map_err(|_| Refused::Malformed)?,
+    };
+    Ok(Snapshot::at_checkpoint(
+        header.epoch,
+        Arc::new(checkpoint),
+        &header,
+        Expiries::default(),
+    ))
 }

@@ -187,7 +187,9 @@ pub(super) async fn ask(
         }
         ran => ran?,
     };
-    if job.total_bytes == 0 {
+    if job.version.is_none() {
+        eprintln!("Database \"{new}\" exists already, from an earlier request with the same key.");
+    } else if job.total_bytes == 0 {
         eprintln!("The source was empty in that state, so database \"{new}\" is empty.");
     } else if let Some(version) = job.version {
         eprintln!("Database \"{new}\" is a copy of version {version} of its source.");

@@ -1,13 +1,15 @@
 //! The task of one mirror. It refreshes a standby, and cleans up when a move has ended or the mirror is removed.
 //! While a move runs, that move's driver does the copying.
 
+use super::Remote;
 use super::arrival::describe;
 use super::pull::{Puller, discard};
-use super::{Remote, name_taken};
 use crate::placement::driver::StepError;
 use crate::placement::standby::FOLLOWER_WAIT;
 use crate::placement::{Error, Placement, failed, shortened};
-use orion_api::admin::{DeclareStandby, OperationId, Standby, TransferRequest};
+use orion_api::admin::{
+    ArrivalCheck, DeclareStandby, OperationId, Refusal, RefusalReason, Standby, TransferRequest,
+};
 use orion_api::{Code, DatabaseId, DatabaseName, Epoch};
 use orion_core::clock::now_ms;
 use orion_core::transfer::to_text;
@@ -113,10 +115,20 @@ impl Placement {
                     operation: None,
                 };
                 let arrival = describe(target, &mirror).await.map_err(refused)?;
+                let ArrivalCheck { mut refusals, copies } = self.check_root(target, &arrival).await?;
+                if !copies && refusals.is_empty() {
+                    let message = "the groups share an object-store root, so the standby needs no source";
+                    return Err(Error::new(Code::InvalidRequest, message));
+                }
+                let differences = self.check_target(target, &arrival).into_iter();
+                refusals.extend(differences.filter(|it| it.reason == RefusalReason::OtherAuth));
+                if !refusals.is_empty() {
+                    let why = Refusal::join(&refusals);
+                    return Err(refused(format!("the standby could not be promoted: {why}")));
+                }
                 (mirror.name, mirror.source_group) = (arrival.database, arrival.source_group);
                 (mirror.source_epoch, mirror.requires_tokens) =
                     (arrival.source_epoch, arrival.requires_tokens);
-                self.check_mirror(target, &mirror).await?.map_err(refused)?;
                 mirror
             }
             _ => return Err(Error::new(Code::InvalidRequest, "a source needs a database_id")),
@@ -151,21 +163,6 @@ impl Placement {
             exact.as_ref().is_some_and(|it| it.complete_until_ms >= asked_ms) || exact != before
         };
         let _ = timeout(FOLLOWER_WAIT, target.group.wait_applied(is_refreshed)).await;
-    }
-
-    /// The inner error says why the standby could never be promoted.
-    async fn check_mirror(&self, target: &Hosted, mirror: &Mirror) -> Result<Result<(), String>, Error> {
-        let (group, source) = (&target.group.name, &mirror.source_group);
-        let chains = &target.chains;
-        let found = tokio::try_join!(chains.resolve(&mirror.name), chains.current(mirror.database));
-        Ok(match found.map_err(|why| failed(target, why))? {
-            _ if mirror.requires_tokens && !self.auth.needs_tokens() => Err(format!(
-                "group \"{source}\" requires tokens and group \"{group}\" does not"
-            )),
-            (_, Some(owner)) if owner.cause != Cause::OtherRoot => Err(super::separate_history(&owner)),
-            (Some(holder), _) if holder != mirror.database => Err(name_taken(target, &mirror.name)),
-            _ => Ok(()),
-        })
     }
 
     /// Ends the standbys of this name that copy from another root. A running move keeps its copy.

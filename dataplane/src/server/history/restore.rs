@@ -20,7 +20,6 @@ use orion_sqlite::sql::{self, FileError};
 use orion_storage::overlay::Snapshot;
 use std::sync::Arc;
 use std::time::Duration;
-use uuid::Uuid;
 
 /// A time this far ahead is waited for, because the client's clock may be ahead of the server's.
 const AHEAD_MAX_MS: u64 = 2000;
@@ -162,21 +161,6 @@ impl Histories {
             undropped.map(|it| it.policy),
             undropped.and_then(|it| it.token_keys.clone()),
         );
-        if bytes == 0 {
-            let create = async {
-                let operation = Uuid::from_bytes(*id.as_bytes());
-                self.node
-                    .create(Some(group), name.as_str(), limits, Some(operation))
-                    .await?;
-                if let Some(keys) = token_keys {
-                    self.node.set_token_keys(name.as_str(), (*keys).clone()).await?;
-                }
-                self.node
-                    .change_policy(name.as_str(), |own| policy.unwrap_or(own))
-                    .await
-            };
-            return create.await.map(drop).map_err(|why| error(group, why));
-        }
         running.enter(JobPhase::Checking, 0);
         check(running, &scratch, source).await?;
         let import = FileImport {

@@ -136,16 +136,19 @@ impl Node {
         let first = hosted.first_owner(import.id, operation);
         hosted.chains.claim(&first).await.map_err(LifecycleError::from)?;
         let header = imported_header(import.id, import.extent);
-        let mut writer = hosted.group.pages.bases.writer(import.id, header.epoch).await?;
-        let stored = store(&mut writer, (&import.file, &header), &import.cancel, progress).await;
-        let closed = writer.close().await;
-        let checkpoint = stored?;
-        closed?;
+        let mut checkpoint = Bytes::new();
+        if import.extent.page_count > 0 {
+            let mut writer = hosted.group.pages.bases.writer(import.id, header.epoch).await?;
+            let stored = store(&mut writer, (&import.file, &header), &import.cancel, progress).await;
+            let closed = writer.close().await;
+            checkpoint = Bytes::copy_from_slice(stored?.id.as_bytes());
+            closed?;
+        }
         fail::fail_point!("import::after_store");
         let entry = entry::Import {
             create: entry::Create::default(),
             marker: marker.version,
-            checkpoint: Bytes::copy_from_slice(checkpoint.id.as_bytes()),
+            checkpoint,
             page_count: import.extent.page_count,
             page_size: import.extent.page_size.map_or(0, PageSize::bytes),
             policy: import.policy,
