@@ -94,8 +94,8 @@ const RULES: [Rule; 2] = [
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = RULES))]
 pub struct DatabaseSpec {
-    /// The group that hosts the database. A change moves the database to the new group, which must share the
-    /// object store.
+    /// The group that hosts the database. A change moves the database to the new group. A group in another
+    /// object-store root copies it.
     pub group_ref: GroupRef,
     /// Whether the database moves back to `groupRef` after a PlacementMove or a drain has moved it away.
     #[serde(default)]
@@ -112,7 +112,8 @@ pub struct DatabaseSpec {
     /// Whether the data is retained or dropped when this object is deleted.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
-    /// How long a dropped database's objects stay in the object store. This resource cannot restore them.
+    /// How long a dropped database's objects stay in the object store. Until then, `source.restore` of a
+    /// new Database can bring it back.
     #[serde(default = "week")]
     pub tombstone_retention: Duration,
     /// The consistency of reads that do not specify their own. Session without a session token behaves as
@@ -122,7 +123,8 @@ pub struct DatabaseSpec {
     /// Limits that override the group's defaults.
     #[serde(default)]
     pub limits: Limits,
-    /// Standbys in other groups of the same object store, in addition to the group's `standbyGroups`.
+    /// Standbys in other groups, in addition to the group's `standbyGroups`. A standby in another
+    /// object-store root keeps its own copy of the database.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     pub standbys: Vec<Standby>,
@@ -205,7 +207,8 @@ pub struct Limits {
 pub struct Standby {
     /// The group that hosts the standby.
     pub group_ref: GroupRef,
-    /// Whether the standby answers reads, at the URL in `status.standbys[].readEndpoint`.
+    /// Whether the standby answers reads, at the URL in `status.standbys[].readEndpoint`. A standby in
+    /// another object-store root cannot.
     #[serde(default)]
     pub read_service: bool,
 }

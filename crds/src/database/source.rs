@@ -34,10 +34,10 @@ pub struct Source {
     /// A SQL script that initializes the database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql_dump: Option<SqlDump>,
-    /// A copy of another database. Not supported in this version.
+    /// An independent copy of another Database of this namespace, in the same object-store root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch_of: Option<BranchOf>,
-    /// A restore of a database's earlier state. Not supported in this version.
+    /// An independent copy of a live or dropped database in the same object-store root, by its id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Restore>,
 }
@@ -67,26 +67,31 @@ pub struct SqlDump {
 /// A point in another database's history. Without a version or time it is the current state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BranchOf {
-    /// Name of the Database object.
+    /// The name of a Database object in this namespace.
     #[schemars(length(min = 1, max = 63))]
     pub database: String,
-    /// The version to branch from.
+    /// The version to branch from. Do not set it together with `time`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<i64>,
-    /// The time to branch from.
+    /// The time to branch from, between that Database's `status.earliestRestorableTime` and the present.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub time: Option<String>,
 }
 
-/// A point in the history of a database, which may have been dropped.
+/// A point in the history of a database, which may have been dropped. Without a version or time it is the
+/// last state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Restore {
-    /// The id of the database to restore.
+    /// The id of the database to restore. Outside its group's namespace, a Database can restore only
+    /// databases that were created for its own namespace.
     #[schemars(length(min = 1, max = 36))]
     pub database_id: String,
-    /// The time to restore to.
+    /// The version to restore. Do not set it together with `time`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<i64>,
+    /// The time to restore to. The copy has every write that was acknowledged before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub time: Option<String>,

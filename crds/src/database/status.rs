@@ -53,6 +53,11 @@ pub struct DatabaseStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub version_time: Option<String>,
+    /// The earliest time that `source.restore` and `source.branchOf` of another Database can name. It is a
+    /// sample that advances in steps of six hours; `orion db get` shows the current one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub earliest_restorable_time: Option<String>,
     /// The URL that clients connect to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
@@ -186,6 +191,10 @@ pub mod reason {
     pub const REFUSED: &str = "Refused";
     /// The script in `source` has not run yet: it is missing, or has an error.
     pub const SOURCE_NOT_LOADED: &str = "SourceNotLoaded";
+    /// The restore or branch in `source` is running, or waits for its source.
+    pub const RESTORING: &str = "Restoring";
+    /// The restore or branch in `source` was refused or has failed, so the database does not exist.
+    pub const RESTORE_FAILED: &str = "RestoreFailed";
     /// The database exists, and its Secret is created next.
     pub const SECRET_PENDING: &str = "SecretPending";
     /// The database's objects in the object store are damaged or missing.

@@ -62,7 +62,8 @@ pub struct PlacementMoveSpec {
     /// A database to move that has no Database object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmanaged: Option<Unmanaged>,
-    /// Move a database that serves, or Promote its standby. Promote takes all databases of a dead group.
+    /// Move a database that serves, or Promote its standby. Within one object-store root, Promote takes all
+    /// databases of a dead group.
     #[serde(default, rename = "type")]
     pub type_: Type,
     /// The group that is to own the database.
@@ -70,17 +71,20 @@ pub struct PlacementMoveSpec {
     /// How long an open transaction may delay the move before it is rolled back.
     #[serde(default = "drain")]
     pub drain_timeout: Duration,
-    /// How long after the creation of this object the move is given up.
+    /// How long after the creation of this object the move is given up. It includes the time to copy the
+    /// database to another object-store root.
     #[serde(default = "hour")]
     pub timeout: Duration,
-    /// The maximum number of bytes copied per second. A move within one object store copies nothing.
+    /// The maximum number of bytes copied per second to another object-store root. Values below 64Ki count as
+    /// 64Ki. A move within one root copies nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<Quantity>,
     /// With Promote: the longest period of acknowledged writes that may be lost. Defaults to the Database's
     /// `failover.maxStaleness`, and then to the group's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_staleness: Option<Duration>,
-    /// With Promote: take over even if other databases go along, or the standby is too stale or damaged.
+    /// With Promote: take over even if other databases go along, or the standby is too stale or damaged. A
+    /// standby in another object-store root needs this unless its source is healthy.
     #[serde(default)]
     pub force: bool,
     /// Cancels the move, unless the target has claimed the database already.

@@ -55,6 +55,10 @@ pub struct PlacementMoveStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub copied: Option<String>,
+    /// The size of the database, if the move copies it to another object-store root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    pub total: Option<String>,
     /// The number of objects that did not have to be copied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objects_reused: Option<i64>,
@@ -90,7 +94,7 @@ pub enum Phase {
     Preparing,
     /// The source accepts no more writes.
     Fenced,
-    /// The remaining data is being copied.
+    /// The database is being copied.
     Cloning,
     /// The target is applying the latest commits.
     CatchingUp,
@@ -149,7 +153,7 @@ pub mod reason {
     pub const GROUP_NOT_READY: &str = "GroupNotReady";
     /// The target has reached its limit of databases.
     pub const NO_ROOM: &str = "NoRoom";
-    /// The groups do not share one object-store root.
+    /// The request needs one object-store root, which the groups do not share, or they have the same name.
     pub const OTHER_ROOT: &str = "OtherRoot";
     /// The groups differ in `auth.mode` or `tls.clients`.
     pub const OTHER_AUTH: &str = "OtherAuth";

@@ -22,6 +22,7 @@ mod idle;
 mod loading;
 mod manifest_failover;
 mod manifest_moves;
+mod manifest_restores;
 mod manifests;
 mod moves;
 mod observed;

@@ -1,7 +1,7 @@
 //! Decides which Database object manages a database when several of them claim it.
 
 use crate::place::tenant_of;
-use crate::{Seen, name_in_group};
+use crate::{Origin, Seen, name_in_group};
 use orion_api::DatabaseId;
 use orion_api::admin::{Database as DatabaseInfo, DatabaseState};
 use orion_crds::Database;
@@ -75,6 +75,19 @@ pub(crate) fn may_adopt(database: &Database, id: DatabaseId) -> bool {
     tenant_of(database).is_none() || id.is_for_tenant()
 }
 
+/// Whether the object may copy this database.
+///
+/// INVARIANT: an object outside its group's namespace copies only what it could adopt under that name. Tested
+/// by `a_tenant_restores_only_what_was_made_for_its_namespace`.
+pub(crate) fn may_restore(database: &Database, origin: &Origin) -> bool {
+    let prefix = origin
+        .name
+        .as_ref()
+        .and_then(|name| name.as_str().split_once('.'));
+    let made_for = prefix.map(|(namespace, _)| namespace);
+    may_adopt(database, origin.id) && tenant_of(database).is_none_or(|tenant| made_for == Some(tenant))
+}
+
 /// Whether `spec.adopt` names this database.
 pub(crate) fn asks_for(database: &Database, actual: &DatabaseInfo) -> bool {
     let adopt = database.spec.adopt.as_deref();
@@ -103,8 +116,7 @@ pub fn is_made_for(actual: &DatabaseInfo, database: &Database) -> bool {
         return false;
     };
     let keys = ["", DatabaseId::TENANT_KEY_PREFIX].map(|prefix| format!("{prefix}{uid}"));
-    keys.iter()
-        .any(|key| actual.id == DatabaseId::of_key(&actual.name, key))
+    keys.iter().any(|key| actual.id.is_of_key(&actual.name, key))
 }
 
 #[cfg(test)]

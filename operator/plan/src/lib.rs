@@ -4,8 +4,8 @@
 //! without I/O. Each of them observes the current state, calls a planner, applies the actions and observes
 //! again.
 //!
-//! [`plan_database`] creates or adopts a database in its group, maintains its Secret and Service, and drops
-//! it when the object is deleted with the policy Delete. [`plan_move`] plans a PlacementMove, and
+//! [`plan_database`] creates, restores or adopts a database in its group, maintains its Secret and Service,
+//! and drops it when the object is deleted with the policy Delete. [`plan_move`] plans a PlacementMove, and
 //! [`plan_settings`] plans a group's placement settings.
 //!
 //! INVARIANT: a database is dropped only if the object is being deleted, its policy is Delete, and the
@@ -28,6 +28,7 @@ mod place;
 mod placement;
 mod planner;
 mod policies;
+mod restore;
 mod rotation;
 mod script;
 mod secrets;
@@ -55,6 +56,10 @@ pub use moves::{
 pub use obstacle::{Obstacle, TargetSeen};
 pub use place::{group_of, name_in_group, possible_names, present_group, qualified, relocated, wants_move};
 pub use placement::PlacementSeen;
+pub use restore::{
+    HISTORY_AGE_MAX, Origin, OriginSeen, RemoteVersion, RestoreAttempts, RestoreOutcome, RestoreSeen,
+    names_point, needs_origin, origin_id,
+};
 pub use rotation::Rotation;
 pub use secrets::{keys_secret_name, main_secret_name, shared_secret};
 pub use seen::Seen;
@@ -64,7 +69,7 @@ pub use standbys::{StandbyAction, StandbySeen, standby_groups};
 pub use time::{now, text_of, unix_ms};
 
 use orion_api::admin::{
-    ChangeDatabase, CreateDatabase, Database as DatabaseInfo, OperationId, StartMove, TokenKeys,
+    ChangeDatabase, CreateDatabase, Database as DatabaseInfo, OperationId, StartMove, StartRestore, TokenKeys,
 };
 use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::Database;
@@ -85,6 +90,10 @@ pub struct DatabaseObserved {
     pub objects: Option<ObjectsSeen>,
     /// What became of the script that it begins with.
     pub source: SourceSeen,
+    /// The restore or branch that creates it.
+    pub restore: RestoreSeen,
+    /// Its earliest restorable time, as Unix time in milliseconds.
+    pub earliest_ms: Seen<Option<u64>>,
     /// Whose signature is to count under its tokens; None: as it is.
     pub token_keys: Option<TokenKeys>,
     /// How far another key for them is.
@@ -160,6 +169,8 @@ pub enum DatabaseAction {
     AddFinalizer,
     /// Make it in its group.
     Create(CreateDatabase),
+    /// Start or poll the job that creates it as a copy of another database.
+    Restore(StartRestore),
     /// Run the script that it begins with.
     Load(DatabaseName),
     /// Change its limits, its policies or its trusted token keys.
@@ -184,6 +195,7 @@ impl DatabaseAction {
         match self {
             DatabaseAction::AddFinalizer => "AddFinalizer",
             DatabaseAction::Create(_) => "Create",
+            DatabaseAction::Restore(_) => "Restore",
             DatabaseAction::Load(_) => "Load",
             DatabaseAction::Change(..) => "Change",
             DatabaseAction::ApplyObjects => "ApplyObjects",

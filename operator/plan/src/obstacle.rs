@@ -41,9 +41,11 @@ impl Obstacle {
         )
     }
 
-    /// A group whose `objectStore.url` differs from that of the database's group.
+    /// A standby group whose `objectStore.url` differs from that of its source.
     pub fn other_root(group: &str) -> Obstacle {
-        let message = format!("{group} has another objectStore.url; name a group with the same URL");
+        let message = format!(
+            "{group} has another objectStore.url, so it cannot follow a whole group; name a group with the same URL, or name {group} in spec.standbys of each Database"
+        );
         Obstacle::lasting(reason::OTHER_ROOT, message)
     }
 
@@ -109,7 +111,7 @@ impl TargetSeen {
             ),
             _ if source.name == *name => {
                 let message = format!(
-                    "both groups are named {name}, and groups that share an object-store root have different names"
+                    "both groups are named {name}, and the groups of a move or a standby need different names"
                 );
                 return Some(Obstacle::lasting(reason::OTHER_ROOT, message));
             }

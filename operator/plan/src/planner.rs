@@ -6,6 +6,7 @@ use crate::finding::Finding;
 use crate::limits::{limits_change, spec_limits};
 use crate::place::name_in_group;
 use crate::policies::policy_change;
+use crate::restore::is_copy;
 use crate::secrets::shared_secret;
 use crate::seen::Seen;
 use crate::{ABANDON, DatabaseAction, DatabaseObserved, FINALIZER, GroupSeen};
@@ -332,6 +333,8 @@ impl<'a> Planner<'a> {
     fn claim_or_refuse(&mut self, actual: &DatabaseInfo) {
         let (name, id) = (&actual.name, actual.id);
         let adopt = self.observed.database.spec.adopt.as_deref();
+        // A restore's id always shows its object, so the group need not be asked.
+        let may_be_own = !is_copy(&self.observed.database) || is_made_for(actual, &self.observed.database);
         let anothers = (
             reason::NAME_TAKEN,
             format!("another Database object manages the database {name}"),
@@ -342,7 +345,7 @@ impl<'a> Planner<'a> {
                 reason::NAME_TAKEN,
                 format!("the name {name} now belongs to another database, with the id {id}"),
             ),
-            (None, None) if self.observed.refused.is_none() => return self.create(),
+            (None, None) if may_be_own && self.observed.refused.is_none() => return self.create(),
             (None, _) if !may_adopt(&self.observed.database, id) => (
                 adopt.map_or(reason::NAME_TAKEN, |_| reason::ADOPTION_REFUSED),
                 format!(
@@ -392,16 +395,19 @@ impl<'a> Planner<'a> {
             self.stop(Phase::Failed, condition::NAME_ACCEPTED, reason::REFUSED, message);
             return;
         };
+        let mut request = CreateDatabase::named(name.clone());
+        request.limits = spec_limits(database);
+        // The same object never makes two, however often this is sent; another object never gets this one's.
+        request.idempotency_key = creation_key(database);
+        if is_copy(database) {
+            return self.restore(request);
+        }
         if let Some(why) = &self.observed.refused {
             let message = format!("the group refuses {name}: {why}");
             self.stop(Phase::Failed, condition::NAME_ACCEPTED, reason::REFUSED, message);
         } else {
             self.phase = Phase::Creating;
         }
-        let mut request = CreateDatabase::named(name);
-        request.limits = spec_limits(database);
-        // The same object never makes two, however often this is sent; another object never gets this one's.
-        request.idempotency_key = creation_key(database);
         self.actions.push(DatabaseAction::Create(request));
     }
 
@@ -477,6 +483,14 @@ impl<'a> Planner<'a> {
                     );
                 }
                 Some(actual.clone())
+            }
+            // A job cannot be cancelled, and would leave its database behind.
+            Seen::Known(actual)
+                if self.is_restoring() && actual.as_ref().is_none_or(|it| !self.may_drop(it)) =>
+            {
+                self.create();
+                self.phase = Phase::Deleting;
+                None
             }
             // Dropped, or another one's name by now.
             Seen::Known(_) => {

@@ -1,9 +1,11 @@
 //! Plans the loading of `spec.source`. The script runs once, before the Secret exists that lets applications
-//! write.
+//! write. The module `restore` plans the other sources.
 
 use crate::planner::Planner;
+use crate::restore::is_copy;
 use crate::{DatabaseAction, DatabaseObserved};
 use orion_api::admin::Database as DatabaseInfo;
+use orion_crds::Database;
 use orion_crds::condition::{Status, find};
 use orion_crds::database::{Phase, condition, reason};
 
@@ -23,13 +25,17 @@ pub enum SourceSeen {
 
 /// Whether the database holds what its spec says, or is to hold nothing.
 pub fn is_loaded(observed: &DatabaseObserved) -> bool {
-    let database = &observed.database;
+    has_contents(&observed.database) || observed.source == SourceSeen::Loaded
+}
+
+/// The same, as far as the status tells. A restored database has its contents as soon as it exists.
+pub(crate) fn has_contents(database: &Database) -> bool {
     let loaded = database
         .status
         .as_ref()
         .and_then(|status| find(&status.conditions, condition::SOURCE_LOADED));
     let was_loaded = loaded.is_some_and(|loaded| loaded.status == Status::True);
-    database.spec.source.is_none() || was_loaded || observed.source == SourceSeen::Loaded
+    database.spec.source.is_none() || is_copy(database) || was_loaded
 }
 
 impl Planner<'_> {
@@ -38,7 +44,12 @@ impl Planner<'_> {
         let Some(source) = &self.observed.database.spec.source else {
             return true;
         };
-        if is_loaded(self.observed) {
+        let copies = is_copy(&self.observed.database);
+        if copies && self.known_id().is_some() {
+            self.report_restored();
+            return true;
+        }
+        if !copies && is_loaded(self.observed) {
             // Said whatever becomes of the rest: it is known from here only.
             self.set_condition(
                 condition::SOURCE_LOADED,
@@ -52,11 +63,10 @@ impl Planner<'_> {
             _ if self.observed.database.spec.adopt.is_some() => {
                 "an adopted database already has its data; remove spec.source"
             }
-            None => "this version supports neither branchOf nor restore; remove spec.source",
             Some(_) if self.observed.source == SourceSeen::Unreadable => {
                 "Secrets and ConfigMaps require Kubernetes: set sqlDump.url, or remove spec.source and run the script yourself (orion cli)"
             }
-            Some(_) => return true,
+            _ => return true,
         };
         self.stop(
             Phase::Failed,
@@ -69,6 +79,10 @@ impl Planner<'_> {
 
     /// Runs the script if it did not yet; true once the database holds what it is to hold.
     pub(super) fn load(&mut self, actual: &DatabaseInfo) -> bool {
+        // Once the id is recorded, `can_load` reports this.
+        if is_copy(&self.observed.database) && self.known_id().is_none() {
+            self.report_restored();
+        }
         if is_loaded(self.observed) {
             return true;
         }

@@ -2,7 +2,8 @@
 //!
 //! A standby lives in its own group, which the reconciler asks. The standbys of `spec.standbys` are declared
 //! there one by one. Those of the group's `failover.standbyGroups` need no declaration, and are only
-//! reported.
+//! reported. A standby in another object-store root copies from one particular group, so it is declared again
+//! after its database has moved.
 //!
 //! CRASH: the status marks a standby as `declared` before it is declared, and until it is removed. A standby
 //! is therefore never left behind, and one that the CLI declared is never removed. Tested by
@@ -36,6 +37,8 @@ pub struct StandbySeen {
     pub group: GroupRef,
     /// Whether the database's group lists it in `failover.standbyGroups`.
     pub is_inherited: bool,
+    /// Whether the group is in another object-store root than the database's.
+    pub is_other_root: bool,
     /// The standby, if the group has one. The error says why the group was not asked, or has refused.
     pub found: Result<Option<Standby>, Obstacle>,
     /// The URL at which the group answers reads, if the spec asks for that.
@@ -105,8 +108,15 @@ impl StandbySeen {
         let present = found
             .filter(|standby| standby.declared)
             .map(|standby| standby.read_service);
-        match self.wanted_reads(database) {
-            wanted if wanted == present => None,
+        let wanted = self
+            .wanted_reads(database)
+            .map(|reads| reads && !self.is_other_root);
+        let has_moved = found.is_some_and(|standby| {
+            standby.copies && standby.source_group.as_str() != present_group(database).name
+        });
+        let is_outdated = wanted.is_some() && (has_moved || self.is_cut_off(database));
+        match wanted {
+            wanted if wanted == present && !is_outdated => None,
             None => Some(StandbyAction::Remove(name.clone())),
             read_service => {
                 let request = DeclareStandby {
@@ -117,6 +127,18 @@ impl StandbySeen {
                 Some(StandbyAction::Declare(name.clone(), request))
             }
         }
+    }
+
+    /// Whether a declared standby in another root fails to copy from the database's group. A new declaration
+    /// gives it the group's current CA certificate and a valid grant. The reconciler limits how often.
+    pub fn is_cut_off(&self, database: &Database) -> bool {
+        let found = self.found.as_ref().ok().and_then(Option::as_ref);
+        found.is_some_and(|standby| {
+            standby.copies
+                && standby.declared
+                && standby.source_group.as_str() == present_group(database).name
+                && matches!(standby.state, WireState::Stale | WireState::Failed)
+        })
     }
 
     fn recorded<'a>(&self, database: &'a Database) -> Option<&'a StandbyStatus> {
@@ -164,13 +186,18 @@ impl StandbySeen {
         })
     }
 
-    fn obstacle(&self) -> Option<Obstacle> {
+    fn obstacle(&self, database: &Database) -> Option<Obstacle> {
         let name = &self.group.name;
-        match &self.found {
+        let not_fresh = match &self.found {
             Ok(Some(standby)) => why_not_fresh(name, standby.state, standby.error.as_deref()),
             Ok(None) => Some(seeding(name)),
             Err(obstacle) => Some(obstacle.clone()),
-        }
+        };
+        let lacks_reads = self.is_other_root && self.wanted_reads(database) == Some(true);
+        not_fresh.or(lacks_reads.then(|| {
+            let message = format!("the standby in {name} is in another object-store root, so it cannot answer reads; remove readService");
+            Obstacle::passing(reason::NOT_SUPPORTED, message)
+        }))
     }
 }
 
@@ -179,7 +206,11 @@ impl Planner<'_> {
     pub(super) fn keep_standbys(&mut self, actual: &DatabaseInfo) {
         let (database, all) = (&self.observed.database, &self.observed.standbys);
         self.standbys = all.iter().filter_map(|seen| seen.entry(database)).collect();
-        self.actions.extend(all.iter().filter_map(|seen| {
+        // A move to another root uses the same grant as a standby there.
+        let changeable = all
+            .iter()
+            .filter(|seen| !seen.is_other_root || actual.operation.is_none());
+        self.actions.extend(changeable.filter_map(|seen| {
             let action = seen.action(database, &actual.name, actual.id)?;
             Some(DatabaseAction::Standby(seen.group.clone(), action))
         }));
@@ -188,7 +219,7 @@ impl Planner<'_> {
             .iter()
             .filter(|seen| seen.is_inherited || seen.wanted_reads(database).is_some());
         let (own, others): (Vec<_>, Vec<_>) = wanted.partition(|seen| seen.group == present);
-        let mut obstacles: Vec<Obstacle> = others.iter().filter_map(|seen| seen.obstacle()).collect();
+        let mut obstacles: Vec<Obstacle> = others.iter().filter_map(|seen| seen.obstacle(database)).collect();
         match (others.is_empty(), own.is_empty()) {
             (true, true) => return,
             (true, false) => {

@@ -4,6 +4,7 @@ use crate::finding::{Finding, shortened, timed};
 use crate::limits::{limits_named, shown_size};
 use crate::place::{group_of, present_group};
 use crate::planner::Planner;
+use crate::restore::shown_earliest;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use orion_api::admin::Database as DatabaseInfo;
 use orion_crds::condition::Status;
@@ -92,6 +93,11 @@ impl Planner<'_> {
                 .or(before.epoch),
             version,
             version_time,
+            earliest_restorable_time: shown_earliest(
+                before.earliest_restorable_time,
+                &self.observed.earliest_ms,
+                now,
+            ),
             handled_group_ref: match actual {
                 Some(actual) if actual.operation.is_none() && group == group_of(database) => {
                     Some(group.clone())

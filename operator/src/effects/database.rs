@@ -11,9 +11,10 @@ use super::{Error, Shared, database_standbys, locate, now, secrets, source, stat
 use crate::cache::{ObjectKey, Owned, home_of};
 use crate::metrics;
 use crate::plan::{
-    DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, ObjectsSeen, PlacementSeen, Rotation, Seen,
-    SourceSeen, database_action_notice, database_notices, is_adopted, is_loaded, main_secret_name,
-    name_in_group, note_limits, plan_database, recorded_id, retained_notice, shared_secret, wants_move,
+    DatabaseAction, DatabaseObserved, DatabasePlan, GroupSeen, ObjectsSeen, PlacementSeen, RestoreSeen,
+    Rotation, Seen, SourceSeen, database_action_notice, database_notices, is_adopted, is_loaded,
+    main_secret_name, name_in_group, note_limits, plan_database, recorded_id, retained_notice, shared_secret,
+    wants_move,
 };
 use crate::render::{DatabaseObjects, Home, TokenSecret, database_objects, service_name};
 use k8s_openapi::jiff::Timestamp;
@@ -83,6 +84,8 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
     }
     reconciler.see_placement().await?;
     reconciler.ask_standbys().await?;
+    reconciler.see_restore().await?;
+    reconciler.see_history().await;
     let mut plan = plan_database(&reconciler.observed, &now());
     let actions = std::mem::take(&mut plan.actions);
     let is_busy = !actions.is_empty();
@@ -140,6 +143,7 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
         (true, _) if wants_move(reconciler.database) => AGAIN_WAITING_MIN,
         (true, _) if reconciler.observed.refused.is_some() => AGAIN_WAITING,
         (true, _) => reconciler.again_ready(),
+        (false, _) if let Some(outcome) = &reconciler.observed.restore.outcome => outcome.again(),
         (false, true) if was_unanswered => Duration::from_millis(500).max(backoff(&status, AGAIN_WAITING)),
         (false, true) => Duration::from_millis(500),
         (false, false) if is_not_loaded && source::is_far(database) => AGAIN_FAR,
@@ -153,6 +157,8 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
     let earlier = [
         reconciler.waits,
         database_standbys::again(&status),
+        (reconciler.observed.earliest_ms == Seen::Known(None))
+            .then(|| AGAIN_WAITING.max(backoff(&status, AGAIN_READY))),
         reconciler.rotate().await?,
     ];
     Ok(earlier.into_iter().flatten().fold(again, Duration::min))
@@ -234,6 +240,8 @@ impl<'a> Reconciler<'a> {
                 actual: Seen::Unknown,
                 objects: Some(ObjectsSeen::default()),
                 source: SourceSeen::Untried,
+                restore: RestoreSeen::default(),
+                earliest_ms: Seen::Unknown,
                 token_keys: None,
                 rotation: Rotation::Done,
                 endpoint: String::new(),
@@ -430,6 +438,7 @@ impl<'a> Reconciler<'a> {
                 self.observed.source = source::load(self.shared, self.database, node, actual).await?;
                 Ok(())
             }
+            (DatabaseAction::Restore(request), _) => self.restore(&request).await,
             (DatabaseAction::Drop(name, id), Some(node)) => {
                 writes.next()?;
                 let actual = node.drop_database_by_id(&name, id).await?;

@@ -3,7 +3,7 @@
 use super::Error;
 use super::database::Reconciler;
 use super::moves::{Move, operations, see_target};
-use crate::plan::{Seen, group_of, started_notice, wants_move};
+use crate::plan::{Seen, group_of, present_group, started_notice, wants_move};
 use kube::{Resource, ResourceExt};
 use orion_api::DatabaseName;
 use orion_api::admin::{OperationId, OperationStatus, StartMove};
@@ -38,7 +38,8 @@ impl Reconciler<'_> {
             name,
             operation,
         };
-        match the_move.start(source, &target, request).await? {
+        let present = present_group(self.database);
+        match the_move.start((source, &present), &target, request).await? {
             Ok(record) => {
                 shared
                     .events

@@ -2,7 +2,8 @@
 
 use super::database::Reconciler;
 use super::failover::{check_for, format_pending, standbys_of};
-use super::moves::serving;
+use super::locate::shares_store;
+use super::moves::{copy_options, serving};
 use super::nodes::ANSWER;
 use super::{Error, secrets};
 use crate::cache::{Target, home_of, key_of_group};
@@ -17,7 +18,7 @@ use orion_crds::database::{DatabaseStatus, condition};
 use orion_crds::placement_move::reason;
 use orion_crds::reference::GroupRef;
 use serde_json::Value;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// When a Database is reconciled again while one of its declared standbys is not fresh.
 const AGAIN_NOT_FRESH: Duration = Duration::from_secs(10);
@@ -49,15 +50,21 @@ impl Reconciler<'_> {
     pub(super) async fn locate_standbys(&mut self) -> Result<(), Error> {
         let (shared, database) = (self.shared, self.database);
         let inherited = self.group.as_deref().map(standbys_of).unwrap_or_default();
+        let (present, declared) = (present_group(database), standby_groups(database, &[]));
         for group in standby_groups(database, &inherited) {
-            let checked = check_for(shared, &present_group(database), &group, database.namespace()).await?;
+            let is_other_root = !shares_store(shared, &present, &group);
+            let checked = match is_other_root && !declared.contains(&group) {
+                true => Err(Obstacle::other_root(&group.name)),
+                false => check_for(shared, &present, &group, database.namespace()).await?,
+            };
             let seen = StandbySeen {
                 is_inherited: inherited.contains(&group),
+                is_other_root,
                 found: checked.map(|()| None),
                 read_endpoint: None,
                 group,
             };
-            let has_reads = seen.found.is_ok() && seen.wanted_reads(database) == Some(true);
+            let has_reads = seen.found.is_ok() && !is_other_root && seen.wanted_reads(database) == Some(true);
             if let Some(object) = shared
                 .caches
                 .groups
@@ -96,6 +103,8 @@ impl Reconciler<'_> {
                     Err(error) => Err(obstacle_of(&seen.group, &error)),
                 },
             };
+            // Two stores at different endpoints may have the same URL.
+            seen.is_other_root |= matches!(&seen.found, Ok(Some(standby)) if standby.copies);
         }
         Ok(())
     }
@@ -109,13 +118,38 @@ impl Reconciler<'_> {
         let (Some(client), Ok(target), Some(actual)) = (client, group.name.parse(), self.actual()) else {
             return Ok(());
         };
-        self.shared.writes.next()?;
+        let seen = self.observed.standbys.iter().find(|seen| seen.group == *group);
+        let Some((source, seen)) = self.node.as_ref().zip(seen) else {
+            return Ok(());
+        };
         let answer = match &action {
             StandbyAction::Declare(name, request) => {
-                client.declare_standby(name, &target, request).await.map(Some)
+                // Each declaration costs a refresh and a log entry.
+                let (declared, key) = (&self.shared.kept.declared, format!("{} {target}", actual.id));
+                if seen.is_cut_off(self.database) {
+                    if declared.has(&key, Instant::now()) {
+                        return Ok(());
+                    }
+                    declared.note(key, Instant::now());
+                }
+                let copy = copy_options(self.shared, &present_group(self.database)).await?;
+                self.shared.writes.next()?;
+                source
+                    .declare_standby_at(&client, (name, &target), request, &copy)
+                    .await
+                    .map(Some)
             }
             StandbyAction::Remove(name) => {
-                let remaining = client.remove_standby(name, &target).await;
+                self.shared.writes.next()?;
+                // CRASH: the grant goes first, because only the standby causes another attempt.
+                let revoked = match seen.is_other_root {
+                    true => source.revoke_grant(name, &target).await,
+                    false => Ok(()),
+                };
+                let remaining = match revoked {
+                    Ok(()) => client.remove_standby(name, &target).await,
+                    Err(error) => Err(error),
+                };
                 remaining.map(|list| standby_in(list, group, actual.id))
             }
         };

@@ -5,7 +5,7 @@ use super::catalogs::Catalog;
 use super::group::Reconciler;
 use super::moves::{Move, operations, see_target};
 use super::{Error, Shared, now};
-use crate::cache::{ObjectKey, key_of_group};
+use crate::cache::{ObjectKey, group_ref, key_of_group};
 use crate::metrics::Kind;
 use crate::plan::{
     AfterCancel, Departure, DrainPlan, DrainRefusal, DrainSeen, Obstacle, Resident, Seen, next_attempt,
@@ -230,7 +230,8 @@ impl Reconciler<'_> {
             ..StartMove::to(target_name)
         };
         self.shared.metrics.acts(Kind::Group, "StartMove");
-        let started = the_move.start(source, target, request).await?;
+        let own = group_ref(&ObjectKey::of(&self.group.metadata));
+        let started = the_move.start((source, &own), target, request).await?;
         Ok(started.map(|record| {
             self.shared
                 .events

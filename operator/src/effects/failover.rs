@@ -39,7 +39,8 @@ pub(super) async fn observe(shared: &Shared, group: &ReplicationGroup) -> Result
             declared.extend(standby_groups(&database, &[]));
         }
     }
-    declared.remove(&own);
+    // A standby in another root does not follow the archive, so it needs no heartbeats.
+    declared.retain(|standby| *standby != own && shares_store(shared, &own, standby));
     Ok(FailoverSeen {
         around: Surroundings {
             standby_for: Some(sources_of(shared, &own).await?),
@@ -85,7 +86,6 @@ pub(super) async fn check_for(
     }
     Ok(match source == standby {
         true => Ok(()),
-        false if !shares_store(shared, source, standby) => Err(Obstacle::other_root(&standby.name)),
         false => TargetSeen::Open.obstacle(source, standby).map_or(Ok(()), Err),
     })
 }
@@ -106,7 +106,13 @@ pub(super) async fn check_standby(
         .map(|(key, _)| key.namespace)
         .chain([key.namespace])
         .collect();
-    check_for(shared, source, standby, namespaces).await
+    let checked = check_for(shared, source, standby, namespaces).await?;
+    Ok(
+        checked.and_then(|()| match shares_store(shared, source, standby) {
+            true => Ok(()),
+            false => Err(Obstacle::other_root(&standby.name)),
+        }),
+    )
 }
 
 /// The groups that `standby` must follow. Their state does not matter, because a dead group needs it most.

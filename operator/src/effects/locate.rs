@@ -56,9 +56,14 @@ pub(super) fn announce<'a>(
         there.is_some_and(|there| is_newer(database, there))
     });
     for (key, _) in behind {
-        shared.kept.arrivals.lock().insert(key.clone(), group_ref(group));
+        expect_at(shared, key.clone(), group_ref(group));
         (shared.wake)(Target::Database(key));
     }
+}
+
+/// Makes the next reconcile of a Database ask `group` first.
+pub(super) fn expect_at(shared: &Shared, database: ObjectKey, group: GroupRef) {
+    shared.kept.arrivals.lock().insert(database, group);
 }
 
 /// Like [`follow`], for a database that a group has announced. The former group is not asked.
@@ -77,7 +82,7 @@ pub(super) async fn arrived(
     let present = present_group(database);
     let is_trusted = [&present.namespace, &database.metadata.namespace].contains(&&group.namespace)
         || candidates(shared, database, &present, id).contains(&group);
-    if !is_trusted || !shares_store(shared, &group, &present) {
+    if !is_trusted || !may_have_taken(shared, database, &group) {
         return Ok(None);
     }
     let owner = first_with(shared, &[group], &name_in_group(database), |there| {
@@ -118,7 +123,7 @@ pub(super) async fn follow(
         // The group is gone or does not answer, or has forgotten the move.
         (None, Some(id)) => {
             let mut groups = candidates(shared, database, &present, id);
-            groups.retain(|group| *group != present && shares_store(shared, group, &present));
+            groups.retain(|group| *group != present && may_have_taken(shared, database, group));
             let is_newer = |there: &DatabaseInfo| is_newer(database, there);
             first_with(shared, &groups, &name_in_group(database), is_newer).await?
         }
@@ -191,6 +196,27 @@ fn candidates(shared: &Shared, database: &Database, present: &GroupRef, id: Data
         groups.extend(takeover.map(|takeover| takeover.group.clone()));
     }
     groups
+}
+
+/// Whether `group` can have taken the database from its present group. A group in another root may hold an
+/// unrelated copy with the same id, so it counts only if an object has sent the database there.
+fn may_have_taken(shared: &Shared, database: &Database, group: &GroupRef) -> bool {
+    let present = present_group(database);
+    let Some(status) = &database.status else {
+        return false;
+    };
+    let mut is_target = status.moving_to.as_ref() == Some(group);
+    shared.caches.moves.for_each(|_, object| {
+        let namespace = &object.metadata.namespace;
+        let is_trusted = *namespace == database.metadata.namespace || *namespace == present.namespace;
+        let started = object
+            .status
+            .as_ref()
+            .filter(|it| is_trusted && it.started_at.is_some());
+        is_target |=
+            started.is_some_and(|it| it.database_id == status.database_id) && target_of(object) == *group;
+    });
+    is_target || standby_groups(database, &[]).contains(group) || shares_store(shared, group, &present)
 }
 
 /// False if the two groups name different stores. One of them may then hold a restored copy of the database.

@@ -10,6 +10,7 @@ mod clients;
 mod database;
 mod database_keys;
 mod database_moves;
+mod database_restores;
 mod database_standbys;
 mod drain;
 mod error;
@@ -54,7 +55,7 @@ pub use placement_move::reconcile_move;
 use crate::cache::{Caches, ObjectKey, Wake};
 use crate::lease::Gate;
 use crate::metrics::Metrics;
-use crate::plan::Lifetimes;
+use crate::plan::{Lifetimes, RestoreAttempts};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;
@@ -160,6 +161,12 @@ pub(crate) struct Kept {
     scripts: source::Running,
     /// Databases whose script was refused, by identity and generation.
     refused_scripts: recent::Recent<5>,
+    restores: RestoreAttempts,
+    /// Databases whose earliest restorable time was asked for, by identity.
+    histories: recent::Recent<300>,
+    /// Standbys in another root that were declared again after they had failed to copy, by database id and
+    /// group.
+    declared: recent::Recent<300>,
     /// Databases whose reconcile failed at the API server, and could not report that in their status. They
     /// are retried within half a minute.
     failing: recent::Recent<120>,

@@ -6,7 +6,7 @@ use super::{Error, Shared, secrets};
 use crate::cache::key_of_group;
 use crate::plan::{Obstacle, Seen, TargetSeen};
 use crate::render::group_url;
-use orion_api::admin::{CancelOperation, Operation, OperationId, StartMove};
+use orion_api::admin::{CancelOperation, CopyOptions, Operation, OperationId, StartMove};
 use orion_api::client::{Client, Error as NodeError, Started};
 use orion_api::{Code, DatabaseName, Kind};
 use orion_crds::placement_move::reason;
@@ -41,6 +41,20 @@ pub(super) async fn connect(shared: &Shared, group: &GroupRef) -> Result<Option<
     Ok(client.map(|client| (client, transport)))
 }
 
+/// How the pods of a group in another object-store root reach `source`.
+pub(super) async fn copy_options(shared: &Shared, source: &GroupRef) -> Result<CopyOptions, Error> {
+    let key = key_of_group(source);
+    let transport = match shared.caches.groups.get(&key) {
+        Some(object) => secrets::transport(shared, &object).await?,
+        None => Transport::Unknown,
+    };
+    Ok(CopyOptions {
+        source_url: Some(group_url((&key.name, &key.namespace), transport.authority())),
+        source_ca: transport.authority().map(str::to_owned),
+        bandwidth: None,
+    })
+}
+
 /// What the object of `target` says about a database of `namespace`.
 pub(super) async fn see_target(
     shared: &Shared,
@@ -72,7 +86,7 @@ impl Move<'_> {
     /// Starts the move. The inner error says why it has not started; if a reply was lost, it may have.
     pub(super) async fn start(
         self,
-        source: &Client,
+        (source, source_group): (&Client, &GroupRef),
         target: &GroupRef,
         request: StartMove,
     ) -> Result<Result<Operation, Obstacle>, Error> {
@@ -83,6 +97,10 @@ impl Move<'_> {
         let request = StartMove {
             target_url: Some(group_url((&key.name, &key.namespace), transport.authority())),
             target_ca: transport.authority().map(str::to_owned),
+            copy: CopyOptions {
+                bandwidth: request.copy.bandwidth,
+                ..copy_options(self.shared, source_group).await?
+            },
             ..request
         };
         self.shared.writes.next()?;

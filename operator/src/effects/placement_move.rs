@@ -5,7 +5,7 @@ use super::database::found;
 use super::home::admits_namespace;
 use super::moves::{Move, client_of, see_target, serving};
 use super::objects::only;
-use super::{Error, Shared, now, promotion, status};
+use super::{Error, Shared, locate, now, promotion, status};
 use crate::cache::{ObjectKey, Target, key_of_group};
 use crate::metrics;
 use crate::plan::{
@@ -42,14 +42,14 @@ pub async fn reconcile_move(shared: &Shared, object: &PlacementMove) -> Result<D
         shared.events.publish(&object.object_ref(&()), notices);
         shared.caches.wrote_move(written);
         if step.status.started_at.is_some() {
-            wake_database(shared, &step.status).await;
+            wake_database(shared, object, &step.status).await;
         }
     }
     Ok(step.again)
 }
 
 /// Makes the Database object follow at once, and not only after the source's next list.
-async fn wake_database(shared: &Shared, status: &PlacementMoveStatus) {
+async fn wake_database(shared: &Shared, object: &PlacementMove, status: &PlacementMoveStatus) {
     if let (Some(source), Some(name)) = (&status.source, &status.database) {
         shared
             .kept
@@ -58,6 +58,10 @@ async fn wake_database(shared: &Shared, status: &PlacementMoveStatus) {
             .await;
     }
     if let Some((key, _)) = object_with(shared, status.database_id.as_deref()) {
+        // The source of a promotion in another root may still answer with its own copy.
+        if object.spec.type_ == Type::Promote && status.phase == Some(Phase::Completed) {
+            locate::expect_at(shared, key.clone(), target_of(object));
+        }
         (shared.wake)(Target::Database(key));
     }
 }
@@ -271,9 +275,11 @@ impl<'a> Pass<'a> {
             operation,
         };
         match (&action, &self.source) {
-            (MoveAction::Start(name, id, request), Some(source)) => {
+            (MoveAction::Start(name, id, request), Some(source))
+                if let SubjectSeen::Found(group, _) = &observed.subject =>
+            {
                 match the_move(name, *id)
-                    .start(source, &target, request.clone())
+                    .start((source, group), &target, request.clone())
                     .await?
                 {
                     Ok(record) => observed.operation = Seen::Known(Some(record)),
@@ -308,7 +314,7 @@ impl<'a> Pass<'a> {
                 }
             }
             // These actions are planned only from an answer of the source.
-            (MoveAction::Start(..) | MoveAction::Cancel(..) | MoveAction::Repair(..), None) => {}
+            (MoveAction::Start(..) | MoveAction::Cancel(..) | MoveAction::Repair(..), _) => {}
         }
         Ok(())
     }

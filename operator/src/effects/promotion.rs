@@ -2,6 +2,7 @@
 
 use super::database::found;
 use super::failover::{check_standby, format_pending};
+use super::locate::shares_store;
 use super::moves::{Move, connect, operations, serving};
 use super::nodes::LIST_BYTES_MAX;
 use super::placement_move::{Address, object_with};
@@ -15,6 +16,10 @@ use orion_api::admin::{DatabaseState, Operation, OperationId, StartPromotion};
 use orion_api::client::Client;
 use orion_api::{Code, DatabaseId, DatabaseName, Kind};
 use orion_crds::placement_move::reason;
+use std::time::Duration;
+
+/// A target in another root waits about eight seconds for a source that does not answer.
+const REPLY: Duration = Duration::from_secs(15);
 
 /// Adds what the target knows about the database at `address`.
 pub(super) async fn observe(
@@ -51,6 +56,11 @@ pub(super) async fn observe(
         let is_owned = !matches!(there.state, DatabaseState::Released | DatabaseState::Dropped);
         there.id == id && there.group.as_str() == group.name && is_owned
     });
+    let is_other_root = match &target {
+        _ if !shares_store(shared, &address.group, &group) => true,
+        Some(target) => has_copy(target, &name, id).await,
+        None => false,
+    };
     let object = object_with(shared, Some(&address.id));
     let subject = PromotionSubject {
         source: address.group.clone(),
@@ -63,6 +73,7 @@ pub(super) async fn observe(
         subject,
         records,
         has_arrived,
+        is_other_root,
     });
     Ok(())
 }
@@ -78,6 +89,14 @@ async fn records(target: &Client, name: &DatabaseName, id: OperationId) -> Seen<
             Seen::Unknown
         }
     }
+}
+
+/// Whether the target keeps its own copy of the database. Two stores at different endpoints may have one URL.
+async fn has_copy(target: &Client, name: &DatabaseName, id: DatabaseId) -> bool {
+    let list = target.list_standbys(name).await.unwrap_or_default();
+    list.standbys
+        .iter()
+        .any(|standby| standby.database_id == id && standby.copies)
 }
 
 /// The name of a database that has no object, from the target's standby of it.
@@ -102,7 +121,10 @@ pub(super) async fn start(
     let Some(seen) = &mut observed.promotion else {
         return Ok(());
     };
-    if let Err(obstacle) = check_standby(shared, &seen.subject.source, &target).await? {
+    // A promotion in another root takes only this database, whose namespace the plan has checked.
+    if !seen.is_other_root
+        && let Err(obstacle) = check_standby(shared, &seen.subject.source, &target).await?
+    {
         observed.refusal = Some(obstacle);
         return Ok(());
     }
@@ -118,6 +140,7 @@ pub(super) async fn start(
     };
     shared.writes.next()?;
     let error = match client
+        .within(REPLY)
         .start_promotion(the_move.name, the_move.operation, &request)
         .await
     {

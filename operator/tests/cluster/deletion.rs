@@ -81,7 +81,7 @@ async fn a_database_that_was_never_let_in_does_not_keep_the_group() {
     let desired = json!({
         "apiVersion": "orion-db.dev/v1alpha1", "kind": "Database", "metadata": {"name": "app"},
         // Its status is of the source then, and does not name the namespace.
-        "spec": {"groupRef": {"name": "main", "namespace": stage.namespace}, "source": {"branchOf": {"database": "other"}}}
+        "spec": {"groupRef": {"name": "main", "namespace": stage.namespace}, "adopt": "Existing", "source": {"branchOf": {"database": "other"}}}
     });
     let desired = serde_json::from_value(desired).expect("a database");
     unknown_nodes

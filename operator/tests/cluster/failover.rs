@@ -58,7 +58,7 @@ impl Two {
         [(uid, real.expect("it runs"))].into()
     }
 
-    async fn promote(&self, name: &str, force: bool, phase: &str) -> Value {
+    pub async fn promote(&self, name: &str, force: bool, phase: &str) -> Value {
         let object = json!({
             "apiVersion": "orion-db.dev/v1alpha1", "kind": "PlacementMove", "metadata": {"name": name},
             "spec": {"databaseRef": {"name": "app"}, "target": self.target, "type": "Promote", "force": force}

@@ -34,11 +34,16 @@ pub struct Two {
 impl Two {
     /// Both groups, and a Ready Database `app` in `main`.
     pub async fn new() -> Two {
+        Two::with_root(None).await
+    }
+
+    /// The same, with `eu` at this `objectStore.url`.
+    pub async fn with_root(url: Option<&str>) -> Two {
         let stage = Stage::isolated().await;
         let operator = stage.operator(Writes::limited(0));
         stage.cluster.lock().expect("no panic").moves = Some(Moves::default());
         stage.make_group(1).await;
-        let (eu, target) = other_group(&stage, "eu").await;
+        let (eu, target) = group_in_root(&stage, "eu", url).await;
         stage
             .make_database("app", json!({"deletionPolicy": "Delete"}))
             .await;
@@ -107,7 +112,7 @@ impl Two {
     }
 
     /// Completes the one running move at `source`.
-    async fn release(&self, source: &Cluster) -> DatabaseInfo {
+    pub async fn release(&self, source: &Cluster) -> DatabaseInfo {
         let id = Two::running(source, 1).await[0];
         source.lock().expect("no panic").release(id, &self.key)
     }
@@ -141,6 +146,11 @@ impl Two {
 
 /// Creates a group like `main` in a new namespace. Returns its nodes and a reference to it.
 async fn other_group(stage: &Stage, name: &str) -> (Cluster, Value) {
+    group_in_root(stage, name, None).await
+}
+
+/// The same, at this `objectStore.url` instead of that of `main`.
+async fn group_in_root(stage: &Stage, name: &str, url: Option<&str>) -> (Cluster, Value) {
     let namespace = stage.own_server().namespace(&stage.client).await;
     let (cluster, namespace) = (Cluster::default(), namespace.expect("a namespace"));
     cluster.lock().expect("no panic").moves = Some(Moves::default());
@@ -154,6 +164,10 @@ async fn other_group(stage: &Stage, name: &str) -> (Cluster, Value) {
     }));
     let mut group = ReplicationGroup::new(name, stage.group_is_ready(1).await.spec);
     group.spec.allowed_namespaces.from = group::From::All;
+    if let Some(url) = url {
+        url.clone_into(&mut group.spec.object_store.url);
+        cluster.lock().expect("no panic").moves().copies = true;
+    }
     let groups: Api<ReplicationGroup> = Api::namespaced(stage.client.clone(), &namespace);
     groups
         .create(&PostParams::default(), &group)

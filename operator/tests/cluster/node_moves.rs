@@ -8,9 +8,11 @@ use axum::routing::{get, patch, post, put};
 use axum::{Json, Router};
 use orion_api::Epoch;
 use orion_api::admin::{
-    Arrival, ArrivalCheck, ChangePlacement, Database, DatabaseState, GroupPlacement, MovePhase, MovePlan,
-    Operation, OperationId, OperationList, OperationStatus, PhaseChange, Refusal, StartMove, TokenKeys,
+    Arrival, ArrivalCheck, ChangePlacement, Database, DatabaseState, Grant, GroupPlacement, MovePhase,
+    MovePlan, Operation, OperationId, OperationList, OperationStatus, PhaseChange, Refusal, RemoteSource,
+    StartMove, TokenKeys,
 };
+use std::collections::BTreeSet;
 
 /// What a group knows about moves.
 #[derive(Default)]
@@ -22,6 +24,12 @@ pub struct Moves {
     pub announced: Vec<OperationId>,
     /// Why this group takes no database.
     pub refusals: Vec<Refusal>,
+    /// Whether this group is in another root than `main`.
+    pub copies: bool,
+    /// The source that this group was last told to copy from.
+    pub source: Option<RemoteSource>,
+    /// The groups that may copy from this one.
+    pub grants: BTreeSet<String>,
 }
 
 impl Shared {
@@ -100,6 +108,10 @@ pub fn routes() -> Router<Node> {
         .route("/_orion/v1/databases/{name}/operations", get(list))
         .route(operation, get(one).put(start))
         .route(&format!("{operation}/cancel"), post(cancel))
+        .route(
+            "/_orion/v1/databases/{name}/grants/{group}",
+            put(grant).delete(revoke),
+        )
         .route("/_orion/v1/groups/{name}/arrivals/check", post(check))
         .route("/_orion/v1/groups/{name}/arrivals/{id}", put(announce))
         .route("/_orion/v1/groups/{name}/placement", patch(change))
@@ -155,11 +167,30 @@ async fn plan(State(node): Own, Path(name): Path<String>, Json(request): Json<St
 }
 
 async fn check(State(node): Own) -> Answer {
-    let refusals = node.cluster.lock().expect("no panic").moves().refusals.clone();
+    let mut cluster = node.cluster.lock().expect("no panic");
     ok(&ArrivalCheck {
-        refusals,
-        copies: false,
+        refusals: cluster.moves().refusals.clone(),
+        copies: cluster.moves().copies,
     })
+}
+
+async fn grant(State(node): Own, Path((name, group)): Path<(String, String)>) -> Answer {
+    let mut cluster = node.cluster.lock().expect("no panic");
+    cluster.moves().grants.insert(group);
+    ok(&Grant {
+        token: "granted".to_owned(),
+        arrival: arrival(&cluster.databases[&name]),
+    })
+}
+
+async fn revoke(State(node): Own, Path((_, group)): Path<(String, String)>) -> StatusCode {
+    node.cluster
+        .lock()
+        .expect("no panic")
+        .moves()
+        .grants
+        .remove(&group);
+    StatusCode::NO_CONTENT
 }
 
 async fn announce(
@@ -167,7 +198,9 @@ async fn announce(
     Path((group, id)): Path<(String, OperationId)>,
     Json(arrival): Json<Arrival>,
 ) -> Answer {
-    node.cluster.lock().expect("no panic").moves().announced.push(id);
+    let mut cluster = node.cluster.lock().expect("no panic");
+    cluster.moves().announced.push(id);
+    cluster.moves().source.clone_from(&arrival.source);
     ok(&planned(id, arrival, &group))
 }
 

@@ -53,7 +53,7 @@ impl Shared {
             lag_ms: Some(1000),
             checked_at_ms: Some(1),
             error: None,
-            copies: false,
+            copies: self.moves.as_ref().is_some_and(|moves| moves.copies),
         });
         StandbyList {
             standbys: standbys.collect(),
@@ -115,6 +115,10 @@ async fn list(State(node): Own) -> Answer {
 
 async fn declare(State(node): Own, Json(request): Json<DeclareStandby>) -> Answer {
     let mut cluster = node.cluster.lock().expect("no panic");
+    if cluster.moves().copies && request.source.is_none() {
+        return refuse(StatusCode::NOT_FOUND, "DATABASE_NOT_FOUND");
+    }
+    cluster.moves().source = request.source;
     cluster.standbys.declared = request.read_service;
     ok(&cluster.standby_list().standbys[0])
 }

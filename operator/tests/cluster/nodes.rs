@@ -58,6 +58,7 @@ pub struct Shared {
     /// Set for a group that writes a format level with moves.
     pub moves: Option<crate::node_moves::Moves>,
     pub standbys: crate::node_standbys::Standbys,
+    pub restores: crate::node_restores::Restores,
     /// How often the group has started a new incarnation.
     pub restarts: u64,
 }
@@ -270,6 +271,7 @@ pub async fn serve(
             get(one).patch(change).delete(drop_one),
         )
         .merge(crate::node_moves::routes())
+        .merge(crate::node_restores::routes())
         .merge(crate::node_standbys::routes())
         .with_state(Node { own, cluster });
     let task = tokio::spawn(async move { axum::serve(listener, routes).await.expect("it serves") });

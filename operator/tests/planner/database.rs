@@ -67,6 +67,8 @@ pub fn observed(database: Database, actual: Seen<Option<DatabaseInfo>>) -> Datab
             ..ObjectsSeen::default()
         }),
         source: SourceSeen::Untried,
+        restore: Default::default(),
+        earliest_ms: Seen::Unknown,
         token_keys: None,
         rotation: Rotation::Done,
         endpoint: "http://main.prod.svc:8091/app/".into(),
@@ -872,7 +874,6 @@ fn an_unavailable_source_is_reported_and_nothing_is_created() {
             json!({"sqlDump": {"url": "https://a/b.sql"}}),
             SourceSeen::Unreadable,
         ),
-        (json!({"branchOf": {"database": "b"}}), SourceSeen::Untried),
         (json!({ "sqlDump": script }), SourceSeen::Unreadable),
     ] {
         let mut observed = observed(database(json!({ "source": source })), Seen::Known(None));

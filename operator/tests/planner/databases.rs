@@ -126,7 +126,7 @@ impl World {
                 DatabaseAction::Change(_, change) => refused = self.change(change).err().or(refused),
                 DatabaseAction::ApplyObjects => self.objects_are_right = true,
                 DatabaseAction::Drop(..) => self.drop_it(&object),
-                DatabaseAction::Load(_) => panic!("there is no script"),
+                DatabaseAction::Load(_) | DatabaseAction::Restore(_) => panic!("there is no source"),
                 DatabaseAction::StartMove(..)
                 | DatabaseAction::CancelMove(..)
                 | DatabaseAction::Standby(..) => {

@@ -14,6 +14,7 @@ mod moves;
 mod notices;
 mod placement;
 mod promotions;
+mod restores;
 mod scenarios;
 mod standbys;
 mod world;

@@ -2,8 +2,8 @@
 
 use crate::database::{ID, actual};
 use orion_api::admin::{
-    Database as DatabaseInfo, DatabaseState, MovePhase, Operation, OperationId, OperationStatus, PhaseChange,
-    Refusal, RefusalReason,
+    BANDWIDTH_MIN, CopyProgress, Database as DatabaseInfo, DatabaseState, MovePhase, Operation, OperationId,
+    OperationStatus, PhaseChange, Refusal, RefusalReason,
 };
 use orion_api::{Epoch, Version};
 use orion_crds::condition::{Status, find};
@@ -364,4 +364,36 @@ fn a_finished_move_expires_after_its_time_and_after_its_database_has_followed() 
         step_at(&mut seen, "2026-01-01T00:01:00Z").action,
         Some(MoveAction::Expire)
     );
+}
+
+#[test]
+fn a_move_between_roots_has_a_bandwidth_and_shows_its_progress() {
+    for (bandwidth, expected) in [("10Mi", 10 << 20), ("1", BANDWIDTH_MIN)] {
+        let (mut seen, _) = bound(json!({ "bandwidth": bandwidth }));
+        let Some(MoveAction::Start(_, _, request)) = step(&mut seen).action else {
+            panic!("the move does not start")
+        };
+        assert_eq!(request.copy.bandwidth, Some(expected));
+    }
+
+    let (mut seen, id) = bound(json!({}));
+    let phases = [
+        MovePhase::Planned,
+        MovePhase::Cloning,
+        MovePhase::Fenced,
+        MovePhase::Completed,
+    ];
+    seen.operation = Seen::Known(Some(Operation {
+        progress: Some(CopyProgress {
+            copied_bytes: 20 << 20,
+            total_bytes: 50 << 20,
+        }),
+        ..record(id, OperationStatus::Running, &phases[..2])
+    }));
+    let copying = step(&mut seen);
+    assert_eq!(copying.status.copied.as_deref(), Some("20 MiB"));
+    assert_eq!(copying.status.total.as_deref(), Some("50 MiB"));
+    assert_eq!(reported(&copying, condition::FENCED).0, Status::False);
+    seen.operation = Seen::Known(Some(record(id, OperationStatus::Completed, &phases)));
+    assert_eq!(step(&mut seen).status.copied.as_deref(), Some("50 MiB"));
 }

@@ -23,6 +23,7 @@ fn promotion(mut more: Value) -> MoveObserved {
         },
         records: Seen::Known(Vec::new()),
         has_arrived: false,
+        is_other_root: false,
     });
     seen
 }
@@ -118,4 +119,34 @@ fn a_promotion_that_another_takeover_has_carried_out_reports_that_one() {
     target(&mut seen).has_arrived = true;
     let done = step(&mut seen);
     assert_eq!((done.action, done.status.fenced_version), (None, Some(7)));
+}
+
+#[test]
+fn a_forced_promotion_in_another_root_does_not_rely_on_a_source_that_answers() {
+    let mut careful = promotion(json!({}));
+    target(&mut careful).is_other_root = true;
+    step(&mut careful);
+    assert!(matches!(step(&mut careful).action, Some(MoveAction::Start(..))));
+
+    let mut seen = promotion(json!({"force": true}));
+    target(&mut seen).is_other_root = true;
+    let Some(MoveAction::Promote(_, id, _)) = step(&mut seen).action else {
+        panic!("the target is not asked")
+    };
+    let promotion = Some(Promotion {
+        automatic: false,
+        complete_until_ms: Some(NOW_MS - 2000),
+        separate: true,
+    });
+    target(&mut seen).records = Seen::Known(vec![Operation {
+        promotion,
+        ..record(id, OperationStatus::Completed, &[MovePhase::Completed])
+    }]);
+    let status = step(&mut seen).status;
+    assert_eq!(status.phase, Some(Phase::Completed));
+    let warns = |message: &str| message.contains("separate database");
+    assert!(
+        status.conditions.iter().any(|it| warns(&it.message)),
+        "{status:?}"
+    );
 }

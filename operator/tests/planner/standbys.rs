@@ -45,6 +45,7 @@ fn step(
     let groups = standby_groups(&seen.database, &inherited).into_iter();
     let standbys = groups.map(|group| StandbySeen {
         is_inherited: inherited.contains(&group),
+        is_other_root: matches!(&found, Ok(Some(standby)) if standby.copies),
         group,
         found: found.clone(),
         read_endpoint: None,
@@ -121,4 +122,28 @@ fn a_database_in_its_only_standby_group_says_that_it_has_no_standby() {
         (&plan.actions[..], reported.reason.as_str()),
         (&[][..], reason::NO_STANDBY)
     );
+}
+
+#[test]
+fn a_standby_in_another_root_is_declared_again_only_if_it_has_lost_its_source() {
+    let copy = |source: &str, state| {
+        Ok(Some(Standby {
+            copies: true,
+            source_group: source.parse().expect("a name"),
+            ..standby(true, state, 1)
+        }))
+    };
+    let mut seen = naming(json!([{"groupRef": {"name": "eu"}, "readService": true}]));
+    step(&mut seen, &[], Ok(None));
+    let settled = step(&mut seen, &[], copy("main", StandbyState::Fresh));
+    assert_eq!(settled.actions, []);
+    let reported = find(&settled.status.conditions, condition::STANDBYS_FRESH).expect("it is set");
+    assert_eq!(reported.reason, reason::NOT_SUPPORTED);
+    assert!(reported.message.contains("remove readService"), "{reported:?}");
+    for lost in [
+        copy("former", StandbyState::Fresh),
+        copy("main", StandbyState::Stale),
+    ] {
+        assert_eq!(actions(&step(&mut seen, &[], lost)), ["DeclareStandby"]);
+    }
 }

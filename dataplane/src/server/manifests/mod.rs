@@ -18,6 +18,7 @@ mod object;
 mod placement;
 mod promotions;
 mod reconcile;
+mod restores;
 mod scripts;
 mod standbys;
 
@@ -30,7 +31,9 @@ use orion_engine::node::{Hosted, LifecycleError, Node};
 use orion_group::group::moves::Side;
 use orion_group::group::{self, Change, Group, Object, ObjectKey};
 use orion_http::http::admin::Error;
+use orion_plan::RestoreAttempts;
 use orion_raft::raft::Refused;
+use restores::EarliestTimes;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -57,6 +60,8 @@ pub(super) struct Manifests {
     node: Arc<Node>,
     /// Built on first use, because most servers never receive a manifest.
     admission: OnceLock<Admission>,
+    restores: RestoreAttempts,
+    earliest: Arc<EarliestTimes>,
 }
 
 impl Manifests {
@@ -64,6 +69,8 @@ impl Manifests {
         Manifests {
             node,
             admission: OnceLock::new(),
+            restores: RestoreAttempts::default(),
+            earliest: Arc::default(),
         }
     }
 

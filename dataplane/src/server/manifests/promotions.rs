@@ -50,7 +50,11 @@ impl Reconciler {
                     all.map(|record| record.describe(&target.group.name)).collect()
                 }
             };
+            let standbys = self.manifests.node.standbys(Some(subject.name.as_str()));
             PromotionSeen {
+                is_other_root: standbys
+                    .iter()
+                    .any(|it| it.database_id == subject.id && it.copies),
                 subject,
                 records: Seen::Known(records),
                 has_arrived,

@@ -18,9 +18,9 @@ use orion_engine::node::Hosted;
 use orion_group::group::{Object, ObjectKey};
 use orion_http::http::admin::{Admin, Created, Error};
 use orion_plan::{
-    DatabaseAction, DatabaseObserved, DatabasePlan, FINALIZER, GroupSeen, Rotation, Seen, Surroundings,
-    is_adopted, is_made_for, name_in_group, note_limits, now, plan_database, plan_settings, recorded_id,
-    shortened, wants_move,
+    DatabaseAction, DatabaseObserved, DatabasePlan, FINALIZER, GroupSeen, RestoreSeen, Rotation, Seen,
+    Surroundings, is_adopted, is_made_for, name_in_group, note_limits, now, plan_database, plan_settings,
+    recorded_id, shortened, wants_move,
 };
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -279,9 +279,13 @@ impl Reconciler {
         let mut observed = self.observe(hosted, read(&old)?).await?;
         self.start_heartbeats(hosted, &observed.database).await?;
         let is_for_standby = |action: &DatabaseAction| matches!(action, DatabaseAction::Standby(..));
-        for _ in 0..ROUNDS {
+        observed.restore = self.see_restore(&observed);
+        for round in 0..ROUNDS {
             let mut actions = plan_database(&observed, &now()).actions;
-            actions.retain(|action| !is_for_standby(action));
+            // Each poll of a restore waits for the job, so a reconcile polls only once.
+            let is_repeated_poll =
+                |action: &DatabaseAction| round > 0 && matches!(action, DatabaseAction::Restore(_));
+            actions.retain(|action| !is_for_standby(action) && !is_repeated_poll(action));
             if actions.is_empty() {
                 break;
             }
@@ -322,6 +326,7 @@ impl Reconciler {
         let next = match status.phase {
             Some(Phase::Moving) if is_ready => Next::After(AGAIN_MOVING),
             _ if is_ready && !awaits_standby && !wants_move(&observed.database) => Next::Settled,
+            _ if let Some(outcome) = &observed.restore.outcome => Next::After(outcome.again()),
             _ => Next::Waiting,
         };
         self.write_status(hosted, object, old, &status).await?;
@@ -351,6 +356,14 @@ impl Reconciler {
         let placement = self.see_placement(hosted, &database, made.as_ref());
         let inherited = hosted.placement().standby_targets;
         let standbys = self.see_standbys(&mut database, &inherited);
+        let is_ready = database.status.as_ref().and_then(|status| status.phase) == Some(Phase::Ready);
+        let earliest_ms = match made
+            .as_ref()
+            .filter(|made| is_ready && recorded_id(&database) == Some(made.id))
+        {
+            Some(made) => self.manifests.earliest.sample(&self.admin, made),
+            None => Seen::Unknown,
+        };
         let made = Seen::Known(made);
         // A competing object has the same name or id. Search the JSON first, because parsing all objects for
         // each reconcile is too slow with thousands of them.
@@ -374,6 +387,8 @@ impl Reconciler {
             actual: made,
             objects: None,
             source: self.scripts.seen(&database),
+            restore: RestoreSeen::default(),
+            earliest_ms,
             token_keys: None,
             rotation: Rotation::NoSecrets,
             endpoint: format!("{}/{name}/", self.url),
@@ -468,6 +483,7 @@ impl Reconciler {
                 }
                 self.admin.drop_database(name, Some(id)).await
             }
+            DatabaseAction::Restore(request) => return self.restore(hosted, observed, request).await,
             DatabaseAction::Load(_) => {
                 if let Seen::Known(Some(made)) = &observed.actual {
                     let (group, key) = (Arc::clone(&hosted.group), object.key.clone());

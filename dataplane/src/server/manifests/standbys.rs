@@ -83,6 +83,7 @@ impl Reconciler {
             };
             StandbySeen {
                 is_inherited: inherited.contains(&group),
+                is_other_root: false,
                 group,
                 found,
                 read_endpoint: None,

@@ -25,13 +25,13 @@ use crate::obstacle::{Obstacle, TargetSeen};
 use crate::place::qualified;
 use crate::time::{length_ms, unix_ms};
 use orion_api::admin::{
-    Database as DatabaseInfo, DatabaseState, MovePhase, Operation, OperationId, OperationStatus,
-    RepairOperation, StartMove, StartPromotion,
+    BANDWIDTH_MIN, Database as DatabaseInfo, DatabaseState, MovePhase, Operation, OperationId,
+    OperationStatus, RepairOperation, StartMove, StartPromotion,
 };
 use orion_api::{DatabaseName, GroupName};
 use orion_crds::placement_move::{Phase, RepairPhase, reason};
 use orion_crds::reference::GroupRef;
-use orion_crds::{PlacementMove, PlacementMoveStatus};
+use orion_crds::{PlacementMove, PlacementMoveStatus, Quantity};
 use report::Report;
 use std::time::Duration;
 
@@ -266,6 +266,8 @@ fn start(observed: &MoveObserved, report: &mut Report<'_>, now: &str) -> Option<
     }
     request.drain_timeout_ms = Some(length_ms(&object.spec.drain_timeout));
     request.timeout_ms = Some(left_ms);
+    let bandwidth = object.spec.bandwidth.as_ref().and_then(Quantity::units);
+    request.copy.bandwidth = bandwidth.map(|bytes| bytes.max(BANDWIDTH_MIN));
     bound.map(|(name, id)| MoveAction::Start(name, id, request))
 }
 

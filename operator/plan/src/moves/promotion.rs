@@ -38,6 +38,8 @@ pub struct PromotionSeen {
     pub records: Seen<Vec<Operation>>,
     /// Whether the target owns the database.
     pub has_arrived: bool,
+    /// Whether the target is in another object-store root than the source.
+    pub is_other_root: bool,
 }
 
 impl PromotionSeen {
@@ -70,6 +72,8 @@ pub(super) fn in_charge(observed: &MoveObserved) -> Option<&PromotionSeen> {
     let is_in_charge = match &observed.operation {
         _ if seen.record(&observed.object).is_some() => true,
         Seen::Known(Some(_)) => false,
+        // A source that has lost its bucket still answers, but cannot carry out a move.
+        Seen::Known(None) if seen.is_other_root && observed.object.spec.force => true,
         // A target that does not answer may have recorded the promotion.
         Seen::Known(None) => is_silent || seen.records == Seen::Unknown,
         Seen::Unknown => true,
@@ -87,6 +91,9 @@ pub(super) fn plan(
     report.name_subject(&seen.subject);
     if let Some(record) = seen.record(object) {
         report.copy(record);
+        if seen.is_other_root {
+            report.omit_copied();
+        }
         return None;
     }
     // A move or a takeover that has started may complete at any time.
@@ -99,7 +106,7 @@ pub(super) fn plan(
         Err(obstacle) => report.wait(&obstacle),
         Ok(_) if object.spec.cancel => report.lose_contact(),
         Ok(request) => {
-            report.await_target();
+            report.await_target(seen);
             return Some(MoveAction::Promote(
                 seen.subject.name.clone(),
                 promotion_id(object),

@@ -1,7 +1,8 @@
 //! The status of a PlacementMove.
 
-use super::PromotionSubject;
+use super::{PromotionSeen, PromotionSubject};
 use crate::finding::{Finding, shortened, timed};
+use crate::limits::shown_size;
 use crate::obstacle::Obstacle;
 use crate::time::{text_of, unix_ms};
 use orion_api::admin::{Database as DatabaseInfo, MovePhase, Operation, OperationStatus};
@@ -67,10 +68,19 @@ impl<'a> Report<'a> {
     }
 
     /// The target has not recorded the promotion yet.
-    pub(super) fn await_target(&mut self) {
+    pub(super) fn await_target(&mut self, seen: &PromotionSeen) {
         let target = &self.object.spec.target.name;
-        self.outcome.1 =
-            format!("{target} loads the source's log archive, and checks whether the source is alive");
+        self.outcome.1 = match seen.is_other_root {
+            true => format!("{target} checks whether the source is alive"),
+            false => {
+                format!("{target} loads the source's log archive, and checks whether the source is alive")
+            }
+        };
+    }
+
+    /// The record of a target in another root does not say how much it has copied.
+    pub(super) fn omit_copied(&mut self) {
+        self.status.copied = None;
     }
 
     pub(super) fn unbind(&mut self) {
@@ -180,7 +190,18 @@ impl<'a> Report<'a> {
             }));
         }
         status.pause = record.pause_ms.map(shown_pause);
-        status.copied = (phase == Phase::Completed).then(|| "0 B".to_owned());
+        if let Some(progress) = record.progress {
+            status.copied = Some(shown_size(progress.copied_bytes));
+            status.total = Some(shown_size(progress.total_bytes));
+        }
+        if phase == Phase::Completed {
+            let has_cloned = record
+                .history
+                .iter()
+                .any(|change| change.phase == MovePhase::Cloning);
+            let has_copied = has_cloned && record.promotion.is_none();
+            status.copied = status.total.clone().or((!has_copied).then(|| shown_size(0)));
+        }
         status.attempts = Some(record.attempts.into());
         status.started_at = Some(text_of(record.created_at_ms));
         status.finished_at = is_over.then(|| text_of(record.updated_at_ms));
@@ -247,11 +268,17 @@ impl<'a> Report<'a> {
 
     fn fenced(&self) -> Finding {
         let finding = |status, reason, message| Finding::new(condition::FENCED, status, reason, message);
-        match self.status.phase {
-            Some(Phase::Fenced | Phase::Cloning | Phase::CatchingUp | Phase::Switching) => {
-                finding(Status::True, reason::MOVING, "writes wait until the move ends")
+        let is_fenced = match self.status.phase {
+            Some(Phase::Fenced | Phase::Switching) => true,
+            // A source serves while another root copies from it. A takeover has no such source.
+            Some(Phase::Cloning | Phase::CatchingUp) => {
+                self.object.spec.type_ == Type::Promote && self.status.total.is_none()
             }
-            _ => finding(
+            _ => false,
+        };
+        match is_fenced {
+            true => finding(Status::True, reason::MOVING, "writes wait until the move ends"),
+            false => finding(
                 Status::False,
                 reason::AS_WISHED,
                 "the move does not hold up writes",
@@ -304,15 +331,22 @@ fn outcome_of(record: &Operation, phase: Phase) -> (&'static str, String) {
             let until = promotion.complete_until_ms.map(text_of);
             let until = until.map(|time| format!("; it has every write acknowledged before {time}"));
             let (version, until) = (version.unwrap_or_default(), until.unwrap_or_default());
+            let warning = match promotion.separate {
+                true => format!("; nothing stops {source}, so drop its separate database if it comes back"),
+                false => String::new(),
+            };
             (
                 reason::AS_WISHED,
-                format!("{target} has taken {database} from {source}{version}{until}"),
+                format!("{target} has taken {database} from {source}{version}{until}{warning}"),
             )
         }
         Phase::Failed | Phase::Cancelled if record.promotion.is_some() => (
             reason::MOVE_FAILED,
             format!("{target} could not take {database} from {source}: {why}"),
         ),
+        _ if record.promotion.is_some_and(|promotion| promotion.separate) => {
+            running(format!("{target} is promoting its copy of {database}"))
+        }
         _ if record.promotion.is_some() => {
             running(format!("{target} is taking over the databases of {source}"))
         }
@@ -320,7 +354,7 @@ fn outcome_of(record: &Operation, phase: Phase) -> (&'static str, String) {
             "{source} and {target} prepare the move of {database}, which serves as usual"
         )),
         Phase::Fenced => running(format!("writes wait while {source} flushes its last changes")),
-        Phase::Cloning => running(format!("pages are copied to {target}")),
+        Phase::Cloning => running(format!("{target} copies {database}, which serves as usual")),
         Phase::CatchingUp => running(format!("{target} applies the latest commits")),
         Phase::Switching => running(format!(
             "{source} has released {database}, and {target} claims it"
