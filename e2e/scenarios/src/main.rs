@@ -35,6 +35,7 @@ macro_rules! scenarios {
 
 const SCENARIOS: &[Scenario] = scenarios![
     install::the_chart_installs,
+    restores::a_database_is_restored_and_branched,
     failover::an_application_outlasts_the_loss_of_its_group,
     group::a_group_is_ready_in_time,
     group::columns_tell_what_there_is,

@@ -53,8 +53,16 @@ impl Sample<'_> {
 
     /// One entry of the database's Secret.
     pub async fn secret(&self, key: &str) -> Result<String> {
+        self.secret_of("appdb", key).await
+    }
+
+    async fn secret_of(&self, database: &str, key: &str) -> Result<String> {
         let secrets: Api<Secret> = Api::namespaced(self.stage.client.clone(), self.namespace);
-        let mut data = secrets.get("appdb-db").await?.data.unwrap_or_default();
+        let mut data = secrets
+            .get(&format!("{database}-db"))
+            .await?
+            .data
+            .unwrap_or_default();
         let value = data
             .remove(key)
             .with_context(|| format!("the Secret has no {key}"))?;
@@ -78,8 +86,13 @@ impl Sample<'_> {
 
     /// Runs a statement at a group, with the token that the Secret has now.
     pub async fn run(&self, group: &str, sql: &str) -> Result<Option<Value>> {
-        let url = format!("{}/appdb/", self.url_of(group)?);
-        let client = Client::new(&url, Some(&self.secret("token").await?))?;
+        self.run_in("appdb", group, sql).await
+    }
+
+    /// The same for any Database of the namespace.
+    pub async fn run_in(&self, database: &str, group: &str, sql: &str) -> Result<Option<Value>> {
+        let url = format!("{}/{database}/", self.url_of(group)?);
+        let client = Client::new(&url, Some(&self.secret_of(database, "token").await?))?;
         let rows = client
             .execute(Statement::new(sql), &SqlOptions::default())
             .await?

@@ -8,5 +8,6 @@ pub mod group;
 pub mod install;
 pub mod members;
 pub mod moves;
+pub mod restores;
 pub mod secrets;
 pub mod wrong;
