@@ -147,7 +147,7 @@ impl Jobs {
                     polled: Notify::new(),
                     cancel: CancellationToken::new(),
                 });
-                let work = work(Arc::clone(&running));
+                let work = Box::pin(work(Arc::clone(&running)));
                 (self.node).spawn_maintenance(self.clone().run(key.clone(), Arc::clone(&running), work));
                 running
             });

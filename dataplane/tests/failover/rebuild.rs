@@ -4,6 +4,7 @@ use crate::restore::{DIGEST, EAGER};
 use crate::site::{Root, Site, eventually, name, value};
 use orion_api::admin::OperationId;
 use orion_api::client::SqlOptions;
+use rustix::process::Signal;
 use std::path::PathBuf;
 
 async fn tables(root: &Root, site: &Site) -> Vec<PathBuf> {
@@ -58,7 +59,9 @@ async fn a_rebuild_mends_a_damaged_table_and_loses_nothing() {
     );
     let found = site.db("verify app").await.expect_err("damaged");
     assert!(found.contains("orion db rebuild app"), "{found}");
-    site.kill();
+    // After a clean stop, no log is replayed into the cache.
+    site.nodes[0].signal(Signal::TERM);
+    site.nodes[0].exited().await;
     site.start().await;
     site.sql("app", DIGEST).await.expect_err("it is damaged");
 

@@ -161,7 +161,7 @@ async fn a_branch_and_its_parent_are_independent() {
         .site_with(
             "us",
             1,
-            "materialize: {age_seconds: 1, dropped_retention_seconds: 0}\n",
+            "materialize: {age_seconds: 1, dropped_retention_seconds: 1}\n",
             None,
         )
         .await;
@@ -177,6 +177,7 @@ async fn a_branch_and_its_parent_are_independent() {
 
     let (parent, branch) = (site.database("app").await.id, site.database("dev").await.id);
     site.db("drop app").await.expect("dropped");
+    sleep(Duration::from_secs(1)).await;
     // A new leader purges at once.
     site.kill();
     site.start().await;

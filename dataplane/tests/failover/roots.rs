@@ -227,7 +227,7 @@ async fn a_database_under_load_moves_between_buckets_whatever_step_a_server_is_k
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_moves_to_another_root_and_back() {
     let (here, there) = tokio::join!(Root::new(), Root::new());
-    let at_once = "materialize: {age_seconds: 1, dropped_retention_seconds: 0}\n";
+    let at_once = "materialize: {age_seconds: 1, dropped_retention_seconds: 1}\n";
     let (mut us, eu) = tokio::join!(
         here.site_with("us", 1, at_once, None),
         there.site_with("eu", 3, EAGER, None)
@@ -256,6 +256,7 @@ async fn a_database_moves_to_another_root_and_back() {
     eu.db("branch app dev").await.expect("branched");
 
     // The source deletes its base after the retention period, and keeps the owner chain.
+    sleep(Duration::from_secs(1)).await;
     us.kill();
     us.start().await;
     eventually("the base is deleted", async || {

@@ -114,7 +114,10 @@ impl Histories {
                 keeps_records: true,
                 progress: &|step| running.show(step),
             };
-            let file = running.cancel.run_until_cancelled(reconstruction.run()).await;
+            let file = running
+                .cancel
+                .run_until_cancelled(Box::pin(reconstruction.run()))
+                .await;
             Ok(file.ok_or(ImportError::Cancelled)??)
         };
         let progress = |done| running.enter(JobPhase::Storing, done);

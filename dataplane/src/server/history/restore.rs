@@ -139,7 +139,8 @@ impl Histories {
         (id, request): (DatabaseId, &StartRestore),
         source: &Source,
     ) -> Result<(), Error> {
-        let read = self.read_source(running, hosted, request, source);
+        // The steps are boxed, because together their futures would overflow the stack.
+        let read = Box::pin(self.read_source(running, hosted, request, source));
         let (scratch, file) = running.unless_cancelled(read).await??;
         let bytes = file.extent.bytes();
         running.update(|job| (job.version, job.total_bytes) = (Some(file.version), bytes));
@@ -174,7 +175,7 @@ impl Histories {
             cancel: running.cancel.clone(),
         };
         let progress = |done| running.enter(JobPhase::Storing, done);
-        let imported = self.node.import(hosted, &import, progress).await;
+        let imported = Box::pin(self.node.import(hosted, &import, progress)).await;
         imported.map_err(|why| failed(group, why))?;
         tracing::info!(database = %name, source = %source.id, version = %file.version, "restored a database");
         Ok(())
@@ -237,12 +238,12 @@ impl Histories {
             progress: &|step| running.show(step),
         };
         let file = match newest.filter(|_| goal.time_ms.is_none() && goal.version == version) {
-            Some(newest) => match reconstruction.copy(&newest).await {
+            Some(newest) => match Box::pin(reconstruction.copy(&newest)).await {
                 // The source's leader may have deleted the checkpoint during a long copy.
-                Err(error) if error.is_of_checkpoint() => reconstruction.run().await,
+                Err(error) if error.is_of_checkpoint() => Box::pin(reconstruction.run()).await,
                 copied => copied,
             },
-            None => reconstruction.run().await,
+            None => Box::pin(reconstruction.run()).await,
         };
         let file = file.map_err(|why| {
             let error = failed(&hosted.group.name, why);

@@ -42,7 +42,9 @@ pub enum Error {
     #[error("the log archive has not caught up with the database")]
     Lagging,
     /// The archive ends before the goal, and only the database's own group knows whether commits are missing.
-    #[error("it is on other servers; send the request to a server of its group, or name its version in the request")]
+    #[error(
+        "it is on other servers; send the request to a server of its group, or name its version in the request"
+    )]
     UnknownEnd,
     /// The pages of the starting checkpoint could not be read.
     #[error("a checkpoint cannot be read")]
