@@ -80,7 +80,7 @@ impl Histories {
         let horizon_ms = self.node.pages().bases.retention()?.horizon_ms(now_ms());
         let earliest_ms = earliest_ms?
             .max(horizon_ms)
-            .max(info.map_or(0, |it| it.created_at_ms));
+            .max(info.map_or(0, |it| it.created_at_ms + 1));
         let dropped_at_ms = info.and_then(|it| it.dropped_at_ms);
         Some(earliest_ms.next_multiple_of(1000)).filter(|at_ms| dropped_at_ms.is_none_or(|end| *at_ms <= end))
     }

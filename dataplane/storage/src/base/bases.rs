@@ -231,7 +231,8 @@ impl Bases {
         Ok(dated.into_iter().map(|(checkpoint, _)| checkpoint).collect())
     }
 
-    /// Like [`Bases::checkpoints`], with the creation time of each in Unix milliseconds.
+    /// Like [`Bases::checkpoints`], with a time in Unix milliseconds by which each existed. That is the end of
+    /// the second of its creation, because a manifest records whole seconds.
     pub async fn dated_checkpoints(
         &self,
         database: DatabaseId,

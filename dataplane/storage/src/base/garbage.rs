@@ -41,7 +41,7 @@ pub(super) async fn checkpoints(
     });
     Ok(all
         .into_iter()
-        .map(|kept| (kept.checkpoint, kept.made_ms))
+        .map(|kept| (kept.checkpoint, kept.made_ms + 999))
         .collect())
 }
 
