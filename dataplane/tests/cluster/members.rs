@@ -553,9 +553,10 @@ async fn a_leader_with_a_full_disk_hands_over_to_a_majority_with_free_space() {
             .await
             .map(|group| group.troubles)
             .unwrap_or_default();
+        // A snapshot may lack space first. The leader can still write then, and rightly stays.
         if troubles
             .iter()
-            .any(|trouble| trouble.kind == ProblemKind::DiskFull)
+            .any(|trouble| trouble.kind == ProblemKind::DiskFull && trouble.message.contains("for the log"))
         {
             break;
         }
