@@ -67,7 +67,7 @@ async fn a_standby_shows_its_lag_and_answers_reads_until_it_is_promoted() {
     let view = "SELECT source_group_id || target_version FROM database_standbys WHERE age_ms < 10000";
     assert_eq!(
         eu.sql("_orion", view).await.expect("read"),
-        Value::Text(format!("us{version}").into())
+        Value::Text(format!("us{version}"))
     );
     assert!(eu.db("standbys app").await.expect("listed").contains("fresh"));
     let metrics = eu.admin().text("/metrics").await.expect("scraped");

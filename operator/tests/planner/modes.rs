@@ -19,9 +19,12 @@ fn at(place: &str) -> Topology {
     }
 }
 
+/// A mode, the locations of the voters and of the other members, and the expected finding.
+type Case<'a> = (&'a str, &'a [&'a str], &'a [&'a str], Option<&'a str>);
+
 #[test]
 fn each_mode_names_the_constraint_that_the_members_violate() {
-    let cases: [(&str, &[&str], &[&str], Option<&str>); 12] = [
+    let cases: [Case; 12] = [
         ("Manual", &["us"], &[], None),
         ("SingleRegion", &["eu", "eu", "eu"], &["us"], None),
         ("SingleRegion", &["eu", "us", "eu"], &[], Some("but m1 is in us")),

@@ -73,7 +73,8 @@ pub(super) async fn watch(group: Arc<Group>, chains: Chains) {
         let is_retired = group.retired().is_some();
         let is_unwell = !group.is_in_touch() || (group.serves() && !group.has_lease());
         // An ordinary election is over before the second check.
-        if !(std::mem::replace(&mut was_unwell, is_unwell) && is_unwell) && !is_retired {
+        let stays_unwell = std::mem::replace(&mut was_unwell, is_unwell) && is_unwell;
+        if !stays_unwell && !is_retired {
             continue;
         }
         let Ok(Some(ending)) = Ending::read(&chains, &group.name, group.incarnation).await else {
