@@ -1,4 +1,4 @@
-//! Metrics of standbys and failover. They have one series for each pair of groups, and none for each database.
+//! Metrics of standbys and failover. They have one series for each pair of groups, and none per database.
 
 use orion_api::admin::{OperationStatus, Standby, StandbyState};
 use orion_core::clock::now_ms;

@@ -88,8 +88,8 @@ pub(crate) struct Placement {
     signals: Signals,
     /// Makes every task of this module start its present step again.
     restart: watch::Sender<()>,
-    /// Held from the capacity check until the `Expect` entry has reserved the capacity, and while a takeover is
-    /// recorded.
+    /// Held from the capacity check until the `Expect` entry has reserved the capacity, and while a takeover
+    /// is recorded.
     reserving: tokio::sync::Mutex<()>,
 }
 

@@ -211,8 +211,8 @@ impl Job {
             .chains
             .name_successor(&taking, &self.target.group.name)
             .await?;
-        // INVARIANT: a source gets a full period to renew its lease after the store has refused writes. Tested
-        // by `a_store_that_refuses_only_writes_causes_no_failover`.
+        // INVARIANT: a source gets a full period to renew its lease after the store has refused writes.
+        // Tested by `a_store_that_refuses_only_writes_causes_no_failover`.
         let was_out = self.has_seen_outage || began.elapsed() > SLOW_WRITE;
         let archive = self
             .await_silence(incarnation, was_out.then(Instant::now))

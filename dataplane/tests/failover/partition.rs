@@ -73,7 +73,7 @@ impl Fault {
 #[derive(Default)]
 struct Recorder {
     next: AtomicI64,
-    /// The group that was asked, the list, and what happened. Times count from 1970, like those of a takeover.
+    /// The group that was asked, the list, and what happened. Times count from 1970, as in a takeover.
     records: Mutex<Vec<(Side, i64, Operation)>>,
     stop: CancellationToken,
 }

@@ -118,7 +118,7 @@ impl Group {
         is_held || self.catalog.has_ended()
     }
 
-    /// On the leader: succeeds once the group [has its lease](Group::has_lease), at some time during the call.
+    /// On the leader: succeeds once the group [has its lease](Group::has_lease) at any time in the call.
     pub async fn wait_for_lease(&self) -> Result<(), Error> {
         if self.has_lease() {
             return Ok(());

@@ -2,7 +2,7 @@
 //!
 //! | below `groups/<source>/` | meaning |
 //! |---|---|
-//! | `successor/<operation>/1` | If this operation ends an incarnation, the named group takes its databases. |
+//! | `successor/<operation>/1` | If the operation ends an incarnation, the named group takes its databases. |
 //! | `handovers/<n>` | A standby asks the living source to move one database to it. |
 //!
 //! Neither decides who owns a database. Only its owner chain does.
