@@ -100,8 +100,8 @@ spec:
                 type: object
               groupRef:
                 description: |-
-                  The group that hosts the database. A change moves the database to the new group, which must share the
-                  object store.
+                  The group that hosts the database. A change moves the database to the new group. A group in another
+                  object-store root copies it.
                 properties:
                   name:
                     description: The name of the group.
@@ -176,36 +176,42 @@ spec:
                 description: The initial contents. Omit it for an empty database.
                 properties:
                   branchOf:
-                    description: A copy of another database. Not supported in this version.
+                    description: An independent copy of another Database of this namespace, in the same object-store root.
                     properties:
                       database:
-                        description: Name of the Database object.
+                        description: The name of a Database object in this namespace.
                         maxLength: 63
                         minLength: 1
                         type: string
                       time:
-                        description: The time to branch from.
+                        description: "The time to branch from, between that Database's `status.earliestRestorableTime` and the present."
                         format: date-time
                         type: string
                       version:
-                        description: The version to branch from.
+                        description: "The version to branch from. Do not set it together with `time`."
                         format: int64
                         type: integer
                     required:
                     - database
                     type: object
                   restore:
-                    description: A restore of a database's earlier state. Not supported in this version.
+                    description: An independent copy of a live or dropped database in the same object-store root, by its id.
                     properties:
                       databaseId:
-                        description: The id of the database to restore.
+                        description: |-
+                          The id of the database to restore. Outside its group's namespace, a Database can restore only
+                          databases that were created for its own namespace.
                         maxLength: 36
                         minLength: 1
                         type: string
                       time:
-                        description: The time to restore to.
+                        description: The time to restore to. The copy has every write that was acknowledged before it.
                         format: date-time
                         type: string
+                      version:
+                        description: "The version to restore. Do not set it together with `time`."
+                        format: int64
+                        type: integer
                     required:
                     - databaseId
                     type: object
@@ -270,7 +276,9 @@ spec:
                 - message: "source: set exactly one of sqlDump, branchOf and restore; omit source for an empty database"
                   rule: "[has(self.sqlDump), has(self.branchOf), has(self.restore)].filter(x, x).size() == 1"
               standbys:
-                description: "Standbys in other groups of the same object store, in addition to the group's `standbyGroups`."
+                description: |-
+                  Standbys in other groups, in addition to the group's `standbyGroups`. A standby in another
+                  object-store root keeps its own copy of the database.
                 items:
                   description: A warm standby copy in another group.
                   properties:
@@ -291,7 +299,9 @@ spec:
                       type: object
                     readService:
                       default: false
-                      description: "Whether the standby answers reads, at the URL in `status.standbys[].readEndpoint`."
+                      description: |-
+                        Whether the standby answers reads, at the URL in `status.standbys[].readEndpoint`. A standby in
+                        another object-store root cannot.
                       type: boolean
                   required:
                   - groupRef
@@ -335,7 +345,9 @@ spec:
                 x-kubernetes-list-type: map
               tombstoneRetention:
                 default: "168h"
-                description: How long a dropped database's objects stay in the object store. This resource cannot restore them.
+                description: |-
+                  How long a dropped database's objects stay in the object store. Until then, `source.restore` of a
+                  new Database can bring it back.
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
@@ -404,6 +416,12 @@ spec:
               databaseName:
                 description: The name of the database in its group. A move does not change it.
                 maxLength: 128
+                type: string
+              earliestRestorableTime:
+                description: |-
+                  The earliest time that `source.restore` and `source.branchOf` of another Database can name. It is a
+                  sample that advances in steps of six hours; `orion db get` shows the current one.
+                format: date-time
                 type: string
               endpoint:
                 description: The URL that clients connect to.

@@ -49,7 +49,9 @@ spec:
             description: The database to move, and its target.
             properties:
               bandwidth:
-                description: The maximum number of bytes copied per second. A move within one object store copies nothing.
+                description: |-
+                  The maximum number of bytes copied per second to another object-store root. Values below 64Ki count as
+                  64Ki. A move within one root copies nothing.
                 maxLength: 32
                 pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                 x-kubernetes-int-or-string: true
@@ -81,7 +83,9 @@ spec:
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               force:
                 default: false
-                description: "With Promote: take over even if other databases go along, or the standby is too stale or damaged."
+                description: |-
+                  With Promote: take over even if other databases go along, or the standby is too stale or damaged. A
+                  standby in another object-store root needs this unless its source is healthy.
                 type: boolean
               maxStaleness:
                 description: |-
@@ -130,7 +134,9 @@ spec:
                 type: object
               timeout:
                 default: "1h"
-                description: How long after the creation of this object the move is given up.
+                description: |-
+                  How long after the creation of this object the move is given up. It includes the time to copy the
+                  database to another object-store root.
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
@@ -146,7 +152,9 @@ spec:
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               type:
                 default: Move
-                description: Move a database that serves, or Promote its standby. Promote takes all databases of a dead group.
+                description: |-
+                  Move a database that serves, or Promote its standby. Within one object-store root, Promote takes all
+                  databases of a dead group.
                 enum:
                 - Move
                 - Promote
@@ -344,6 +352,10 @@ spec:
               startedAt:
                 description: When the move started.
                 format: date-time
+                type: string
+              total:
+                description: The size of the database, if the move copies it to another object-store root.
+                maxLength: 16
                 type: string
             type: object
         required:
