@@ -245,7 +245,9 @@ async fn one_failure_does_not_stop_an_export_of_all_databases() {
 
     assert_done(&site.db(&["export", "--all", "local/set"]).await);
     let files = std::fs::read_dir(site.dir.path().join("local/set")).expect("a folder");
-    assert_eq!(files.count(), 4);
+    let mut files = Vec::from_iter(files.map(|it| it.expect("an entry").file_name()));
+    files.sort();
+    assert_eq!(files, ["a.db", "b.db", "c.db", "empty.db", "still-empty.db"]);
     site.stop().await;
 }
 

@@ -349,7 +349,8 @@ async fn tidy_base(group: &Arc<Group>, database: &Arc<group::Database>) -> Resul
 /// Deletes checkpoints that have been outdated for so long that no reader can still use them.
 ///
 /// INVARIANT: the checkpoint that the log names is never deleted, nor one that this node is copying. Tested
-/// by `only_the_newest_checkpoint_stays` and `a_copy_that_takes_long_keeps_its_checkpoint`.
+/// by `only_the_newest_checkpoint_and_the_restore_points_stay` and
+/// `a_copy_that_takes_long_keeps_its_checkpoint`.
 async fn give_up_outdated(
     group: &Arc<Group>,
     database: &Arc<group::Database>,

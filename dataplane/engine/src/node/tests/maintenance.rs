@@ -35,6 +35,8 @@ async fn objects(node: &Node) -> Vec<ObjectMeta> {
 async fn a_copy_that_takes_long_keeps_its_checkpoint() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
+    // With an archive, the first checkpoint would stay as a restore point.
+    options.archive = None;
     options.base.outdated_for = Duration::ZERO;
     let node = Node::start(options).await.expect("starts");
     with_table(&node, "app").await;
@@ -159,6 +161,8 @@ async fn a_missing_manifest_is_not_recreated() {
 async fn a_database_that_shrank_frees_its_space() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
+    // With an archive, the first checkpoint would stay as a restore point.
+    options.archive = None;
     options.base.outdated_for = Duration::ZERO;
     options.base.garbage_age = Duration::from_secs(1);
     let node = Node::start(options).await.expect("starts");

@@ -487,37 +487,43 @@ async fn a_task_that_never_waits_is_not_refused() {
 
 /// However often a base was closed in between, and also of a database that nobody writes to any more.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_the_newest_checkpoint_stays() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let mut options = options(dir.path());
-    options.materialize.idle = Duration::ZERO;
-    options.base.outdated_for = Duration::from_millis(300);
-    let node = Node::start(options).await.expect("starts");
-    with_table(&node, "app").await;
-    let group = &node.home.group;
-    let database = group.catalog.find("app").expect("there");
-    let stored = || database.published.load().checkpoint.as_ref().map(|at| at.version);
-    for _ in 0..3 {
-        insert(&node, "app", 1).await;
-        maintenance::stored(&node).await;
-    }
-    let bases = &group.pages.bases;
-    let tidied = async {
-        loop {
-            let left = bases
-                .checkpoints(database.id, database.epoch)
-                .await
-                .expect("asked");
-            if left.len() == 1 {
-                return left[0].version;
-            }
-            tokio::task::yield_now().await;
+async fn only_the_newest_checkpoint_and_the_restore_points_stay() {
+    for has_archive in [false, true] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut options = options(dir.path());
+        options.materialize.idle = Duration::ZERO;
+        options.base.outdated_for = Duration::from_millis(300);
+        options.archive.take_if(|_| !has_archive);
+        let node = Node::start(options).await.expect("starts");
+        with_table(&node, "app").await;
+        let group = &node.home.group;
+        let database = group.catalog.find("app").expect("there");
+        let hour = || orion_core::clock::now_ms().div_ceil(1000) / 3600;
+        let (first_hour, mut made) = (hour(), Vec::new());
+        for _ in 0..4 {
+            insert(&node, "app", 1).await;
+            made.push(maintenance::stored(&node).await);
         }
-    };
-    let left = tokio::time::timeout(TIMEOUT, tidied).await;
-    assert_eq!(Some(left.expect("the others go")), stored());
-    assert_eq!(count(&node, "app").await, 3);
-    node.stop().await;
+        // The first checkpoint is a restore point, and so is the newest at a whole hour.
+        let most = 1 + u64::from(has_archive) * (1 + hour() - first_hour);
+        let bases = &group.pages.bases;
+        let tidied = async {
+            loop {
+                let left = bases.checkpoints(database.id, database.epoch).await;
+                match left.expect("asked") {
+                    left if left.len() as u64 <= most => return left,
+                    _ => tokio::task::yield_now().await,
+                }
+            }
+        };
+        let left = tokio::time::timeout(TIMEOUT, tidied)
+            .await
+            .expect("the others go");
+        assert_eq!(left.last(), made.last());
+        assert_eq!(left.first() == made.first(), has_archive);
+        assert_eq!(count(&node, "app").await, 4);
+        node.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

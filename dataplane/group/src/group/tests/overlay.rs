@@ -903,7 +903,8 @@ fn a_pass_sends_only_the_pages_that_changed() {
     while !copy.pull(&run) {}
     assert_eq!(std::mem::take(&mut copy.pages).len(), 300);
     commit(&mut run, 300, &[(7, vec![1; PAGE]), (250, vec![2; PAGE])]);
-    run.materialize_everything();
+    run.store();
+    run.materialized();
     // Without the page version index, the source has to scan its base.
     for snapshot in [
         Arc::clone(&run.current),
