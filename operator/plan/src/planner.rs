@@ -460,6 +460,9 @@ impl<'a> Planner<'a> {
                 Some(actual.clone())
             }
             Seen::Known(Some(actual)) if actual.state != DatabaseState::Dropped && self.may_drop(actual) => {
+                if self.remove_copies(actual) {
+                    return Some(actual.clone());
+                }
                 let change = ChangeDatabase {
                     read_policy: None,
                     ..policy_change(&observed.database, actual)

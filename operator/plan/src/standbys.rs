@@ -202,6 +202,23 @@ impl StandbySeen {
 }
 
 impl Planner<'_> {
+    /// Removes the object's standbys in other roots, whose copies would outlast a drop. Returns whether there
+    /// are any. A group that does not answer keeps its copy, so that it cannot block the deletion.
+    pub(super) fn remove_copies(&mut self, actual: &DatabaseInfo) -> bool {
+        let database = &self.observed.database;
+        let has_copy = |seen: &&StandbySeen| {
+            let is_ours = seen.wanted_reads(database).is_some()
+                || seen.recorded(database).is_some_and(|entry| entry.declared);
+            is_ours && matches!(&seen.found, Ok(Some(standby)) if standby.copies && standby.declared)
+        };
+        let before = self.actions.len();
+        let copies = self.observed.standbys.iter().filter(has_copy);
+        self.actions.extend(copies.map(|seen| {
+            DatabaseAction::Standby(seen.group.clone(), StandbyAction::Remove(actual.name.clone()))
+        }));
+        self.actions.len() > before
+    }
+
     /// Declares and removes standbys, and sets `status.standbys` and the condition StandbysFresh.
     pub(super) fn keep_standbys(&mut self, actual: &DatabaseInfo) {
         let (database, all) = (&self.observed.database, &self.observed.standbys);

@@ -3,7 +3,7 @@
 use super::database::Reconciler;
 use super::failover::{check_for, format_pending, standbys_of};
 use super::locate::shares_store;
-use super::moves::{copy_options, serving};
+use super::moves::{check_name, copy_options, serving};
 use super::nodes::ANSWER;
 use super::{Error, secrets};
 use crate::cache::{Target, home_of, key_of_group};
@@ -57,6 +57,10 @@ impl Reconciler<'_> {
                 true => Err(Obstacle::other_root(&group.name)),
                 false => check_for(shared, &present, &group, database.namespace()).await?,
             };
+            let checked = checked.and_then(|()| match name_in_group(database).parse() {
+                Ok(name) => check_name(shared, &name, (&present, &group)),
+                Err(_) => Ok(()),
+            });
             let seen = StandbySeen {
                 is_inherited: inherited.contains(&group),
                 is_other_root,

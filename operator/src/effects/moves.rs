@@ -2,13 +2,15 @@
 
 use super::clients::Transport;
 use super::home::{admits_namespace, has_quorum, node_of};
+use super::locate::shares_store;
 use super::{Error, Shared, secrets};
-use crate::cache::key_of_group;
-use crate::plan::{Obstacle, Seen, TargetSeen};
+use crate::cache::{ObjectKey, key_of_group};
+use crate::plan::{Obstacle, Seen, TargetSeen, name_in_group, present_group};
 use crate::render::group_url;
 use orion_api::admin::{CancelOperation, CopyOptions, Operation, OperationId, StartMove};
 use orion_api::client::{Client, Error as NodeError, Started};
 use orion_api::{Code, DatabaseName, Kind};
+use orion_crds::Database;
 use orion_crds::placement_move::reason;
 use orion_crds::reference::GroupRef;
 
@@ -55,6 +57,40 @@ pub(super) async fn copy_options(shared: &Shared, source: &GroupRef) -> Result<C
     })
 }
 
+/// Refuses to copy a database into another root under a name that belongs to a third namespace.
+///
+/// INVARIANT: a namespace that runs its own group cannot take the name `<namespace>.<name>` of another tenant
+/// in a shared group. Tested by `a_copy_cannot_take_a_name_of_another_namespace`.
+pub(super) fn check_name(
+    shared: &Shared,
+    name: &DatabaseName,
+    (source, target): (&GroupRef, &GroupRef),
+) -> Result<(), Obstacle> {
+    let Some((prefix, _)) = name.as_str().split_once('.') else {
+        return Ok(());
+    };
+    let is_claimed = || {
+        let claims = |key: &ObjectKey, database: &Database| {
+            key.namespace == prefix
+                && present_group(database) == *source
+                && name_in_group(database) == name.as_str()
+        };
+        !shared.caches.databases.all(claims).is_empty()
+    };
+    if source.namespace == target.namespace
+        || source.namespace.as_deref() == Some(prefix)
+        || shares_store(shared, source, target)
+        || is_claimed()
+    {
+        return Ok(());
+    }
+    let message = format!(
+        "in the root of {}, the name {name} is reserved for a Database of the namespace {prefix}",
+        target.name
+    );
+    Err(Obstacle::passing(reason::NAMESPACE_REFUSED, message))
+}
+
 /// What the object of `target` says about a database of `namespace`.
 pub(super) async fn see_target(
     shared: &Shared,
@@ -90,6 +126,9 @@ impl Move<'_> {
         target: &GroupRef,
         request: StartMove,
     ) -> Result<Result<Operation, Obstacle>, Error> {
+        if let Err(obstacle) = check_name(self.shared, self.name, (source_group, target)) {
+            return Ok(Err(obstacle));
+        }
         let Some((client, transport)) = connect(self.shared, target).await? else {
             return Ok(Err(Obstacle::unanswered(&target.name)));
         };
