@@ -256,7 +256,7 @@ impl Placement {
         Err(refused(name, &format!("{}{advice}", Obstacle::join(&obstacles))))
     }
 
-    /// Why `target` should not take the databases of `source`, whoever asks for it.
+    /// Why `target` should not take the databases of `source`, in a manual or an automatic promotion.
     pub(super) fn obstacles(&self, target: &Hosted, source: &GroupName, archive: &Archive) -> Vec<Obstacle> {
         let (name, arriving) = (
             &target.group.name,

@@ -139,6 +139,9 @@ fn is_in_root(owner: &Owner) -> bool {
 }
 
 /// The mirror through which `hosted` copies the database with this name from another root.
+///
+/// INVARIANT: the copy of a dropped database never stands in for its successor of the same name. Tested by
+/// `the_standby_of_a_replaced_database_is_not_promoted`.
 pub(super) fn mirror_named(hosted: &Hosted, name: &DatabaseName, id: Option<DatabaseId>) -> Option<Mirror> {
     let catalog = &hosted.group.catalog;
     let has_arrived = |it: &Mirror| {
@@ -146,8 +149,11 @@ pub(super) fn mirror_named(hosted: &Hosted, name: &DatabaseName, id: Option<Data
             .get(it.database)
             .is_some_and(|own| own.epoch > it.source_epoch)
     };
-    let mut mirrors = catalog.settings::<Mirror>().into_iter();
-    mirrors.find(|it| it.name == *name && id.is_none_or(|id| id == it.database) && !has_arrived(it))
+    let mirrors = catalog.settings::<Mirror>().into_iter();
+    mirrors
+        .filter(|it| it.name == *name && id.is_none_or(|id| id == it.database))
+        .max_by_key(|it| it.created_at_ms)
+        .filter(|it| !has_arrived(it))
 }
 
 /// The present owner of the database with this name in the object store of `hosted`.

@@ -3,10 +3,7 @@
 //!
 //! Faults are seeded: `ORION_SEED` repeats a run, and `ORION_ROUNDS` makes it longer.
 
-#![allow(
-    clippy::print_stdout,
-    reason = "seeds and counts, for whoever reads a failed run"
-)]
+#![allow(clippy::print_stdout, reason = "seeds and counts, to diagnose a failed run")]
 
 mod automatic;
 mod crashes;

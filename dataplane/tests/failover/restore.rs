@@ -246,6 +246,8 @@ async fn without_an_archive_a_branch_and_an_undrop_work_and_a_restore_is_refused
         .expect_err("refused");
     assert!(refusal.contains("log archive"), "{refusal}");
     site.db("drop app").await.expect("dropped");
+    let refusal = site.db("branch app late").await.expect_err("refused");
+    assert!(refusal.contains("was dropped; undrop it"), "{refusal}");
     site.db("undrop app").await.expect("undropped");
     site.owns("app", 10).await;
     site.db("create empty").await.expect("created");
@@ -336,6 +338,24 @@ async fn a_restore_reaches_back_across_a_recovery_and_into_a_group_on_other_serv
         assert!(eu.database(new).await.id.is_of_key(&name(new), "key"));
         eu.owns(new, rows).await;
     }
+
+    // Only the archive tells these servers when the source was created.
+    let request = StartRestore {
+        database: CreateDatabase {
+            idempotency_key: Some("key".to_owned()),
+            ..CreateDatabase::named(name("early"))
+        },
+        source: RestoreSource::Id(source.id),
+        time_ms: Some(first - 3_600_000),
+        version: Some(source.version),
+    };
+    let start = async || eu.admin().restore(&request).await;
+    let job = until("it ends", start, |it| it.phase.has_ended()).await;
+    assert!(
+        format!("{job:?}").contains("did not exist at that time"),
+        "{job:?}"
+    );
+    assert!(eu.admin().get_database(&name("early")).await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]

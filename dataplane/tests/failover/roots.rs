@@ -399,6 +399,32 @@ async fn a_standby_in_another_root_is_promoted_by_a_move_or_removed_with_its_cop
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_standby_of_a_replaced_database_is_not_promoted() {
+    let (here, there) = tokio::join!(Root::new(), Root::new());
+    let (mut us, eu) = tokio::join!(here.site("us"), there.site("eu"));
+    let declare = |database| format!("refresh-standby {database} {}", to(&eu));
+    us.create("gone", 1).await;
+    us.db(&declare("gone")).await.expect("declared");
+    us.db("drop gone").await.expect("dropped");
+    us.db(&format!("{} --remove", declare("gone")))
+        .await
+        .expect("a dropped database needs no revocation");
+    // Ids are random, so several predecessors make it unlikely that the right copy is found by chance.
+    for rows in 1..=4 {
+        if rows > 1 {
+            us.db("drop app").await.expect("dropped");
+        }
+        us.create("app", rows).await;
+        us.db(&declare("app")).await.expect("declared");
+    }
+    us.destroy();
+    eu.db("promote app --target-group eu --force")
+        .await
+        .expect("promoted");
+    eu.owns("app", 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_the_token_of_a_grant_opens_a_transfer() {
     let root = Root::new().await;
     let (us, of_app) = protected(&root, "us").await;

@@ -86,11 +86,11 @@ async fn a_standby_shows_its_lag_and_answers_reads_until_it_is_promoted() {
             Some(Code::Moved)
         );
     }
-    let stranger = Client::new(eu.url(), Some("guessed"))
+    let unauthorized = Client::new(eu.url(), Some("guessed"))
         .expect("a client")
         .with_database("app");
     assert_eq!(
-        value(&stranger, COUNT, &within(60_000))
+        value(&unauthorized, COUNT, &within(60_000))
             .await
             .expect_err("refused")
             .code(),

@@ -76,6 +76,8 @@ pub struct Mirror {
     pub requires_tokens: bool,
     /// The interval between two refreshes, if the copy is a standby.
     pub refresh_interval_ms: Option<u64>,
+    /// When the group first began to copy this database, in Unix milliseconds. It orders namesakes.
+    pub created_at_ms: u64,
     /// The move that uses the copy, until its end has been dealt with.
     pub operation: Option<OperationId>,
 }

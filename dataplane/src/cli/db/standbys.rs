@@ -199,8 +199,13 @@ async fn remove_standby(
     let remaining = holder.remove_standby(name, group).await?.standbys;
     match source {
         _ if !before.iter().any(|it| it.copies && it.target_group == *group) => {}
-        Some(source) => (source.revoke_grant(name, group).await)
-            .context("the standby is removed, but the source could not revoke its grant")?,
+        Some(source) => match source.revoke_grant(name, group).await {
+            // A grant opens nothing after its database has been dropped or has left.
+            Err(error) if matches!(error.code(), Some(Code::DatabaseNotFound | Code::Moved)) => {}
+            revoked => {
+                revoked.context("the standby is removed, but the source could not revoke its grant")?
+            }
+        },
         None => {
             eprintln!("The source still has a grant for this standby. Pass --target-url to revoke it too.")
         }
@@ -233,9 +238,13 @@ async fn refresh(
         let changed = source.change_placement(&standby.source_group, &change).await;
         changed.context("the standby is declared, but the source's heartbeats could not be turned on")?;
     }
+    let request = DeclareStandby {
+        database_id: Some(standby.database_id),
+        ..request.clone()
+    };
     while standby.state == StandbyState::Seeding && began.elapsed() < SEEDING {
         tokio::time::sleep(POLL * 4).await;
-        standby = holder.declare_standby(name, group, request).await?;
+        standby = holder.declare_standby(name, group, &request).await?;
     }
     Ok(standby)
 }

@@ -49,6 +49,7 @@ impl Placement {
             source,
             requires_tokens: arrival.requires_tokens,
             refresh_interval_ms: None,
+            created_at_ms: orion_core::clock::now_ms(),
             operation: Some(operation),
         };
         describe(target, &mirror).await.map_err(refusal)?;

@@ -293,7 +293,8 @@ impl Granted<'_> {
         let (at_ms, record) = (now_ms(), operation.and_then(|operation| self.record(operation)));
         let database = self.database(record.as_deref()).await?;
         // INVARIANT: a copy starts again after a recovery of its source, which may have discarded versions.
-        if !database.has(cursor.epoch(), Version(u64::MAX)) {
+        // A later epoch is that of a copy that was promoted by force, and has a history of its own.
+        if cursor.epoch() > database.epoch || !database.has(cursor.epoch(), Version(u64::MAX)) {
             cursor = Cursor::default();
         }
         let newest = database.newest().ok_or_else(Error::moving)?;

@@ -112,6 +112,7 @@ impl Placement {
                     source: source.clone(),
                     requires_tokens: true,
                     refresh_interval_ms: None,
+                    created_at_ms: now_ms(),
                     operation: None,
                 };
                 let arrival = describe(target, &mirror).await.map_err(refused)?;
@@ -138,7 +139,11 @@ impl Placement {
             let _one = self.reserving.lock().await;
             let before = catalog.mirror(id);
             mirror.refresh_interval_ms = Some(interval_ms);
-            mirror.operation = before.as_ref().and_then(|it| it.operation);
+            if let Some(before) = &before {
+                (mirror.operation, mirror.created_at_ms) = (before.operation, before.created_at_ms);
+            } else {
+                mirror.operation = None;
+            }
             if before.as_ref() != Some(&mirror) {
                 let set = target
                     .group

@@ -150,6 +150,11 @@ fn failed(group: &GroupName, why: impl Into<ImportError>) -> Error {
         ImportError::Cancelled => cancelled(),
         ImportError::File(why) | ImportError::History(Why::File(why)) => disk_error(why),
         ImportError::History(why @ Why::UnknownEnd) => Error::new(Code::InvalidRequest, why.to_string()),
+        ImportError::History(Why::NotCreated(at_ms)) => {
+            let from = time((at_ms + 1).next_multiple_of(1000));
+            let message = format!("it did not exist at that time; choose a time from {from} on");
+            Error::new(Code::InvalidRequest, message)
+        }
         ImportError::History(why) if why.is_of_checkpoint() || matches!(why, Why::Missing(_)) => {
             Error::new(Code::Corrupt, error_chain::text(&why))
         }

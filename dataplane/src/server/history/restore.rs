@@ -117,7 +117,14 @@ impl Histories {
                     let life = info.created_at_ms..=info.dropped_at_ms.unwrap_or(u64::MAX);
                     request.time_ms.is_some_and(|time_ms| life.contains(&time_ms))
                 };
-                all.iter().rfind(|info| had_name(info)).cloned().or(all.pop())
+                let found = all.iter().rfind(|info| had_name(info)).cloned().or(all.pop());
+                let is_present = request.time_ms.is_none() && request.version.is_none();
+                if is_present && found.as_ref().is_some_and(|info| info.dropped_at_ms.is_some()) {
+                    let message =
+                        format!("database {name} was dropped; undrop it, or name a time before the drop");
+                    return Err(Error::new(Code::DatabaseNotFound, message));
+                }
+                found
             }
             RestoreSource::Dropped(name) => {
                 let mut all = self.named(name).await?.into_iter();

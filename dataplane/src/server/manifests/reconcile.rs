@@ -225,7 +225,7 @@ impl Reconciler {
         reached: &BTreeSet<NodeId>,
     ) -> Result<Next, Error> {
         let old = value(object);
-        let wish: ReplicationGroup = read(&old)?;
+        let desired: ReplicationGroup = read(&old)?;
         let mut group = self.admin.get_group(hosted.group.name.clone()).await?;
         // The membership learns a node's location only when the node joins, which a founder does late or
         // never.
@@ -249,8 +249,8 @@ impl Reconciler {
             lacks_archive: !hosted.is_archived,
             ..Surroundings::default()
         };
-        let settings = plan_settings(&wish, reported, &around);
-        let followers = self.followers(hosted, &wish);
+        let settings = plan_settings(&desired, reported, &around);
+        let followers = self.followers(hosted, &desired);
         let observed = group_status::Observed {
             settings: &settings,
             group: &group,
@@ -259,7 +259,7 @@ impl Reconciler {
             databases: databases.len(),
             unmanaged: &unmanaged.collect(),
         };
-        let status = group_status::status(&wish, observed, &now());
+        let status = group_status::status(&desired, observed, &now());
         self.write_status(hosted, object, old, &status).await?;
         if let Some(change) = &settings.change {
             self.placement
@@ -451,13 +451,13 @@ impl Reconciler {
         fail::fail_point!("manifests::before_act");
         let is_create = matches!(action, DatabaseAction::Create(_));
         let made = match action {
-            DatabaseAction::Create(mut wish) => {
+            DatabaseAction::Create(mut request) => {
                 // The plan keeps asking for a refused create. One attempt is enough for this reconcile.
                 if observed.refused.is_some() {
                     return Ok(());
                 }
-                wish.group = Some(hosted.group.name.clone());
-                let created = self.admin.create_database(wish).await;
+                request.group = Some(hosted.group.name.clone());
+                let created = self.admin.create_database(request).await;
                 created.map(|(Created::New(made) | Created::Existing(made))| made)
             }
             DatabaseAction::Change(name, change) => {

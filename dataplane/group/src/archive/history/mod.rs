@@ -38,6 +38,9 @@ pub enum Error {
     /// The object store lacks a part of the history. A retry does not help.
     #[error("{0}")]
     Missing(String),
+    /// The database was created after the goal, at this Unix time in milliseconds.
+    #[error("it did not exist at that time")]
+    NotCreated(u64),
     /// The newest commits have not reached the archive.
     #[error("the log archive has not caught up with the database")]
     Lagging,

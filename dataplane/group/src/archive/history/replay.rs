@@ -125,7 +125,14 @@ impl Reconstruction<'_> {
             at_ms: point.made_ms,
             takes_overlay: true,
         };
-        let anchor = match self.goal.version == Some(start.version) {
+        let is_goal = match self.goal {
+            Goal {
+                version: None,
+                time_ms: None,
+            } => self.is_final(point),
+            Goal { version, .. } => version == Some(start.version),
+        };
+        let anchor = match is_goal {
             true => None,
             false => match history.anchor(start, self.goal, self.dir).await {
                 Err(Error::Missing(_)) if self.is_final(point) => None,
@@ -317,6 +324,7 @@ impl Run {
                 archived_ms
             };
             if self.goal.time_ms.is_some_and(|time_ms| at_ms > time_ms) {
+                self.check_created()?;
                 return Ok(Some(Reached::Goal));
             }
             let entry = self.anchor.state.catalog().get(id).filter(|_| body.parts > 0);
@@ -324,6 +332,7 @@ impl Run {
         }
         let is_drop = matches!(kind, Some(Kind::Drop(drop)) if drop.database[..] == id.as_bytes()[..]);
         if is_drop {
+            self.check_created()?;
             self.check_has_all()?;
         }
         let applied = self.anchor.state.apply(entry).map_err(archive::Error::from)?;
@@ -355,10 +364,22 @@ impl Run {
     }
 
     fn reached(&self) -> Result<Option<Reached>, Error> {
+        self.check_created()?;
         // Only an archive that has the database can vouch for it. Another group may have had the same name.
         let is_present = matches!(self.check_has_all()?, Standing::Within { .. });
         let is_complete = (self.goal.time_ms).is_some_and(|time_ms| self.anchor.complete_until_ms > time_ms);
         Ok((self.reached_by_version()).or((is_present && is_complete).then_some(Reached::Goal)))
+    }
+
+    /// Fails if the goal precedes the database. The replay would otherwise yield an empty database.
+    fn check_created(&self) -> Result<(), Error> {
+        let entry = self.anchor.state.catalog().get(self.file.database);
+        match entry.zip(self.goal.time_ms) {
+            Some((entry, time_ms)) if time_ms < entry.created_at_ms => {
+                Err(Error::NotCreated(entry.created_at_ms))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Fails if the group has a version that no commit in the archive has created, as after an import.
