@@ -359,7 +359,7 @@ spec:
             x-kubernetes-validations:
             - message: "name: cannot change"
               rule: "has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)"
-            - message: "source: cannot change, because it is read only when the database is created"
+            - message: "source: cannot change; to start from another source, delete the Database and create it again"
               rule: "has(self.source) == has(oldSelf.source) && (!has(self.source) || self.source == oldSelf.source)"
           status:
             description: The observed state of a database.

@@ -4,6 +4,7 @@
 //! Source: Kubernetes, "Extend the Kubernetes API with CustomResourceDefinitions", structural schemas and
 //! defaulting.
 
+use k8s_openapi::jiff::Timestamp;
 use regex::Regex;
 use serde_json::{Map, Value};
 
@@ -120,6 +121,13 @@ fn bounds(schema: &Value, value: &Value, path: &str, wrong: &mut Vec<String>) {
     if let Value::String(text) = value {
         let long = (&schema["minLength"], &schema["maxLength"]);
         bound(path, "characters", text.chars().count(), long, wrong);
+        if schema["format"] == "date-time"
+            && !(text.contains(['T', 't']) && text.parse::<Timestamp>().is_ok())
+        {
+            wrong.push(format!(
+                "{path}: Invalid value: {text:?}: must be of type date-time, such as 2027-01-31T09:30:00Z"
+            ));
+        }
         let pattern = schema["pattern"].as_str();
         if let Some(pattern) = pattern
             && !Regex::new(pattern).is_ok_and(|pattern| pattern.is_match(text))

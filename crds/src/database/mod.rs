@@ -68,7 +68,7 @@ const RULES: [Rule; 2] = [
     ),
     rule(
         "has(self.source) == has(oldSelf.source) && (!has(self.source) || self.source == oldSelf.source)",
-        "source: cannot change, because it is read only when the database is created",
+        "source: cannot change; to start from another source, delete the Database and create it again",
     ),
 ];
 

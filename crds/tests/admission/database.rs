@@ -14,6 +14,10 @@ async fn kind() -> Kind {
     Kind::installed("Database", "databases", json!({"groupRef": {"name": "main"}})).await
 }
 
+fn branch_at(time: &str) -> Value {
+    spec(json!({"source": {"branchOf": {"database": "y", "time": time}}}))
+}
+
 fn spec(spec: Value) -> Value {
     json!({ "spec": spec })
 }
@@ -71,6 +75,12 @@ async fn databases_are_accepted_or_refused_with_a_message() {
             spec(json!({"source": {"restore": {"databaseId": "x"}, "branchOf": {"database": "y"}}})),
             Some(SOURCE),
         ),
+        (branch_at("2027-01-31T09:30:00+02:00"), None),
+        (
+            branch_at("2027-01-31T09:30:00"),
+            Some("must be of type date-time"),
+        ),
+        (branch_at("-10m"), Some("must be of type date-time")),
         (dump(json!({"url": "https://example.com/dump.sql"})), None),
         (dump(json!({"secret": {"name": "s", "key": "k"}})), None),
         (dump(json!({})), Some(DUMP)),
@@ -137,7 +147,9 @@ async fn immutable_fields_cannot_change() {
         (spec(json!({"name": "other"})), Some("name: cannot change")),
         (
             spec(json!({"source": {"restore": {"databaseId": "x"}}})),
-            Some("source: cannot change, because it is read only when the database is created"),
+            Some(
+                "source: cannot change; to start from another source, delete the Database and create it again",
+            ),
         ),
         (
             spec(json!({"tokens": [{"name": "a", "secretName": "one-db"}]})),
