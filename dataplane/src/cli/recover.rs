@@ -241,10 +241,11 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
 fn must_have_no_log(config: &Config) -> anyhow::Result<()> {
     anyhow::ensure!(
         Disk::is_unused(&config.data_dir.join("log")),
-        "the data directory {} has a log; nothing was recovered; start the server with this directory \
-         instead; if the log is from an older incarnation or its node never joined the group, stop \
-         the server and use an empty data directory, but keep `objects` in it if that is the object \
-         store (--force recovers anyway, and loses the writes that only this disk has)",
+        "the data directory {} has a log, so nothing was recovered\n\
+         help: if the log is current, start the server with this directory instead\n\
+         help: if it is outdated (restored from a backup, or from an older incarnation), stop the server, move \
+         everything but `objects` out of the directory, and recover again\n\
+         help: --force recovers anyway, and loses the writes that only this disk has",
         config.data_dir.display()
     );
     Ok(())

@@ -99,7 +99,7 @@ pub enum Error {
     },
     /// The object store has more of the log than this member.
     #[error(
-        "the log archive in the object store is newer than this data directory. If the group has a leader, it sends the missing entries. If all members were restored from a backup, run `orion recover` and start them with empty data directories (keep `objects` if that is the object store). If object_store.url was changed, change it back"
+        "the log archive in the object store is newer than this data directory. If the group has a leader, it sends the missing entries. If all members were restored from a backup, empty their data directories (keep `objects` if that is the object store), run `orion recover`, and start them. If object_store.url was changed, change it back"
     )]
     Behind,
     /// The group has other voters, but this node has no cluster configuration.

@@ -161,7 +161,12 @@ pub(super) async fn ask(
         Command::Verify { name } => return verify(client, name, format, out).await,
         Command::Rebuild { name } => {
             let id = OperationId::new_v4();
-            let job = run(|| client.rebuild(name, id)).await?;
+            let job = match run(|| client.rebuild(name, id)).await {
+                Err(error) if code_of(&error) == Some(Code::Corrupt) => bail!(
+                    "{error}\nhelp: restore the damaged object from the bucket's versions, or import an export"
+                ),
+                ran => ran?,
+            };
             match job.version.filter(|version| *version > Version(0)) {
                 Some(_) => eprintln!("Database \"{name}\" was rebuilt, and no write was lost."),
                 None => eprintln!("Database \"{name}\" has no pages in the object store yet."),
@@ -182,10 +187,18 @@ pub(super) async fn ask(
         version: None,
     };
     let job = match run(|| client.restore(&request)).await {
-        Err(error) if matches!(command, Command::Undrop { .. }) && is_taken(&error) => {
-            bail!("{error}\nhelp: give the dropped database another name with --as")
-        }
-        ran => ran?,
+        Ok(job) => job,
+        Err(error) => match (code_of(&error), command) {
+            (Some(Code::DatabaseExists), Command::Undrop { .. }) => {
+                bail!("{error}\nhelp: give the dropped database another name with --as")
+            }
+            (Some(Code::DatabaseNotFound), _) => {
+                bail!(
+                    "{error}\nhelp: `orion db list --include-deleted` lists the databases that this server knows"
+                )
+            }
+            _ => return Err(error),
+        },
     };
     if job.version.is_none() {
         eprintln!("Database \"{new}\" exists already, from an earlier request with the same key.");
@@ -197,10 +210,20 @@ pub(super) async fn ask(
     format.print(&patiently(|| client.get_database(new)).await?, fields, out)
 }
 
-fn is_taken(error: &anyhow::Error) -> bool {
-    error
-        .downcast_ref::<Error>()
-        .is_some_and(|it| it.code() == Some(Code::DatabaseExists))
+/// A job has ended with an error.
+#[derive(Debug, thiserror::Error)]
+#[error("{message} ({code})")]
+struct JobFailed {
+    message: String,
+    code: String,
+}
+
+/// The code of a failed request or job.
+fn code_of(error: &anyhow::Error) -> Option<Code> {
+    match error.downcast_ref::<JobFailed>() {
+        Some(failed) => Code::from_name(&failed.code),
+        None => error.downcast_ref::<Error>()?.code(),
+    }
 }
 
 async fn verify(
@@ -243,7 +266,10 @@ async fn run<F: Future<Output = Result<Job, Error>>>(poll: impl Fn() -> F) -> an
                 let may_pass = matches!(code, Some(Code::NotLeader | Code::Fenced | Code::CommitUnknown));
                 restarts += 1;
                 if !may_pass || restarts > RESTARTS_MAX {
-                    bail!("{} ({})", error.message, error.code);
+                    bail!(JobFailed {
+                        message: error.message.clone(),
+                        code: error.code.to_string(),
+                    });
                 }
             }
             _ if !is_terminal => {}

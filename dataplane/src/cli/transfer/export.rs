@@ -42,6 +42,12 @@ pub(in crate::cli) async fn export(client: &Client, options: &Export) -> anyhow:
     match (&options.all, &options.name, &options.file) {
         (Some(prefix), ..) => export_all(client, prefix, options, signals).await,
         (None, Some(name), Some(path)) => match Object::at(path)? {
+            Some(_) if path.to_string_lossy().contains(['{', '}']) => {
+                bail!(
+                    "{} has a placeholder\nhelp: {{date}} and {{time}} work only with --all",
+                    path.display()
+                )
+            }
             Some(object) => to_object(client, name, &object, signals).await,
             None => to_file(client, name, path, signals).await,
         },
@@ -172,7 +178,7 @@ async fn download(client: &Client, name: &DatabaseName, file: &File) -> anyhow::
         Err(error) if error.kind() == Kind::CommitUnknown => {
             bail!(
                 "the export failed, and no file was created: {}\nhelp: run it again; if it fails \
-                     again, see the server's log for the cause",
+                     again, check the database with `orion db verify {name}`, and see the server's log",
                 orion_core::error_chain::text(&error)
             )
         }

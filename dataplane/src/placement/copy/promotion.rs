@@ -59,8 +59,8 @@ impl Placement {
         if !request.force {
             let seconds = now_ms().saturating_sub(exact.complete_until_ms).div_ceil(1000);
             let message = format!(
-                "{why}; the copy may lack the writes of the last {seconds} s, and if the source comes back, the two \
-                 are separate databases; force the promotion to accept this"
+                "the copy may lack the writes of the last {seconds} s, and if the source comes back, the two are \
+                 separate databases; stop the source, and force the promotion to accept this; {why}"
             );
             return Err(refused(name, &message));
         }

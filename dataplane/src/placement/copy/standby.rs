@@ -125,7 +125,10 @@ impl Placement {
                 refusals.extend(differences.filter(|it| it.reason == RefusalReason::OtherAuth));
                 if !refusals.is_empty() {
                     let why = Refusal::join(&refusals);
-                    return Err(refused(format!("the standby could not be promoted: {why}")));
+                    return Err(refused(format!(
+                        "group \"{}\" cannot keep this standby: {why}",
+                        target.group.name
+                    )));
                 }
                 (mirror.name, mirror.source_group) = (arrival.database, arrival.source_group);
                 (mirror.source_epoch, mirror.requires_tokens) =

@@ -197,9 +197,16 @@ impl Histories {
         source: &Source,
     ) -> Result<(Scratch, DatabaseFile), Error> {
         let history = self.load(source.id).await?.ok_or_else(|| {
-            let (source, group) = (source.label(), &hosted.group.name);
-            let message =
-                format!("{source} was purged, or is not in the object-store root of group \"{group}\"");
+            let (label, group) = (source.label(), &hosted.group.name);
+            let message = match source.info.as_ref().filter(|it| it.moved_at_ms.is_some()) {
+                Some(moved) => format!(
+                    "{label} has moved to group \"{}\"; ask a server of that group",
+                    moved.group
+                ),
+                None => {
+                    format!("{label} was purged, or is not in the object-store root of group \"{group}\"")
+                }
+            };
             Error::new(Code::DatabaseNotFound, message)
         })?;
         if let Some(time_ms) = request.time_ms {
@@ -285,6 +292,11 @@ impl Histories {
                     time(dropped_at_ms.unwrap_or(now_ms() / 1000 * 1000)),
                 );
                 format!("{label} cannot be restored to {asked}; choose a time from {from} to {to}")
+            }
+            None if self.node.pages().bases.retention().is_none() => {
+                format!(
+                    "{label} cannot be restored to a time, because the log archive is off (archive.enabled)"
+                )
             }
             None => {
                 format!("{label} cannot be restored to a time, because the log archive does not cover it")
