@@ -243,6 +243,14 @@ impl Watch {
         std::mem::take(&mut *self.state.lock()).ended
     }
 
+    /// Runs `work` without a deadline, and then restores the deadline and the reason why the statement ended.
+    pub(super) fn suspended<T>(&self, work: impl FnOnce() -> T) -> T {
+        let state = std::mem::take(&mut *self.state.lock());
+        let result = work();
+        *self.state.lock() = state;
+        result
+    }
+
     /// Asked by functions that may take long; true ends the statement.
     pub(super) fn is_over(&self) -> bool {
         self.ends(0, u64::MAX)

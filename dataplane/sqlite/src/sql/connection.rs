@@ -6,6 +6,7 @@
 
 use super::arguments::{self, Args};
 use super::budget::{Budget, Watch};
+use super::dialect::{self, Translation, tokens};
 use super::error::Circumstances;
 use super::expected_panics::hush_expected_panics;
 use super::facts::{Classification, Facts, Instead};
@@ -15,7 +16,9 @@ use super::prepare::For;
 use super::rebuild::Rebuild;
 use super::result::{Description, Parameter, StatementResult};
 use super::savepoints::Savepoints;
+use super::schema_change::SchemaChange;
 use super::statement::{Wanted, column_bytes, columns, too_large};
+use super::system_views::Views;
 use super::write_lock::Opening;
 use super::{Code, Error, Kind, Limits, Loss, functions, schema};
 use crate::vfs::{self, Backend, Counters, Link, Settings};
@@ -60,6 +63,7 @@ pub struct Connection {
     /// A transaction with such a statement was committed since [`Connection::begin_unit`].
     pub(super) has_written: Cell<bool>,
     pub(super) opening: RefCell<Opening>,
+    pub(super) views: Views,
     in_doubt: RefCell<Option<Error>>,
     counters: Counters,
 }
@@ -115,6 +119,7 @@ impl Connection {
             has_written: Cell::new(false),
             is_to_write: Cell::new(false),
             opening: RefCell::default(),
+            views: Views::default(),
             in_doubt: RefCell::default(),
             counters,
             link: Arc::clone(&link),
@@ -164,6 +169,7 @@ impl Connection {
 
     /// Adds tables of the service's own.
     pub fn add_tables(&mut self, tables: &[vfs::Table]) -> Result<(), Error> {
+        self.views.are_permanent = true;
         let added = self.link.run(|| {
             tables
                 .iter()
@@ -223,7 +229,8 @@ impl Connection {
         let mut facts = prepared.facts;
         facts.compares_polygons |= more.compares_polygons;
         arguments::bind(&mut prepared, args, |error| self.failed(error))?;
-        let result = self.run_prepared(&mut prepared, facts, wanted, budget, began);
+        let change = prepared.change.take();
+        let result = self.run_prepared(&mut prepared, facts, change.as_deref(), wanted, budget, began);
         if result.is_err() && self.policy.is_outgrown() {
             prepared.forget();
         }
@@ -265,9 +272,9 @@ impl Connection {
             connection.admit(sql, For::Running, budget, began)?;
             // Without a terminating NUL, SQLite copies the rest of the script for each statement, and applies
             // the length limit to all of it.
-            let left = [&sql[*ran..], "\0"].concat();
-            let mut batch = Batch::new(&connection.inner, &left);
+            let (start, left) = (*ran, [&sql[*ran..], "\0"].concat());
             loop {
+                connection.unregister_views();
                 let began = Instant::now();
                 connection.arm(budget, began);
                 // INVARIANT: after the grace period, the loop only checks whether a statement is left. A
@@ -275,15 +282,22 @@ impl Connection {
                 // Tested by `a_script_that_passes_the_grace_says_what_it_did`.
                 let is_refused = budget.is_past_grace(began);
                 let purpose = if is_refused { For::Looking } else { For::Running };
-                let (mut next, mut seen) = connection.under_policy(purpose, || batch.next());
-                if next.as_ref().is_err_and(schema::may_cause) {
-                    connection.check_schema();
-                    (next, seen) = connection.under_policy(purpose, || batch.next());
-                }
-                let facts = seen.unwrap_or_default();
+                let rest = &sql[*ran..];
+                let translation = dialect::translate(rest).map_err(|error| connection.loss_or(error))?;
+                let substitute = translation.as_ref().map(Translation::substitute);
+                let change = translation.and_then(Translation::into_change);
+                let (next, seen) =
+                    connection.prepare_first(substitute.unwrap_or(&left[*ran - start..]), purpose);
+                let facts = match change {
+                    Some(_) => SchemaChange::facts(),
+                    None => seen.unwrap_or_default(),
+                };
                 // What is left of the script may be a write.
                 let ends = |error| connection.undo_if_late(error, For::Running);
-                let failed = |error| ends(connection.loss_or(connection.failed(error).while_preparing()));
+                let failed = |error| {
+                    let error = connection.failed(error).while_preparing().naming_feature(rest);
+                    ends(connection.loss_or(error))
+                };
                 let Some(mut statement) = next.map_err(failed)? else {
                     return Ok(());
                 };
@@ -293,8 +307,10 @@ impl Connection {
                 if statement.parameter_count() > 0 {
                     return Err(Error::arguments("a script cannot have parameters"));
                 }
-                let text = connection.text_of(&statement)?;
-                debug_assert!(sql[*ran..].starts_with(&text));
+                let length = match substitute {
+                    Some(_) => tokens::statement_length(rest),
+                    None => connection.length_of(&statement, rest)?,
+                };
                 // The other pragma substitutes only return rows, which a script discards.
                 if facts.instead == Some(Instead::Optimize) && statement.is_explain() == 0 {
                     let text = connection.text_instead(Instead::Optimize);
@@ -305,13 +321,36 @@ impl Connection {
                     return Err(connection.failed_with(rusqlite::ffi::SQLITE_READONLY));
                 }
                 connection
-                    .run_prepared(&mut statement, facts, Wanted::Nothing, budget, began)
+                    .run_prepared(
+                        &mut statement,
+                        facts,
+                        change.as_deref(),
+                        Wanted::Nothing,
+                        budget,
+                        began,
+                    )
                     .map_err(ends)?;
-                *ran += text.len();
+                *ran += length;
             }
         });
         self.ended(sql, began.elapsed(), result.as_ref().map(|()| 0));
         result
+    }
+
+    /// Prepares the first statement of a script, if it has one.
+    fn prepare_first(
+        &self,
+        script: &str,
+        purpose: For,
+    ) -> (rusqlite::Result<Option<Statement<'_>>>, Option<Facts>) {
+        let prepare = || self.under_policy(purpose, || Batch::new(&self.inner, script).next());
+        self.with_system_views(script, || match prepare() {
+            (Err(error), _) if schema::may_cause(&error) => {
+                self.check_schema();
+                prepare()
+            }
+            prepared => prepared,
+        })
     }
 
     /// Reports a lost transaction instead of a parse error, because the rollback may have removed the table
@@ -323,12 +362,14 @@ impl Connection {
         }
     }
 
-    /// The text of a statement without parameters, including what precedes it in the script and its
-    /// semicolon.
-    fn text_of(&self, statement: &Statement<'_>) -> Result<String, Error> {
+    /// The length of the first statement of `script`, including what precedes it and its semicolon. The
+    /// statement must have no parameters.
+    fn length_of(&self, statement: &Statement<'_>, script: &str) -> Result<usize, Error> {
         // None: it is longer than a value may be, or memory has run out.
         let text = statement.expanded_sql();
-        text.ok_or_else(|| self.failed_with(rusqlite::ffi::SQLITE_TOOBIG))
+        let text = text.ok_or_else(|| self.failed_with(rusqlite::ffi::SQLITE_TOOBIG))?;
+        debug_assert!(script.starts_with(&text));
+        Ok(text.len())
     }
 
     /// Arms the watch for a statement that arrives at `began`. Refuses it if it cannot run inline or is too
@@ -617,7 +658,10 @@ impl Connection {
     }
 
     /// Runs `work` with this connection's temporary files, forgetting what failed before.
-    fn enter<R>(&mut self, work: impl FnOnce(&Connection) -> Result<R, Error>) -> Result<R, Error> {
+    pub(super) fn enter<R>(
+        &mut self,
+        work: impl FnOnce(&Connection) -> Result<R, Error>,
+    ) -> Result<R, Error> {
         let link = &self.link;
         link.run(|| {
             link.take_fault();
@@ -635,6 +679,7 @@ impl Connection {
                 Err(error) if self.was_open.get() => Err(self.after_loss(None, error)),
                 Err(error) => Err(error),
             };
+            self.unregister_views();
             self.after_statement();
             self.trim_heap(result.is_err());
             result

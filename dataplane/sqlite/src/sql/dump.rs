@@ -13,6 +13,7 @@
 use super::arguments::borrowed;
 use super::pieces::{self, Pieces};
 use super::statement::row_bytes;
+use super::vector::{VectorIndex, libsql_file};
 use super::{Args, Budget, Code, Connection, Error, Value, words};
 use rusqlite::types::ValueRef;
 use std::io::{self, Write};
@@ -317,8 +318,11 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             self.chosen.as_deref().unwrap_or("1")
         );
         let tables = self.rows(&tables, &Args::positional(vec![Value::Text(kind.to_owned())]))?;
+        let graphs = self.libsql_graphs()?;
         for row in tables {
-            if let [Value::Text(name), Value::Text(sql)] = row.as_slice() {
+            if let [Value::Text(name), Value::Text(sql)] = row.as_slice()
+                && !graphs.contains(&row[0])
+            {
                 self.statement(sql)?;
                 if self.purpose == For::Copying {
                     let args = Args::positional(vec![Value::Text(name.clone())]);
@@ -331,6 +335,20 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             }
         }
         Ok(())
+    }
+
+    /// The tables in which libSQL keeps the vector indexes of a file. A copy creates those indexes anew.
+    fn libsql_graphs(&mut self) -> Result<Vec<Value>, Error> {
+        let list = libsql_file::GRAPHS;
+        let exists = format!("SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = '{list}'");
+        if self.purpose == For::Reading || self.rows(&exists, &Args::NONE)?.is_empty() {
+            return Ok(Vec::new());
+        }
+        let names = format!(
+            "SELECT name || '_shadow' FROM {list} WHERE name IN (SELECT name FROM sqlite_schema WHERE type = 'index')
+             UNION ALL SELECT '{list}'"
+        );
+        Ok(self.rows(&names, &Args::NONE)?.concat())
     }
 
     /// Replaces what the CREATE of a virtual table has put into its shadow tables.
@@ -410,12 +428,15 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
     /// The statements that made these parts of the schema.
     fn made_by(&mut self, which: &str, args: &Args) -> Result<(), DumpError> {
         let sql = format!(
-            "SELECT sql FROM sqlite_schema WHERE sql NOT NULL AND {which} AND ({}) ORDER BY type = 'trigger', rowid",
+            "SELECT type, sql FROM sqlite_schema WHERE sql NOT NULL AND {which} AND ({}) ORDER BY type = 'trigger', rowid",
             self.chosen.as_deref().unwrap_or("1")
         );
         for row in self.rows(&sql, args)? {
-            if let [Value::Text(sql)] = row.as_slice() {
-                self.statement(sql)?;
+            if let [Value::Text(kind), Value::Text(sql)] = row.as_slice() {
+                match (kind == "index").then(|| VectorIndex::parse(sql)) {
+                    Some(Ok(Some(index))) => self.statement(&index.portable_statement())?,
+                    _ => self.statement(sql)?,
+                }
             }
         }
         Ok(())

@@ -2,7 +2,7 @@
 //! to do.
 
 use super::budget::Ended;
-use super::{catalog, schema};
+use super::{catalog, dialect, schema};
 use crate::vfs::{Fault, ReadError, Refusal};
 use rusqlite::ffi;
 use std::ffi::c_int;
@@ -166,6 +166,24 @@ impl Error {
         Error::new(Code::ArgsInvalid, Kind::Invalid, message)
     }
 
+    /// A statement of libSQL's dialect is invalid or not supported.
+    pub(super) fn syntax(message: impl Into<String>) -> Error {
+        Error {
+            extended: Some(ffi::SQLITE_ERROR),
+            ..Error::new(Code::SqlParseError, Kind::Invalid, message)
+        }
+    }
+
+    pub(super) fn many_statements() -> Error {
+        Error::new(Code::SqlManyStatements, Kind::Invalid, "more than one statement")
+    }
+
+    /// Names the feature of libSQL that made the first statement of `sql` a syntax error, if there is one.
+    pub(super) fn naming_feature(self, sql: &str) -> Error {
+        let feature = (self.code == Code::SqlParseError).then(|| dialect::unsupported_feature(sql));
+        feature.flatten().map_or(self, Error::syntax)
+    }
+
     /// The statement did not begin, because what it belongs to was cancelled.
     pub(super) fn interrupted() -> Error {
         let code = ffi::SQLITE_INTERRUPT;
@@ -228,9 +246,7 @@ impl Error {
             rusqlite::Error::Empty => {
                 Error::new(Code::SqlNoStatement, Kind::Invalid, "the text holds no statement")
             }
-            rusqlite::Error::MultipleStatement => {
-                Error::new(Code::SqlManyStatements, Kind::Invalid, "more than one statement")
-            }
+            rusqlite::Error::MultipleStatement => Error::many_statements(),
             rusqlite::Error::SqlInputError {
                 error, msg, offset, ..
             } => Error {
@@ -297,6 +313,11 @@ impl Error {
             kind,
         }
     }
+}
+
+/// An `SQLITE_ERROR` with this message, for code that runs between SQLite's own calls.
+pub(super) fn refusal(message: impl ToString) -> rusqlite::Error {
+    rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_ERROR), Some(message.to_string()))
 }
 
 const TOO_LARGE: &str = "the changes of this transaction or request exceed the transaction size limit; use smaller transactions, or raise transaction_bytes";

@@ -244,6 +244,7 @@ fn is_prompt(function: &str) -> bool {
         "first_value",
         "floor",
         "format",
+        "gen_random_uuid",
         "group_concat",
         "hex",
         "if",
@@ -293,6 +294,14 @@ fn is_prompt(function: &str) -> bool {
         "unixepoch",
         "unlikely",
         "upper",
+        "uuid",
+        "uuid4",
+        "uuid7",
+        "uuid_blob",
+        "uuid_str",
+        "vector",
+        "vector32",
+        "vector64",
         "zeroblob",
     ];
     PROMPT.iter().any(|known| function.eq_ignore_ascii_case(known))

@@ -4,7 +4,7 @@ use super::arguments::borrowed;
 use super::dump::{self, For, NOT_MODIFIED, Source};
 use super::error::Circumstances;
 use super::statement::owned;
-use super::{Args, Code, DumpError, Error, Value};
+use super::{Args, Code, DumpError, Error, Value, functions, structure};
 use orion_core::durable::folder_of;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, ErrorCode, OpenFlags, ffi};
@@ -38,12 +38,13 @@ pub fn open_file(path: &Path) -> Result<Connection, Error> {
     // Not read-only, because SQLite must recover a journal or WAL that a crash left behind.
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let file = Connection::open_with_flags(path, flags).map_err(failed)?;
+    functions::install_additions(&file).map_err(failed)?;
     let begun = file.execute_batch("PRAGMA query_only=ON; BEGIN; SELECT count(*) FROM sqlite_schema");
     begun.map_err(|error| match error.sqlite_error_code() {
         Some(ErrorCode::ReadOnly | ErrorCode::CannotOpen) => Error::arguments(format!(
             "{error}: SQLite needs write access to this file's directory to read it; import a copy from a writable directory"
         )),
-        _ => failed(error),
+        _ => structure::unsupported_feature(&file).map_or_else(|| failed(error), Error::syntax),
     })?;
     must_be_whole(&file, path)?;
     Ok(file)

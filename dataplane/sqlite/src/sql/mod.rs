@@ -9,18 +9,23 @@
 //! database. SQLite's authorizer (`policy`) or the VFS (`vfs::pragma`) refuses forbidden actions. No refusal
 //! depends on parsing the text.
 
+mod alter_column;
 mod arguments;
+pub mod blob;
 mod budget;
 mod catalog;
 pub mod compile_options;
 mod connection;
 mod deprecated;
+mod dialect;
 mod dump;
 mod error;
 mod expected_panics;
 mod facts;
 mod file;
 mod functions;
+#[cfg(any(test, feature = "testing"))]
+pub mod fuzzing;
 mod integrity;
 mod options;
 mod pieces;
@@ -31,15 +36,20 @@ mod rebuild;
 mod result;
 mod savepoints;
 mod schema;
+mod schema_change;
+mod script_file;
 mod shadow_tables;
 mod splitter;
 mod statement;
 mod statistics;
 mod structure;
+mod system_views;
 mod table_copy;
+mod table_info;
 mod targets;
 #[cfg(test)]
 mod tests;
+mod vector;
 mod write_lock;
 
 pub use arguments::Args;
@@ -57,6 +67,9 @@ pub use integrity::check_integrity;
 pub use options::{Access, Limits, Options, Role};
 pub use orion_api::Value;
 pub use result::{Column, Description, Parameter, StatementResult};
+pub use script_file::ScriptRunner;
 pub use splitter::{Splitter, words};
 pub use statistics::{Cost, Observer, SHAPES_MAX, Shape, Statistics};
 pub use structure::{FileError, check_file};
+pub use system_views::SystemViews;
+pub use vector::libsql_file::convert_vector_indexes;

@@ -213,7 +213,8 @@ impl Policy {
             }
             self.modules_write.store(true, Ordering::Relaxed);
         }
-        if phase == Phase::Internal {
+        // An internal statement can hold a client's expression, such as the CHECK of an altered column.
+        if phase == Phase::Internal && !matches!(context.action, AuthAction::Function { .. }) {
             return Authorization::Allow;
         }
         if let AuthAction::Pragma {
@@ -289,7 +290,7 @@ impl Policy {
             | AuthAction::Unknown {
                 code: ffi::SQLITE_ATTACH,
                 ..
-            } => Some("ATTACH is not allowed here".to_owned()),
+            } => Some("ATTACH is not allowed here: attached databases are not supported".to_owned()),
             AuthAction::Detach { .. }
             | AuthAction::Unknown {
                 code: ffi::SQLITE_DETACH,

@@ -8,9 +8,11 @@
 //! The authorizer, or `EXPLAIN` if the module's statements are already prepared, identifies such writes.
 
 use super::connection::{BEGIN_READ_ONLY, Connection, is_begin_read_only};
+use super::dialect::Translation;
 use super::facts::{Facts, Instead};
-use super::schema;
+use super::schema_change::SchemaChange;
 use super::{Code, Error, Kind};
+use super::{dialect, schema};
 use crate::vfs;
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::{Batch, CachedStatement, Row, Statement};
@@ -47,6 +49,8 @@ pub(super) struct Prepared<'c> {
     statement: Option<CachedStatement<'c>>,
     is_long: bool,
     pub(super) facts: Facts,
+    /// What runs instead, if the statement is only its placeholder.
+    pub(super) change: Option<Box<SchemaChange>>,
 }
 
 impl Prepared<'_> {
@@ -82,15 +86,19 @@ impl Drop for Prepared<'_> {
 impl Connection {
     /// Prepares a text that `admit` has accepted.
     pub(super) fn prepare(&self, sql: &str, purpose: For) -> Result<Prepared<'_>, Error> {
-        let text = match is_begin_read_only(sql) {
-            true => BEGIN_READ_ONLY,
-            false => sql.trim(),
+        let translation = dialect::translate_single(sql)?;
+        let text = match &translation {
+            Some(translation) => translation.substitute(),
+            None if is_begin_read_only(sql) => BEGIN_READ_ONLY,
+            None => sql.trim(),
         };
-        let is_long = text.len() > KEPT_SQL_BYTES;
-        let (prepared, seen) = self.prepare_current(text, purpose);
+        let change = translation.and_then(Translation::into_change);
+        let (prepared, seen) = self.with_system_views(text, || self.prepare_current(text, purpose));
+        let is_long = text.len() > KEPT_SQL_BYTES || self.has_registered_views();
         let statement =
             prepared.map_err(|error| self.undo_if_late(self.prepare_failed(text, error), purpose))?;
         let facts = match seen {
+            _ if change.is_some() => SchemaChange::facts(),
             Some(facts) if is_long => facts,
             Some(facts) => self.remember(text, facts),
             None => self.facts.borrow().get(text).copied().unwrap_or_default(),
@@ -112,6 +120,7 @@ impl Connection {
             statement: Some(statement),
             is_long,
             facts,
+            change,
         })
     }
 
@@ -280,8 +289,8 @@ impl Connection {
             self.link.set_needs_blocking();
         }
         if several {
-            return Error::new(Code::SqlManyStatements, Kind::Invalid, "more than one statement");
+            return Error::many_statements();
         }
-        error
+        error.naming_feature(text)
     }
 }

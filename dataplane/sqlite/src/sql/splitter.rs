@@ -93,6 +93,23 @@ pub fn words(sql: &str) -> impl Iterator<Item = &str> {
     tokens.filter_map(|(token, word)| (!matches!(token, Token::Space | Token::Semicolon)).then_some(word))
 }
 
+/// The tokens of a text with their offsets, without space and comments. A quote that is never closed makes
+/// the rest of the text one token.
+pub(super) fn spans(sql: &str) -> impl Iterator<Item = (usize, &str)> {
+    let mut end = 0;
+    std::iter::from_fn(move || {
+        loop {
+            let (start, rest) = (end, &sql.as_bytes()[end..]);
+            let unclosed = || enclosed(rest).map(|(token, ..)| (token, rest.len()));
+            let (token, length) = token(rest).or_else(unclosed)?;
+            end += length;
+            if token != Token::Space {
+                return Some((start, &sql[start..end]));
+            }
+        }
+    })
+}
+
 /// The first token and its length; none at the end, or if the token does not end yet.
 fn token(text: &[u8]) -> Option<(Token, usize)> {
     if let Some((token, from, end)) = enclosed(text) {

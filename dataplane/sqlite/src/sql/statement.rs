@@ -8,6 +8,7 @@ use super::facts::{Facts, TransactionControl};
 use super::functions::polygons;
 use super::result::{Column, StatementResult};
 use super::schema;
+use super::schema_change::SchemaChange;
 use super::{Code, Error, Kind, Value};
 use bytes::Bytes;
 use rusqlite::types::ValueRef;
@@ -45,11 +46,13 @@ impl Connection {
         self.watch.arm(budget.deadline().min(own));
     }
 
-    /// Its time, for the limit and in the result, counts from `began`, before it was prepared.
+    /// Its time, for the limit and in the result, counts from `began`, before it was prepared. A `change`
+    /// runs in place of the statement.
     pub(super) fn run_prepared(
         &self,
         statement: &mut Statement<'_>,
         facts: Facts,
+        change: Option<&SchemaChange>,
         wanted: Wanted,
         budget: &mut Budget,
         began: Instant,
@@ -125,7 +128,10 @@ impl Connection {
         let stepped = match is_late {
             true => Err(failure(rusqlite::ffi::SQLITE_INTERRUPT)),
             false => self.targets(statement, facts).and_then(|targets| {
-                let step = || self.step_current(statement, wanted, budget);
+                let step = || match change {
+                    Some(change) => self.change_schema(change).map(|()| Some(Rows::default())),
+                    None => self.step_current(statement, wanted, budget),
+                };
                 let step = || self.sparing_references(facts, targets.dropped.as_deref(), step);
                 self.guarding_shadow_tables(&targets, step)
             }),

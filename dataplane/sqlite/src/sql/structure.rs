@@ -5,6 +5,7 @@
 //!
 //! LIMIT: it compares the number of an index's entries with its table, but not their contents.
 
+use super::{dialect, functions};
 use orion_core::page::{Extent, PageSize};
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags};
@@ -53,18 +54,40 @@ pub(super) fn open_for_check(
     file.busy_timeout(Duration::ZERO)?;
     file.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
     file.progress_handler(10_000, Some(is_cancelled))?;
-    // Applications register collations of their own, and the check cannot open an index without one.
-    file.collation_needed(|file, name| file.create_collation(name, |a: &str, b: &str| a.cmp(b)))?;
+    add_definitions(&mut file)?;
     file.execute_batch("PRAGMA cell_size_check=ON")?;
     Ok(file)
 }
 
-/// Checks a file that nothing else uses, and returns its extent. The check ends early once `is_cancelled`.
-pub fn check_file(
-    path: &Path,
-    is_cancelled: impl FnMut() -> bool + Send + 'static,
-) -> Result<Extent, FileError> {
-    let file = open_for_check(path, is_cancelled)?;
+/// Registers the functions and collations that the schema of a file may name.
+pub(super) fn add_definitions(file: &mut Connection) -> rusqlite::Result<()> {
+    functions::install_additions(file)?;
+    // Applications register collations of their own, and the check cannot open an index without one.
+    file.collation_needed(|file, name| file.create_collation(name, |a: &str, b: &str| a.cmp(b)))
+}
+
+/// Names the feature of libSQL that keeps SQLite from reading the file's schema, if there is one. The
+/// connection is of no further use afterwards.
+pub(super) fn unsupported_feature(file: &Connection) -> Option<&'static str> {
+    // With this setting, SQLite skips the definitions that it cannot parse.
+    file.set_db_config(DbConfig::SQLITE_DBCONFIG_WRITABLE_SCHEMA, true)
+        .ok()?;
+    let mut definitions = file
+        .prepare("SELECT sql FROM sqlite_schema WHERE sql NOT NULL")
+        .ok()?;
+    let definitions = definitions.query_map([], |row| row.get::<_, String>(0)).ok()?;
+    definitions
+        .map_while(Result::ok)
+        .find_map(|sql| dialect::unsupported_feature(&sql))
+}
+
+/// Checks only the b-trees and the free list.
+pub(super) fn check_pages(file: &Connection) -> Result<(), FileError> {
+    refuse_findings(file, &STRUCTURAL[..1])
+}
+
+/// Fails if the first finding of the check starts with one of `beginnings`.
+fn refuse_findings(file: &Connection, beginnings: &[&str]) -> Result<(), FileError> {
     file.execute_batch("PRAGMA ignore_check_constraints=ON")?;
     let first = file.prepare("PRAGMA quick_check(1)")?.query_row([], |row| {
         Ok(row.get_ref(0)?.as_bytes().unwrap_or_default().to_vec())
@@ -75,11 +98,24 @@ pub fn check_file(
         first => first?,
     };
     let first = String::from_utf8_lossy(&first);
-    if STRUCTURAL.iter().any(|beginning| first.starts_with(beginning)) {
+    if beginnings.iter().any(|beginning| first.starts_with(beginning)) {
         return Err(FileError::Damaged(
             first.lines().last().unwrap_or_default().to_owned(),
         ));
     }
+    Ok(())
+}
+
+/// Checks a file that nothing else uses, and returns its extent. The check ends early once `is_cancelled`.
+pub fn check_file(
+    path: &Path,
+    is_cancelled: impl FnMut() -> bool + Send + 'static,
+) -> Result<Extent, FileError> {
+    let file = open_for_check(path, is_cancelled)?;
+    refuse_findings(&file, &STRUCTURAL).map_err(|error| match unsupported_feature(&file) {
+        Some(feature) => FileError::Unreadable(feature.to_owned()),
+        None => error,
+    })?;
     let encoding: String = file.pragma_query_value(None, "encoding", |row| row.get(0))?;
     if encoding != "UTF-8" {
         return Err(FileError::Encoding(encoding));

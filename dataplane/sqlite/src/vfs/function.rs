@@ -1,4 +1,4 @@
-//! Registers replacements for SQLite's built-in scalar functions, and converts between C values and slices.
+//! Registers scalar functions, and converts between C values and slices. Some replace SQLite's built-ins.
 //!
 //! A function's logic is safe code ([`Function::run`]). This module reads the arguments as the built-in
 //! function does, and passes the result to SQLite. It supports neither aggregates nor functions with state.
@@ -17,8 +17,10 @@
 #![allow(unsafe_code, reason = "SQLite's C interface of functions")]
 
 use rusqlite::{Connection, ffi};
+use std::any::Any;
 use std::ffi::{CStr, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::{ptr, slice};
 
@@ -127,7 +129,16 @@ pub struct Call<'a> {
     /// Bytes of the largest value.
     pub value_bytes: usize,
     is_over: &'a IsOver,
+    context: Context,
 }
+
+/// The context of a running function.
+struct Context(*mut ffi::sqlite3_context);
+
+// SAFETY: only `Call::memoized` uses the pointer, and the crate calls that only on the function's thread.
+unsafe impl Send for Context {}
+// SAFETY: as above.
+unsafe impl Sync for Context {}
 
 impl<'a> Call<'a> {
     /// # Safety
@@ -146,7 +157,39 @@ impl<'a> Call<'a> {
             arguments,
             value_bytes: usize::try_from(value_bytes).unwrap_or(0),
             is_over,
+            context: Context(context),
         }
+    }
+
+    /// Returns what `derive` makes of the argument at `place`. If the argument is a constant, SQLite keeps
+    /// the result for the following rows, at most until the statement ends.
+    pub(crate) fn memoized<T: Any>(
+        &self,
+        place: usize,
+        derive: impl FnOnce() -> Result<T, Failure>,
+    ) -> Result<Rc<T>, Failure> {
+        let place = place as c_int;
+        // SAFETY: the function is running, and only the code below sets auxiliary data for its arguments.
+        let kept = unsafe {
+            ffi::sqlite3_get_auxdata(self.context.0, place)
+                .cast::<Rc<dyn Any>>()
+                .as_ref()
+        };
+        if let Some(Ok(kept)) = kept.map(|kept| Rc::clone(kept).downcast()) {
+            return Ok(kept);
+        }
+        let derived = Rc::new(derive()?);
+        let kept: Box<Rc<dyn Any>> = Box::new(Rc::<T>::clone(&derived));
+        // SAFETY: the function is running. SQLite passes the box to `forget_memo` once, possibly right now.
+        unsafe {
+            ffi::sqlite3_set_auxdata(
+                self.context.0,
+                place,
+                Box::into_raw(kept).cast(),
+                Some(forget_memo),
+            )
+        };
+        Ok(derived)
     }
 
     /// Asked now and then by functions that may take long.
@@ -156,6 +199,11 @@ impl<'a> Call<'a> {
             false => Ok(()),
         }
     }
+}
+
+unsafe extern "C" fn forget_memo(kept: *mut c_void) {
+    // SAFETY: the box that `Call::memoized` gave away.
+    drop(unsafe { Box::from_raw(kept.cast::<Rc<dyn Any>>()) });
 }
 
 /// A growable byte buffer on SQLite's heap.
@@ -179,6 +227,13 @@ impl Buffer {
                 capacity,
             }),
         }
+    }
+
+    /// Allocates a buffer that holds `bytes`.
+    pub fn copy_of(bytes: &[u8]) -> Result<Buffer, Failure> {
+        let mut buffer = Buffer::with_capacity(bytes.len())?;
+        buffer.push(bytes)?;
+        Ok(buffer)
     }
 
     /// Appends one byte, growing the buffer if necessary.

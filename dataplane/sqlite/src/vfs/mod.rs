@@ -22,8 +22,8 @@
 //! INVARIANT: no panic unwinds into SQLite. A panic becomes an error and poisons the connection.
 //!
 //! `main_file`, `temp_file`, `pragma`, `quota` and `link` are safe code and make the decisions. `ffi`,
-//! `allocator`, `control`, `counters`, `function`, `heap`, `matches` and `table` use the C interface, and are
-//! the only unsafe code of the product.
+//! `allocator`, `control`, `counters`, `function`, `heap`, `matches`, `table` and `table_function` use the C
+//! interface, and are the only unsafe code of the product.
 
 mod allocator;
 mod control;
@@ -41,6 +41,7 @@ mod pragma;
 mod quota;
 mod registry;
 mod table;
+mod table_function;
 mod temp_file;
 #[cfg(test)]
 mod tests;
@@ -57,7 +58,9 @@ pub use matches::{Auxiliary, FoundRow, Match, add_auxiliaries};
 pub use orion_core::backend::{Backend, Batch, ReadError, Refusal, View};
 pub use quota::{Quota, TempSpace};
 pub use registry::open;
+pub(crate) use table::remove_table;
 pub use table::{Rows, Table, add_table};
+pub(crate) use table_function::{TableFunction, Values, add_table_function};
 
 /// Starts SQLite with the VFS and the heap limit. It must be called before any other use of SQLite in the
 /// process, and [`open`] calls it too. Returns false if SQLite had already started, in which case the heap is

@@ -1,7 +1,8 @@
 //! Read-only virtual tables whose rows come from a function of the service.
 //!
 //! A scan fetches all rows when it begins, so it sees a consistent snapshot. The tables are eponymous-only:
-//! SQL cannot create or drop them, and they never appear in a schema.
+//! SQL cannot create or drop them, and they never appear in a schema. A stored view or trigger cannot read
+//! them.
 //!
 //! INVARIANT: a panic of a row source never unwinds into SQLite. It ends the statement with an error.
 //! LIMIT: a scan's rows do not count towards the connection's heap limit, so the source must bound them.
@@ -10,12 +11,14 @@
 
 use rusqlite::types::Value;
 use rusqlite::vtab::{
-    Context, Filters, IndexInfo, Module, VTab, VTabConnection, VTabCursor, sqlite3_vtab, sqlite3_vtab_cursor,
+    Context, Filters, IndexInfo, Module, VTab, VTabConfig, VTabConnection, VTabCursor, sqlite3_vtab,
+    sqlite3_vtab_cursor,
 };
-use rusqlite::{Connection, Error, Result};
+use rusqlite::{Connection, Error, Result, ffi};
 use std::borrow::Cow;
 use std::ffi::{CStr, CString, c_int};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::ptr;
 use std::sync::Arc;
 
 /// What gives the rows of a table, each as long as its columns.
@@ -38,6 +41,26 @@ pub fn add_table(connection: &Connection, table: Table) -> Result<()> {
     connection.create_module(table.name, &MODULE, Some(AssertUnwindSafe(table)))
 }
 
+/// Removes a table that [`add_table`] added. A statement that is already prepared keeps it.
+pub(crate) fn remove_table(connection: &Connection, name: &str) -> Result<()> {
+    let name = CString::new(name)?;
+    // SAFETY: the handle is open. A null module removes the one with this name, and SQLite frees that module
+    // only when no statement uses it any more.
+    let code = unsafe {
+        ffi::sqlite3_create_module_v2(
+            connection.handle(),
+            name.as_ptr(),
+            ptr::null(),
+            ptr::null_mut(),
+            None,
+        )
+    };
+    match code {
+        ffi::SQLITE_OK => Ok(()),
+        code => Err(Error::SqliteFailure(ffi::Error::new(code), None)),
+    }
+}
+
 #[repr(C)]
 struct Served {
     /// Must be first.
@@ -54,7 +77,7 @@ unsafe impl VTab for Served {
     type Cursor<'a> = Scan;
 
     fn connect(
-        _connection: &mut VTabConnection,
+        connection: &mut VTabConnection,
         aux: Option<&Self::Aux>,
         _module_name: &str,
         _database_name: &str,
@@ -62,6 +85,7 @@ unsafe impl VTab for Served {
         _args: &[&str],
     ) -> Result<(Cow<'static, CStr>, Served)> {
         let table = aux.ok_or_else(|| Error::ModuleError("a table without rows".to_owned()))?;
+        connection.config(VTabConfig::DirectOnly)?;
         let declaration = CString::new(format!("CREATE TABLE x({})", table.columns))?;
         let served = Served {
             base: sqlite3_vtab::default(),

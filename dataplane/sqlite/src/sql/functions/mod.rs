@@ -1,4 +1,6 @@
-//! SQL functions that replace SQLite's built-in ones on every connection.
+//! The SQL functions that every connection gets.
+//!
+//! `regexp`, `series`, `uuids` and the module `vector` add the functions that libSQL has beyond SQLite's.
 //!
 //! SQLite checks for an interrupt only between operations, and one function call is one operation. A few
 //! built-in functions are replaced, with the same results:
@@ -17,9 +19,13 @@
 mod own;
 pub(super) mod polygons;
 mod random;
+mod regexp;
 mod search;
+mod series;
+mod uuids;
 
 use super::budget::Watch;
+use super::vector;
 use crate::vfs::{self, Answers, Call, Failure, Function, IsOver, Reads};
 use rusqlite::Connection;
 use std::sync::Arc;
@@ -49,7 +55,23 @@ pub(super) fn install(connection: &Connection, watch: &Arc<Watch>) -> rusqlite::
     let is_over = is_over(watch);
     FUNCTIONS
         .iter()
-        .try_for_each(|function| vfs::add_function(connection, function, &is_over))
+        .try_for_each(|function| vfs::add_function(connection, function, &is_over))?;
+    add_libsql_functions(connection, &is_over)
+}
+
+/// Registers only libSQL's functions, which a schema may need, on a connection that has no deadline.
+pub(super) fn install_additions(connection: &Connection) -> rusqlite::Result<()> {
+    let is_over: Arc<IsOver> = Arc::new(|| false);
+    add_libsql_functions(connection, &is_over)
+}
+
+fn add_libsql_functions(connection: &Connection, is_over: &Arc<IsOver>) -> rusqlite::Result<()> {
+    let regexps = [&regexp::REGEXP, &regexp::REGEXP_IGNORING_CASE];
+    for function in uuids::FUNCTIONS.iter().chain(&vector::FUNCTIONS).chain(regexps) {
+        vfs::add_function(connection, function, is_over)?;
+    }
+    vfs::add_table_function(connection, &series::GENERATE_SERIES)?;
+    vfs::add_table_function(connection, &vector::TOP_K)
 }
 
 fn is_over(watch: &Arc<Watch>) -> Arc<IsOver> {

@@ -64,6 +64,26 @@ pub(super) fn integer(connection: &mut Connection, sql: &str) -> i64 {
     }
 }
 
+/// The rows of a statement that must succeed, with `|` between values and `;` between rows. A text is quoted.
+pub(super) fn shown(connection: &mut Connection, sql: &str) -> String {
+    let value = |value: &Value| match value {
+        Value::Null => "NULL".to_owned(),
+        Value::Integer(integer) => integer.to_string(),
+        Value::Real(real) => format!("{real:?}"),
+        Value::Text(text) => format!("'{text}'"),
+        Value::Blob(blob) => format!("{blob:X}"),
+    };
+    let row = |row: &Vec<Value>| Vec::from_iter(row.iter().map(value)).join("|");
+    Vec::from_iter(rows(connection, sql).iter().map(row)).join(";")
+}
+
+/// The statement fails, and its message contains `part`.
+#[track_caller]
+pub(super) fn assert_refused(connection: &mut Connection, sql: &str, part: &str) {
+    let error = error(connection, sql);
+    assert!(error.message().contains(part), "{sql:.200}: {error:?}");
+}
+
 /// The error of a statement that must fail.
 pub(super) fn error(connection: &mut Connection, sql: &str) -> Error {
     match run(connection, sql) {

@@ -1,10 +1,13 @@
 //! Tests of the SQL layer, each on an in-memory database.
 
+mod alter_column;
 mod denied;
+mod dialect;
 mod dump;
 mod fixture;
 mod full_text;
 mod functions;
+mod libsql_functions;
 mod limits;
 mod migrations;
 mod polygons;
@@ -14,4 +17,7 @@ mod random;
 mod rebuild;
 mod results;
 mod speed;
+mod system_views;
 mod transactions;
+mod vector_index;
+mod vectors;

@@ -1,0 +1,81 @@
+//! Runs a [`SchemaChange`]: one statement of the client that takes several statements of SQLite.
+//!
+//! SQLite prepares a placeholder, so that the change is described, classified, admitted and accounted for
+//! like any other write. The change then runs in place of the placeholder's step, inside a savepoint.
+//!
+//! INVARIANT: a change that fails has no effect, and an open transaction continues unless SQLite has rolled
+//! it back. Tested by `a_failed_alter_column_changes_nothing` and
+//! `an_alter_column_that_runs_out_of_time_changes_nothing`.
+
+use super::alter_column::AlterColumn;
+use super::connection::Connection;
+use super::error::refusal;
+use super::facts::Facts;
+use super::vector::VectorIndex;
+
+/// A change of the schema that stock SQLite has no statement for.
+#[derive(Debug)]
+pub(super) enum SchemaChange {
+    AlterColumn(AlterColumn),
+    CreateVectorIndex(VectorIndex),
+}
+
+impl SchemaChange {
+    /// A write without parameters, columns or effect. No table can have this name.
+    pub(super) const PLACEHOLDER: &str = "DROP TABLE IF EXISTS main.sqlite_absent";
+
+    /// A change needs the write lock before it starts, and never runs inline.
+    pub(super) fn facts() -> Facts {
+        Facts {
+            is_command: true,
+            writes_rows: true,
+            may_hold: true,
+            writes_by_module: Some(false),
+            ..Facts::default()
+        }
+    }
+
+    /// Makes the change. The caller rolls back after an error.
+    pub(super) fn apply(&self, sqlite: &rusqlite::Connection) -> rusqlite::Result<()> {
+        // A query takes the snapshot and reloads an outdated schema. The pragmas that follow would not.
+        sqlite.execute_batch("SELECT 1 FROM main.sqlite_schema LIMIT 1")?;
+        match self {
+            SchemaChange::AlterColumn(alter) => alter.apply(sqlite),
+            SchemaChange::CreateVectorIndex(index) => index.create(sqlite),
+        }
+    }
+}
+
+impl Connection {
+    pub(super) fn change_schema(&self, change: &SchemaChange) -> rusqlite::Result<()> {
+        let was_open = !self.is_autocommit();
+        let changed = self.internally(|sqlite| {
+            // The savepoint also makes full-text indexes flush their terms, before the schema is reloaded.
+            sqlite.execute_batch("SAVEPOINT orion_schema_change")?;
+            let changed = change.apply(sqlite);
+            let released = changed.and_then(|()| sqlite.execute_batch("RELEASE orion_schema_change"));
+            released.or_else(|error| self.watch.suspended(|| undo(sqlite, was_open)).and(Err(error)))
+        });
+        changed.map_err(|error| match error {
+            // The position is in an internal statement, and would mislead the client.
+            rusqlite::Error::SqlInputError { msg, .. } => refusal(msg),
+            other => other,
+        })
+    }
+}
+
+/// Undoes a failed change. If the savepoint alone cannot be undone, this rolls back the client's transaction
+/// and returns the reason.
+fn undo(sqlite: &rusqlite::Connection, was_open: bool) -> rusqlite::Result<()> {
+    if sqlite.is_autocommit() {
+        return Ok(());
+    }
+    if !was_open {
+        return sqlite.execute_batch("ROLLBACK");
+    }
+    let undone = sqlite.execute_batch("ROLLBACK TO orion_schema_change; RELEASE orion_schema_change");
+    if undone.is_err() && !sqlite.is_autocommit() {
+        sqlite.execute_batch("ROLLBACK")?;
+    }
+    undone
+}

@@ -1,0 +1,45 @@
+//! libSQL's vectors on stock SQLite.
+//!
+//! A vector is a blob in libSQL's `format`, or a `text` such as `[1, 2]`. The SQL `functions` convert between
+//! them and compute a `distance`. A vector `index` stores no vectors, and `top_k` answers by an exact scan of
+//! the table. `libsql_file` converts the indexes of a file that libSQL made.
+
+mod distance;
+mod format;
+mod functions;
+mod index;
+pub(super) mod libsql_file;
+mod text;
+mod top_k;
+
+#[cfg(any(test, feature = "testing"))]
+pub(super) use format::{Element, Vector};
+pub(super) use functions::FUNCTIONS;
+pub(super) use index::VectorIndex;
+pub(super) use top_k::TOP_K;
+
+use crate::vfs::Failure;
+use format::{ColumnType, DIMENSIONS_MAX};
+
+/// Why a value cannot be used as a vector.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum VectorError {
+    #[error("a vector must be a blob, or a text such as '[1, 2]'")]
+    NotVector,
+    #[error("the element at position {0} of the vector is not a number")]
+    NotNumber(usize),
+    #[error("the blob is not a vector: its length or its type byte is invalid")]
+    Malformed,
+    #[error("a vector can have at most {DIMENSIONS_MAX} dimensions")]
+    TooLong,
+    #[error("vectors must have the same type and dimensions: expected {expected}, got {got}")]
+    Mismatch { expected: ColumnType, got: ColumnType },
+    #[error("the L2 distance is not supported for 1-bit vectors")]
+    NoEuclideanDistance,
+}
+
+impl From<VectorError> for Failure {
+    fn from(error: VectorError) -> Failure {
+        Failure::Refused(error.to_string())
+    }
+}

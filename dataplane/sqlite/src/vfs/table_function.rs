@@ -1,0 +1,182 @@
+//! Table-valued functions with one result column, such as `generate_series`.
+//!
+//! SQLite models such a function as an eponymous virtual table whose hidden columns are the arguments. This
+//! module does the planning and the cursor, and a [`TableFunction`] supplies the values in safe code.
+//!
+//! rusqlite catches a panic in a virtual table's callback, and turns it into an error.
+
+#![allow(unsafe_code, reason = "rusqlite's traits of virtual tables are unsafe")]
+
+use rusqlite::types::Value;
+use rusqlite::vtab::{
+    Context, Filters, IndexConstraintOp, IndexInfo, Module, VTab, VTabConfig, VTabConnection, VTabCursor,
+    sqlite3_vtab, sqlite3_vtab_cursor,
+};
+use rusqlite::{Connection, Error, Result, ffi};
+use std::borrow::Cow;
+use std::ffi::{CStr, CString, c_int};
+
+/// The result of a [`TableFunction`].
+pub(crate) type Values = Box<dyn Iterator<Item = Value>>;
+
+/// A table-valued function. Views and triggers may use it, so it must have no side effects.
+pub(crate) struct TableFunction {
+    pub(crate) name: &'static str,
+    /// The name of the result column.
+    pub(crate) column: &'static str,
+    pub(crate) parameters: &'static [&'static str],
+    /// How many of the parameters, from the left, need an argument.
+    pub(crate) required: usize,
+    /// The planner's estimate for the number of rows.
+    pub(crate) estimated_rows: i64,
+    /// Receives the calling connection and an argument for each parameter, or `None` if it was omitted.
+    pub(crate) call: fn(&Connection, &[Option<Value>]) -> Result<Values>,
+}
+
+/// Registers the function on a connection. A table of the database with the same name takes precedence.
+pub(crate) fn add_table_function(connection: &Connection, function: &'static TableFunction) -> Result<()> {
+    const MODULE: Module<Connected> = Module::eponymous_only_module();
+    connection.create_module(function.name, &MODULE, Some(function))
+}
+
+#[repr(C)]
+struct Connected {
+    /// Must be first.
+    base: sqlite3_vtab,
+    function: &'static TableFunction,
+    db: *mut ffi::sqlite3,
+}
+
+// SAFETY: the pointers are SQLite's, and are used only on the thread that currently runs the connection.
+unsafe impl Send for Connected {}
+
+// SAFETY: `repr(C)` with SQLite's struct first.
+unsafe impl VTab for Connected {
+    type Aux = &'static TableFunction;
+    type Cursor<'a> = Cursor<'a>;
+
+    fn connect(
+        connection: &mut VTabConnection,
+        aux: Option<&Self::Aux>,
+        _module_name: &str,
+        _database_name: &str,
+        _table_name: &str,
+        _args: &[&str],
+    ) -> Result<(Cow<'static, CStr>, Connected)> {
+        let function = *aux.ok_or_else(|| Error::ModuleError("the module has no function".to_owned()))?;
+        connection.config(VTabConfig::Innocuous)?;
+        let parameters = function.parameters.join(" HIDDEN, ");
+        let declaration = format!("CREATE TABLE x({}, {parameters} HIDDEN)", function.column);
+        let connected = Connected {
+            base: sqlite3_vtab::default(),
+            function,
+            // SAFETY: only the address is taken here.
+            db: unsafe { connection.handle() },
+        };
+        Ok((Cow::Owned(CString::new(declaration)?), connected))
+    }
+
+    /// The plan's number has one bit for each parameter that has an argument.
+    fn best_index(&self, info: &mut IndexInfo) -> Result<bool> {
+        let (mut given, mut count) = (0, 0);
+        for (place, parameter) in self.function.parameters.iter().enumerate() {
+            let equalities = info.constraints().enumerate().filter(|(_, constraint)| {
+                usize::try_from(constraint.column()) == Ok(place + 1)
+                    && constraint.operator() == IndexConstraintOp::SQLITE_INDEX_CONSTRAINT_EQ
+            });
+            let best = equalities
+                .map(|(index, constraint)| (constraint.is_usable(), index))
+                .max();
+            match best {
+                Some((true, index)) => {
+                    (given, count) = (given | 1 << place, count + 1);
+                    let mut usage = info.constraint_usage(index);
+                    usage.set_argv_index(count);
+                    usage.set_omit(true);
+                }
+                // The argument comes from a table that this join order reads later.
+                Some((false, _)) => return Ok(false),
+                None if place < self.function.required => {
+                    let name = self.function.name;
+                    return Err(Error::ModuleError(format!(
+                        "{name}() needs the argument {parameter}"
+                    )));
+                }
+                None => {}
+            }
+        }
+        info.set_idx_num(given);
+        info.set_estimated_cost(1.0);
+        info.set_estimated_rows(self.function.estimated_rows);
+        Ok(true)
+    }
+
+    fn open(&self) -> Result<Cursor<'_>> {
+        Ok(Cursor {
+            base: sqlite3_vtab_cursor::default(),
+            table: self,
+            arguments: Vec::new(),
+            values: Box::new(std::iter::empty()),
+            current: None,
+            position: 0,
+        })
+    }
+}
+
+#[repr(C)]
+struct Cursor<'a> {
+    /// Must be first.
+    base: sqlite3_vtab_cursor,
+    table: &'a Connected,
+    arguments: Vec<Option<Value>>,
+    values: Values,
+    current: Option<Value>,
+    position: i64,
+}
+
+// SAFETY: `repr(C)` with SQLite's struct first.
+unsafe impl VTabCursor for Cursor<'_> {
+    fn filter(&mut self, given: c_int, _idx_str: Option<&CStr>, args: &Filters<'_>) -> Result<()> {
+        let function = self.table.function;
+        let mut indexes = 0..args.len();
+        let argument = |place: usize| {
+            let index = (given >> place & 1 == 1).then(|| indexes.next()).flatten();
+            index.map(|index| args.get(index)).transpose()
+        };
+        self.arguments = (0..function.parameters.len())
+            .map(argument)
+            .collect::<Result<_>>()?;
+        // SAFETY: SQLite calls this on the thread that runs the open connection. The wrapper does not close
+        // the handle, and is dropped before the call returns.
+        let connection = unsafe { Connection::from_handle(self.table.db) }?;
+        self.values = (function.call)(&connection, &self.arguments)?;
+        self.position = 0;
+        self.next()
+    }
+
+    fn next(&mut self) -> Result<()> {
+        self.current = self.values.next();
+        self.position += 1;
+        Ok(())
+    }
+
+    fn eof(&self) -> bool {
+        self.current.is_none()
+    }
+
+    fn column(&self, context: &mut Context, index: c_int) -> Result<()> {
+        let value = match usize::try_from(index - 1) {
+            Ok(place) => self.arguments.get(place).and_then(Option::as_ref),
+            Err(_) => self.current.as_ref(),
+        };
+        context.set_result(value.unwrap_or(&Value::Null))
+    }
+
+    /// An integer value is its own rowid. Queries for libSQL join on the rowid of `vector_top_k`.
+    fn rowid(&self) -> Result<i64> {
+        Ok(match self.current {
+            Some(Value::Integer(value)) => value,
+            _ => self.position,
+        })
+    }
+}
