@@ -21,6 +21,7 @@ pub mod listener;
 pub mod memory_pool;
 pub mod page;
 pub mod port;
+pub mod replica;
 pub mod secret;
 pub mod signals;
 pub mod signing_key;

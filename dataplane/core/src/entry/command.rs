@@ -1,6 +1,7 @@
 //! The log's commands, except [`Commit`], which has its own file.
 
 use super::{Commit, Limits, Move, PageChange, Policy, TokenKeys};
+use crate::replica::Replica;
 use bytes::Bytes;
 
 /// One command. `kind` is absent only where a newer release wrote a kind that this one does not know.
@@ -9,7 +10,7 @@ pub struct Command {
     /// What to do.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
     )]
     pub kind: Option<Kind>,
 }
@@ -74,6 +75,9 @@ pub enum Kind {
     /// Changes nothing. In the archive it shows standbys that the group is alive. Since level 5.
     #[prost(message, tag = "19")]
     Heartbeat(()),
+    /// Records what an embedded replica has. Since level 5.
+    #[prost(message, tag = "20")]
+    SetReplica(SetReplica),
 }
 
 impl Kind {
@@ -99,8 +103,23 @@ impl Kind {
             Kind::Move(_) => "move",
             Kind::Import(_) => "import",
             Kind::Heartbeat(()) => "heartbeat",
+            Kind::SetReplica(_) => "set_replica",
         }
     }
+}
+
+/// Replaces the state of an embedded replica.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct SetReplica {
+    /// Database id, 16 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub database: Bytes,
+    /// The epoch that the versions in the state belong to.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    /// The new state, with the revision of the state that it was derived from.
+    #[prost(message, required, tag = "3")]
+    pub replica: Replica,
 }
 
 /// Part `part` of the transaction `transaction`; invisible until the commit that names it.

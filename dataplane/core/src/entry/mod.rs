@@ -21,7 +21,7 @@ use std::sync::{Arc, Weak};
 
 pub use command::{
     Archived, Command, Create, Drop, End, Forget, Import, Kind, Materialized, Pages, Purged, SetFormatLevel,
-    SetLimits, SetObject, SetPolicy, SetSigningKey, SetTokenKeys, Unpin,
+    SetLimits, SetObject, SetPolicy, SetReplica, SetSigningKey, SetTokenKeys, Unpin,
 };
 pub use commit::{Commit, CommitBody, PageChange, PageContent, Record};
 pub use limits::Limits;
@@ -34,7 +34,8 @@ use crate::page::{Image, PageNo};
 /// The newest format level that this release proposes. It reads all earlier ones too.
 ///
 /// Level 2 added token keys of databases, level 3 their policies and the end of groups, level 4 the removal
-/// of old tombstones, and level 5 imports, moves between groups, failover and the times of commits.
+/// of old tombstones, and level 5 imports, moves between groups, failover, the times of commits and embedded
+/// replicas.
 pub const FORMAT_LEVEL: u32 = orion_api::admin::MOVE_FORMAT;
 
 /// The level since which tombstones leave the catalog.

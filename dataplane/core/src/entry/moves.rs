@@ -191,4 +191,7 @@ pub struct Offer {
     /// The manifest object that travels with the database.
     #[prost(message, optional, tag = "14")]
     pub object: Option<SetObject>,
+    /// The state of its embedded replicas.
+    #[prost(message, repeated, tag = "15")]
+    pub replicas: Vec<crate::replica::Replica>,
 }

@@ -8,6 +8,7 @@ use super::counters::Counters;
 use super::handle::Database;
 use super::hints::Hints;
 use super::threads::SqlThreads;
+use super::view_scope::{MakeViews, NodeViews};
 use super::{Error, ForwardTo, Options, Redirect};
 use crate::standby::{Readable, Standbys};
 use futures::future::try_join_all;
@@ -34,6 +35,7 @@ pub struct Databases {
     counters: Arc<Counters>,
     open: Mutex<HashMap<Key, Arc<Database>>>,
     views: OnceLock<Arc<Database>>,
+    scoped_views: NodeViews,
     /// The groups that this node follows as a standby.
     pub standbys: Standbys,
 }
@@ -71,6 +73,7 @@ impl Databases {
             counters: Arc::new(counters),
             open: Mutex::default(),
             views: OnceLock::new(),
+            scoped_views: NodeViews::default(),
             standbys: Standbys::default(),
         })
     }
@@ -208,13 +211,14 @@ impl Databases {
             Arc::clone(&self.hints),
             Arc::clone(&self.options),
             self.tasks.clone(),
-            Arc::clone(&self.counters),
+            (Arc::clone(&self.counters), &self.scoped_views),
         )
     }
 
     /// Creates the database of the system views. It is in no catalog, so it is never proposed to,
-    /// materialized or dropped.
-    pub(crate) fn set_views(&self, home: &Arc<Group>, tables: Arc<[Table]>) {
+    /// materialized or dropped. `scoped` gives the views to all other databases.
+    pub(crate) fn set_views(&self, home: &Arc<Group>, tables: Arc<[Table]>, scoped: Box<MakeViews>) {
+        self.scoped_views.install(scoped);
         let views = self.database(Arc::clone(home), &Arc::new(group::Database::of_views()));
         views.set_tables(tables);
         // Once, at the start of the node.

@@ -1,7 +1,7 @@
 //! [`RequestOptions`]: the read policy, idempotency key and authorization that accompany a request's
 //! statements.
 
-use super::{Error, Position};
+use super::{Error, Position, ViewScope};
 use orion_api::Version;
 use orion_api::hrana::ReadPolicy;
 use orion_core::entry::TokenKeys;
@@ -40,6 +40,8 @@ pub struct RequestOptions {
     pub body_bytes: u64,
     /// The region that the request comes from, as its client or a proxy names it.
     pub region: Option<Arc<str>>,
+    /// Which rows of the system views the token may see.
+    pub view_scope: ViewScope,
 }
 
 impl RequestOptions {
@@ -65,6 +67,7 @@ impl Default for RequestOptions {
             admission: Admission::Within,
             body_bytes: 0,
             region: None,
+            view_scope: ViewScope::Database,
         }
     }
 }

@@ -19,6 +19,7 @@ use super::interrupt::interruptible;
 use super::lane::Lane;
 use super::queue::{Holder, WriteLockGuard};
 use super::session::Session;
+use super::view_scope::Scoped;
 use super::{Access, Error, Finished, Position, Progress, RequestOptions, Work, WorkResult};
 use orion_api::Code;
 use orion_sqlite::sql::{Connection, Loss};
@@ -137,7 +138,8 @@ impl Stream {
     /// A later transaction of the same unit is as fresh as requested, or fails. Tested by
     /// `a_stream_of_a_replaced_leader_begins_no_stale_read`.
     pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
-        let result = self.run_uncounted(work, options).await;
+        let work = self.database.views.scoped(work, options.view_scope);
+        let result = self.run_uncounted(work, options).await.map(Scoped::into_inner);
         match &result {
             Ok(_) => self.slot.lock().answered += 1,
             Err(error) => self.database.counters.count_error(error),

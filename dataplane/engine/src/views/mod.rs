@@ -1,20 +1,22 @@
 //! The database `_orion`, which exposes the node's state as system views.
 //!
 //! The views are virtual tables on read-only connections, under the same limits as other SQL. `_orion` always
-//! exists and cannot be created or dropped, because it is not a valid database name. The views exist only
-//! there: they show every database's name, which a token for one database must not see.
+//! exists and cannot be created or dropped, because it is not a valid database name. Any other database
+//! can read them as `_orion.<view>`, restricted by `scope` unless the request may see the whole node.
 //!
 //! A column for which this node has no value is NULL.
 
 mod databases;
 mod placement;
 mod raft;
+mod scope;
 mod standbys;
 mod statements;
 mod storage;
 #[cfg(test)]
 mod tests;
 
+use crate::database::ViewScope;
 use crate::node::Node;
 use orion_core::clock::now_ms;
 use orion_sqlite::vfs::Table;
@@ -56,6 +58,31 @@ pub fn names() -> [&'static str; VIEWS.len()] {
     VIEWS.map(|(name, ..)| name)
 }
 
+/// Returns the rows of a view as JSON objects, or `None` if there is no such view.
+pub fn as_json(name: &str, node: &Node, url: &str) -> Option<Vec<serde_json::Value>> {
+    let (_, columns, rows) = VIEWS.into_iter().find(|(known, ..)| *known == name)?;
+    let field = |(column, value): (&str, Value)| {
+        let value = match value {
+            Value::Integer(number) => number.into(),
+            Value::Real(number) => number.into(),
+            Value::Text(text) => text.into(),
+            // No view has a blob.
+            Value::Null | Value::Blob(_) => serde_json::Value::Null,
+        };
+        (column.to_owned(), value)
+    };
+    let object = |row| column_names(columns).zip(row).map(field).collect();
+    Some(rows(node, url).into_iter().map(object).collect())
+}
+
+/// The names in a view's column definitions.
+fn column_names(columns: &str) -> impl Iterator<Item = &str> {
+    columns
+        .split(',')
+        .filter_map(|column| column.split_whitespace().next())
+        .map(|name| name.trim_matches('"'))
+}
+
 /// Makes `_orion` of this node. `url` is where its clients reach it.
 pub fn install(node: &Arc<Node>, url: &str) {
     let tables = VIEWS.map(|(name, columns, rows)| {
@@ -67,7 +94,15 @@ pub fn install(node: &Arc<Node>, url: &str) {
             rows: Arc::new(move || node.upgrade().map_or_else(Vec::new, |node| rows(&node, &url))),
         }
     });
-    node.databases.set_views(&node.home.group, tables.into());
+    let all = Arc::from(tables.clone());
+    let scoped = move |scope, database| {
+        let in_scope = |view: &Table| match scope {
+            ViewScope::Database => scope::restricted(view, database),
+            ViewScope::Node => view.clone(),
+        };
+        tables.iter().map(in_scope).collect()
+    };
+    node.databases.set_views(&node.home.group, all, Box::new(scoped));
 }
 
 fn integer(value: u64) -> Value {

@@ -1,6 +1,6 @@
 //! Tests of the system views on a running node.
 
-use crate::database::{IdempotencyKey, RequestOptions};
+use crate::database::{Access, IdempotencyKey, RequestOptions, ViewScope};
 use crate::node::Node;
 use crate::node::tests::{Script, options, run};
 use orion_api::Value;
@@ -92,6 +92,87 @@ async fn idempotency_metrics_count_stored_and_replayed_replies() {
                  FROM idempotency_metrics WHERE database_name = 'app'";
     let rows = values(&run(&node, "_orion", &[asked]).await);
     assert_eq!(rows, [[2, 0, 100_000, 1, 1].map(Value::Integer)]);
+    node.stop().await;
+}
+
+/// A node with the views and the databases `app` and `other`, which have each run a statement.
+async fn node_with_two_databases(dir: &std::path::Path) -> std::sync::Arc<Node> {
+    let node = Node::start(options(dir)).await.expect("starts");
+    node.wait_for_secrets().await;
+    for name in ["app", "other"] {
+        node.create(None, name, Limits::default(), None)
+            .await
+            .expect("created");
+        run(&node, name, &["CREATE TABLE t (v)"]).await;
+    }
+    // Both databases are open by now.
+    super::install(&node, "http://here");
+    node
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_sees_only_its_own_rows_of_the_views() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node_with_two_databases(dir.path()).await;
+    let mut filled = Vec::new();
+    for view in super::names() {
+        let rows = values(&run(&node, "app", &[&format!("SELECT * FROM _orion.{view}")]).await);
+        assert!(
+            rows.iter().all(|row| row[1] == Value::Text("app".into())),
+            "{view}: {rows:?}"
+        );
+        filled.extend((!rows.is_empty()).then_some(view));
+    }
+    assert_eq!(
+        filled,
+        [
+            "database_catalog",
+            "database_placement",
+            "idempotency_metrics",
+            "query_stats"
+        ]
+    );
+    let counters =
+        "SELECT live_keys, node_reused_total, node_conflicts_total FROM _orion.idempotency_metrics";
+    let rows = values(&run(&node, "app", &[counters]).await);
+    assert_eq!(rows, [[Value::Integer(0), Value::Null, Value::Null]]);
+    let in_own_database = "SELECT libsql_http_addr FROM _orion.placement_nodes";
+    let rows = values(&run(&node, "_orion", &[in_own_database]).await);
+    assert_eq!(rows, [[Value::Text("http://here".into())]]);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_scope_of_the_views_belongs_to_each_request() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node_with_two_databases(dir.path()).await;
+    let database = node.databases.find("app").expect("there");
+    let stream = database.open_stream(Access::Write).expect("opens");
+    let count = "SELECT count(*) FROM _orion.database_catalog WHERE name IN ('app', 'other')";
+    let insert = format!("INSERT INTO t {count} RETURNING v");
+    for (view_scope, expected) in [
+        (ViewScope::Node, 2),
+        (ViewScope::Database, 1),
+        (ViewScope::Node, 2),
+    ] {
+        let options = RequestOptions {
+            view_scope,
+            ..RequestOptions::default()
+        };
+        for sql in [count, &insert] {
+            let shared = database.run(Script::new(&[sql]), &options).await;
+            let own = stream.run(Script::new(&[sql]), &options).await;
+            for finished in [shared, own] {
+                let results = finished.expect("it runs").work.results;
+                assert_eq!(
+                    values(&results),
+                    [[Value::Integer(expected)]],
+                    "{view_scope:?}: {sql}"
+                );
+            }
+        }
+    }
+    stream.close();
     node.stop().await;
 }
 

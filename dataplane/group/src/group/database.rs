@@ -70,6 +70,8 @@ pub struct Database {
     pub token_keys: ArcSwapOption<TokenKeys>,
     /// `None` means the default policy, which nearly all databases have.
     pub(super) policy: ArcSwapOption<Policy>,
+    /// The state of its embedded replicas.
+    pub(super) replicas: Mutex<super::Replicas>,
     /// The newest applied version. INVARIANT: only applied commits are published, so a reader never sees data
     /// that may still be lost.
     pub published: ArcSwap<Snapshot>,
@@ -125,6 +127,7 @@ impl Database {
             limits: ArcSwap::from_pointee(create.limits.unwrap_or_default()),
             token_keys: ArcSwapOption::empty(),
             policy: ArcSwapOption::empty(),
+            replicas: Mutex::default(),
             published: ArcSwap::from_pointee(Snapshot::empty(id, epoch)),
             is_corrupt: AtomicBool::new(false),
             write_regions: WriteRegions::default(),
@@ -161,6 +164,11 @@ impl Database {
             .map_or(self.first_base, |at| at.epoch)
     }
 
+    /// The state of its embedded replicas.
+    pub fn replicas(&self) -> super::Replicas {
+        self.replicas.lock().clone()
+    }
+
     /// The chunks of the uncommitted transaction, if there is one.
     pub(crate) fn chunks(&self) -> Vec<entry::Pages> {
         self.parts.lock().arrived().to_vec()
@@ -192,6 +200,7 @@ impl Database {
         self.limits.store(other.limits.load_full());
         self.token_keys.store(other.token_keys.load_full());
         self.policy.store(other.policy.load_full());
+        *self.replicas.lock() = other.replicas();
         let state = |of: &Snapshot| (of.epoch, of.version, of.chain, of.checkpoint.clone());
         let arrived = other.published.load_full();
         if state(&self.published.load()) != state(&arrived) {

@@ -214,6 +214,13 @@ impl Machine {
                 self.active(&set.database)?.set_policy(set.policy);
                 Ok(None)
             }
+            Kind::SetReplica(set) => {
+                let database = self.active(&set.database)?;
+                if Epoch(set.epoch) != database.epoch {
+                    return Err(Refused::Epoch);
+                }
+                database.replicas.lock().set(&set.replica).map(|()| None)
+            }
             Kind::End(_) if self.catalog.served() + self.catalog.moves.arrivals() > 0 => Err(Refused::Holds),
             Kind::End(_) => {
                 self.catalog.has_ended.store(true, Ordering::Relaxed);
@@ -348,6 +355,7 @@ impl Machine {
         self.catalog.mark(database.id, false);
         // No later entry of this database would consume the chunks.
         *database.parts.lock() = Parts::default();
+        *database.replicas.lock() = Default::default();
         let is_large = database.published.load().is_large();
         // Only transactions that have already pinned a version still read the database.
         let publish = || {

@@ -34,6 +34,7 @@ mod read_index;
 #[cfg(test)]
 mod read_model;
 mod replay;
+mod replicas;
 pub(crate) mod rules;
 mod settings;
 mod snapshot_file;
@@ -56,6 +57,7 @@ pub(crate) use machine::Machine;
 pub use objects::{Object, ObjectKey};
 pub use parts::PartsHash;
 pub use replay::{Replay, found};
+pub use replicas::Replicas;
 pub use settings::Setting;
 pub use snapshots::Options;
 pub use write_regions::WriteRegions;

@@ -166,6 +166,7 @@ impl Database {
             limits: arc_swap::ArcSwap::from(self.limits.load_full()),
             token_keys: arc_swap::ArcSwapOption::from(self.token_keys.load_full()),
             policy: arc_swap::ArcSwapOption::from(self.policy.load_full()),
+            replicas: self.replicas().rewound(snapshot.version).into(),
             published: arc_swap::ArcSwap::from_pointee(snapshot),
             is_corrupt: AtomicBool::new(false),
             write_regions: WriteRegions::default(),

@@ -5,7 +5,7 @@
 
 use super::walk::{Images, WalkError, image};
 use super::{Pages, Snapshot};
-use crate::base::{self, StoredPage};
+use crate::base::{self, Checkpoint, StoredPage};
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::Version;
 use orion_core::backend::ReadError;
@@ -13,9 +13,55 @@ use orion_core::page::{Image, PageNo};
 use std::collections::{BTreeSet, HashSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use tokio_util::task::AbortOnDropHandle;
 
 /// Ranges of the base that are read concurrently.
 const RANGES_AT_ONCE: usize = 8;
+
+/// The pages that [`Changes`] examines in one step.
+const PAGES_AT_ONCE: usize = 512;
+
+/// Reads, in order, the pages of a snapshot that may differ from an earlier version.
+pub struct Changes {
+    pages: Arc<Pages>,
+    snapshot: Arc<Snapshot>,
+    since: Since,
+    next: Option<PageNo>,
+    _held: Option<Arc<Checkpoint>>,
+}
+
+impl Changes {
+    /// Compares `snapshot` with `version`, which had `page_count` pages. The snapshot's checkpoint is in use
+    /// until the result is dropped.
+    pub fn new(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>, version: Version, page_count: u32) -> Changes {
+        Changes {
+            pages: Arc::clone(pages),
+            snapshot: Arc::clone(snapshot),
+            since: Since { version, page_count },
+            next: Some(PageNo::FIRST),
+            _held: snapshot.checkpoint.as_deref().map(|at| pages.walked.hold(*at)),
+        }
+    }
+
+    /// Whether all pages have been examined.
+    pub fn is_done(&self) -> bool {
+        self.next.is_none()
+    }
+
+    /// Examines the next pages, and returns those that have changed. There may be none.
+    pub async fn advance(&mut self) -> Result<Vec<(PageNo, Image)>, WalkError> {
+        let Some(from) = self.next else {
+            return Ok(Vec::new());
+        };
+        let (pages, snapshot, since) = (Arc::clone(&self.pages), Arc::clone(&self.snapshot), self.since);
+        let find = async move { changed(&pages, &snapshot, since, (from, PAGES_AT_ONCE)).await };
+        // The caller may be on an event loop, which must neither scan the index nor own a store connection.
+        let found = AbortOnDropHandle::new(self.pages.runtime.spawn(find)).await;
+        let found = found.map_err(|_| WalkError::Stopped)??;
+        self.next = found.next;
+        Ok(found.pages)
+    }
+}
 
 /// The earlier version. The default is an empty database, from which every page differs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

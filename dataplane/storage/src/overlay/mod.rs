@@ -38,6 +38,7 @@ mod walk;
 mod warming;
 
 pub use cache::PageCache;
+pub use changes::Changes;
 pub use checksum::sum;
 pub use disk_cache::DiskCache;
 pub use disk_cache::Ring;

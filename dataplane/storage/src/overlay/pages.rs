@@ -46,7 +46,7 @@ pub struct Pages {
     pub read_ahead: ReadAhead,
     /// Warms the disk cache in the background. `None` on a slow link.
     pub warming: Option<Arc<Warming>>,
-    runtime: Handle,
+    pub(super) runtime: Handle,
     pub(super) waits: Waits,
     pub(super) cold_reads: Semaphore,
     spans: Semaphore,

@@ -6,6 +6,7 @@ mod fence;
 mod freshness;
 mod read;
 mod readers;
+mod replicas;
 mod standby;
 mod write;
 
@@ -16,6 +17,7 @@ use super::queue::Queue;
 use super::session::IdleSessions;
 use super::stream::Stream;
 use super::threads::SqlThreads;
+use super::view_scope::{DatabaseViews, NodeViews, Scoped};
 use super::{Access, Error, Finished, ForwardTo, Options, Position, RequestOptions, Work, WorkResult};
 use crate::standby::Readable;
 use orion_api::hrana::ReadPolicy;
@@ -33,6 +35,7 @@ use std::time::{Duration, Instant};
 use tokio_util::task::TaskTracker;
 
 pub(super) use readers::connect;
+pub use replicas::{Pull, Transfer};
 pub(super) use write::deadline_passed;
 
 /// A database that is in use: its queue, its readers, its streams.
@@ -55,8 +58,11 @@ pub struct Database {
     pub(super) counters: Arc<Counters>,
     /// The virtual tables of the system views. Only `_orion` has them.
     tables: OnceLock<Arc<[Table]>>,
+    pub(super) views: DatabaseViews,
     /// Set if the entry belongs to another group, which `group` follows as a standby.
     standby: OnceLock<Readable>,
+    landings: replicas::Landings,
+    offers: replicas::Offers,
 }
 
 impl std::fmt::Debug for Database {
@@ -75,7 +81,7 @@ impl Database {
         hints: Arc<Hints>,
         options: Arc<Options>,
         tasks: TaskTracker,
-        counters: Arc<Counters>,
+        (counters, views): (Arc<Counters>, &NodeViews),
     ) -> Arc<Database> {
         let queue = Queue::new(
             Arc::clone(&entry),
@@ -86,6 +92,7 @@ impl Database {
         );
         Arc::new(Database {
             readers: Readers::new(&queue, &options, &counters),
+            views: views.of(entry.id),
             entry,
             group,
             queue,
@@ -101,6 +108,8 @@ impl Database {
             counters,
             tables: OnceLock::new(),
             standby: OnceLock::new(),
+            landings: Default::default(),
+            offers: Default::default(),
             options,
         })
     }
@@ -160,7 +169,8 @@ impl Database {
 
     /// Runs a whole unit on shared connections, and returns when everything that it saw is applied.
     pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
-        let result = self.run_uncounted(work, options).await;
+        let work = self.views.scoped(work, options.view_scope);
+        let result = self.run_uncounted(work, options).await.map(Scoped::into_inner);
         result.inspect_err(|error| self.counters.count_error(error))
     }
 

@@ -13,6 +13,7 @@ mod migrations;
 mod overrun;
 mod propose;
 mod reads;
+mod replicas;
 mod sharing;
 mod streams;
 mod throttle;

@@ -21,10 +21,13 @@ impl Catalog {
         database: &Database,
         target_token_keys: Option<TokenKeys>,
     ) -> Option<Offer> {
-        self.offer_at(&database.published.load(), object, database, target_token_keys)
+        Some(Offer {
+            replicas: database.replicas().to_vec(),
+            ..self.offer_at(&database.published.load(), object, database, target_token_keys)?
+        })
     }
 
-    /// Like [`Catalog::offer`], for any version of a database.
+    /// Like [`Catalog::offer`], for any version of a database, and without its embedded replicas.
     pub fn offer_at(
         &self,
         snapshot: &Snapshot,
@@ -66,6 +69,7 @@ impl Catalog {
                 before: 0,
                 object: object.json.clone(),
             }),
+            replicas: Vec::new(),
         })
     }
 }
@@ -94,6 +98,7 @@ impl Database {
             ..Database::new(&create, id, create.name.parse().ok()?)
         };
         database.set_policy(offer.policy);
+        *database.replicas.lock() = offer.replicas.clone().into();
         database.set_token_keys(match side {
             Side::Source => offer.source_token_keys.clone(),
             Side::Target => offer.target_token_keys.clone(),

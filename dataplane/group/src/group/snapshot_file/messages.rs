@@ -96,6 +96,8 @@ pub(super) struct DatabaseMessage {
     pub(in crate::group) is_released: bool,
     #[prost(message, optional, tag = "22")]
     pub(in crate::group) moved: Option<MovedMessage>,
+    #[prost(message, repeated, tag = "23")]
+    pub(in crate::group) replicas: Vec<orion_core::replica::Replica>,
 }
 
 /// Where a database went, and when.

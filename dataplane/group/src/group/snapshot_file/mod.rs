@@ -84,6 +84,7 @@ pub(super) struct CapturedDatabase {
     limits: Limits,
     token_keys: Option<Arc<TokenKeys>>,
     policy: Policy,
+    replicas: super::Replicas,
     snapshot: Arc<Snapshot>,
     parts: Vec<entry::Pages>,
 }

@@ -38,6 +38,7 @@ impl Captured {
             limits: **database.limits.load(),
             token_keys: database.token_keys.load_full(),
             policy: database.policy(),
+            replicas: database.replicas(),
             snapshot: database.published.load_full(),
             parts: database.parts.lock().arrived().to_vec(),
             database: Arc::clone(database),
@@ -261,6 +262,7 @@ impl CapturedDatabase {
             is_fenced: self.state == State::Fenced,
             is_released: self.state == State::Released,
             moved,
+            replicas: self.replicas.to_vec(),
         }
     }
 }
