@@ -5,6 +5,7 @@
 
 mod archive;
 mod group;
+pub(crate) mod json;
 mod standby;
 mod transport;
 

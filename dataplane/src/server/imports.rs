@@ -155,8 +155,12 @@ impl Imports {
         let (path, cancel) = (job.path.to_path_buf(), upload.cancel.clone());
         // A stop of the node drops this future, and must end the check too.
         let _ends_check = upload.cancel.clone().drop_guard();
-        let checked =
-            durable::run_blocking(move || sql::check_file(&path, move || cancel.is_cancelled())).await;
+        let is_cancelled = move || cancel.is_cancelled();
+        let checked = durable::run_blocking(move || {
+            sql::convert_vector_indexes(&path, is_cancelled.clone())?;
+            sql::check_file(&path, is_cancelled)
+        })
+        .await;
         let extent =
             checked
                 .map_err(disk_error)?

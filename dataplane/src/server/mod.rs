@@ -249,7 +249,13 @@ impl Server {
             future::ready(())
         });
         tokio::spawn(stop.clone().run_until_cancelled_owned(reconcile));
-        let front = front(&node, &config, (admin, auth.clone()), (&connections, most), &stop);
+        let front = front(
+            &node,
+            &config,
+            (admin, auth.clone(), &url),
+            (&connections, most),
+            &stop,
+        );
         let (home, until) = (Arc::clone(&loops), stop.clone());
         let serving = match config.certificate.clone() {
             None => tokio::spawn(connections::serve(listener, front, connections, home, until)),
@@ -363,7 +369,7 @@ fn liveness(node: Arc<Node>, stuck_max: usize) -> http::Readiness {
 fn front(
     node: &Arc<Node>,
     config: &Config,
-    (admin, auth): (Arc<dyn Admin>, SharedAuth),
+    (admin, auth, url): (Arc<dyn Admin>, SharedAuth, &str),
     (connections, most): (&Arc<Connections>, usize),
     stop: &CancellationToken,
 ) -> Arc<Dispatcher<Arc<Databases>>> {
@@ -434,13 +440,14 @@ fn front(
         }
     });
     let transfers = http::admin::transfer_router(Arc::clone(&admin));
-    let admin = http::admin::router(admin);
+    let admin = http::admin::router(admin).merge(metrics::json::router(node, Arc::clone(&shared), url));
     let metrics = metrics::router(Arc::clone(node), Arc::clone(&shared), Arc::clone(connections));
     let metrics = match config.metrics_public {
         true => metrics,
         false => shared.guard_admin(metrics),
     };
     let others = shared.guard_admin(admin).merge(metrics).merge(transfers);
+    let others = others.merge(http::replica::router(Arc::clone(&shared)));
     let router = http::router(Arc::clone(&shared), others);
     let leaders = node.peers().map(|peers| {
         peers.set_router(router.clone());

@@ -9,13 +9,50 @@ use orion_api::Code;
 use orion_testkit::reference::{at_root, check, read, table};
 use serde_json::Value;
 
-const ROUTES: [[&str; 3]; 13] = [
+const ROUTES: [[&str; 3]; 22] = [
+    [
+        "GET",
+        "/",
+        "Opens a [WebSocket](../websocket.md), if the request asks for the upgrade.",
+    ],
+    ["POST", "/v1/execute", "Runs one statement, as in Hrana 1."],
+    ["POST", "/v1/batch", "Runs one batch, as in Hrana 1."],
     ["POST", "/v2/pipeline", "Runs a Hrana 2 pipeline, in JSON."],
     ["POST", "/v3/pipeline", "Runs a Hrana 3 pipeline, in JSON."],
     [
         "POST",
         "/v3/cursor",
         "Runs a Hrana 3 batch, and returns one JSON line for each row.",
+    ],
+    [
+        "POST",
+        "/v3-protobuf/pipeline",
+        "Runs a Hrana 3 pipeline, in Protobuf.",
+    ],
+    [
+        "POST",
+        "/v3-protobuf/cursor",
+        "Runs a Hrana 3 batch, and returns one Protobuf message for each row.",
+    ],
+    [
+        "GET",
+        "/info",
+        "Returns the generation for a new [embedded replica](../embedded-replicas.md).",
+    ],
+    [
+        "GET",
+        "/export/{generation}",
+        "Returns the file that an embedded replica starts with.",
+    ],
+    [
+        "GET",
+        "/sync/{generation}/{start}/{end}",
+        "Returns the pages that have changed for an embedded replica.",
+    ],
+    [
+        "POST",
+        "/sync/{generation}/{start}/{end}/{baton}",
+        "Returns 400, because offline writes are not supported.",
     ],
     [
         "POST",
@@ -45,7 +82,7 @@ const ROUTES: [[&str; 3]; 13] = [
     [
         "GET",
         "/v3-protobuf",
-        "Returns 404, so that clients fall back to JSON.",
+        "Returns 200. Clients use it to detect the protocol version.",
     ],
     ["GET", "/health", "Returns 200 while the process runs."],
     [
@@ -195,7 +232,9 @@ fn the_http_reference_is_current() {
     let text = format!(
         "# HTTP API\n\n## Routes\n\n\
          Each of these paths may follow the name of a database, as in `/appdb/v2/pipeline`.\n\
-         `GET /metrics` returns the node's [metrics](metrics.md).\n\n{}\n\
+         `GET /metrics` returns the node's [metrics](metrics.md). Other pages describe the routes of\n\
+         [blobs](../blobs.md), the [JSON metrics](../monitoring.md#json-metrics) and\n\
+         [libsql-server's admin API](../libsql-server.md).\n\n{}\n\
          ## Headers\n\n{}\n\
          ## Admin routes\n\n\
          [openapi.json](../../dataplane/api/openapi.json) has the parameters, bodies and replies.\n\n{}\n\

@@ -10,6 +10,7 @@ mod crashes;
 mod partition;
 mod promotion;
 mod rebuild;
+mod replicas;
 mod restore;
 mod roots;
 #[path = "../support/s3.rs"]
@@ -18,3 +19,4 @@ mod s3;
 mod site;
 mod standbys;
 mod tenants;
+mod transports;

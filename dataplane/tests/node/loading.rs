@@ -148,6 +148,21 @@ async fn an_imported_script_may_vacuum_and_opens_no_other_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_imported_script_may_use_the_sql_of_libsql() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    let file = dir.path().join("script.sql");
+    let script = "CREATE TABLE t (key DEFAULT (uuid4()), e F32_BLOB(2));
+        INSERT INTO t (e) VALUES (vector('[1,0]')), (vector('[0,1]'));
+        CREATE INDEX near ON t (libsql_vector_idx(e));";
+    std::fs::write(&file, script).expect("written");
+    assert_done(&orion_db(&running, &["import", "app"], &file).await);
+    let nearest = "SELECT id FROM vector_top_k('near', '[0,2]', 2)";
+    assert_eq!(shown(&running, "app", nearest).await, "2;1");
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn text_that_is_not_utf8_survives_a_dump_of_sqlite3() {
     let dir = tempfile::tempdir().expect("a folder");
     let running = Running::start(config(dir.path(), "")).await.expect("starts");

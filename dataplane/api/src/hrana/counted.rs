@@ -1,4 +1,4 @@
-//! Limits the number of requests and batch steps in one body.
+//! Limits the number of requests, batch steps and arguments in one body.
 //!
 //! An item takes about a dozen bytes of JSON but several hundred bytes of memory, so items are counted during
 //! parsing. The lists are nested, and serde passes no context to an element, so the counter is a thread-local
@@ -13,9 +13,19 @@ use std::marker::PhantomData;
 /// Maximum total number of requests and steps in one body, far above any realistic batch.
 pub const REQUESTS_MAX: usize = 100_000;
 
+/// Maximum total number of arguments in one body. The largest body cannot hold more in their typed form.
+pub const ARGUMENTS_MAX: usize = 1 << 21;
+
+/// The numbers of items that are still allowed.
+#[derive(Clone, Copy)]
+struct Left {
+    requests: usize,
+    arguments: usize,
+}
+
 thread_local! {
-    /// Number of items still allowed. `None` outside a body.
-    static LEFT: Cell<Option<usize>> = const { Cell::new(None) };
+    /// `None` outside a body.
+    static LEFT: Cell<Option<Left>> = const { Cell::new(None) };
 }
 
 /// The requests of a body.
@@ -28,8 +38,9 @@ where
     steps(deserializer)
 }
 
-/// The only batch of a body.
-pub(super) fn batch<'de, D, T>(deserializer: D) -> Result<T, D::Error>
+/// Deserializes the only statement or batch of a body, and fails beyond [`REQUESTS_MAX`] steps or
+/// [`ARGUMENTS_MAX`] arguments. It is meant for serde's `deserialize_with`.
+pub fn within_limits<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
     T: Deserialize<'de>,
@@ -48,21 +59,36 @@ where
 }
 
 fn begin() -> Before {
-    Before(LEFT.replace(Some(REQUESTS_MAX)))
+    Before(LEFT.replace(Some(Left {
+        requests: REQUESTS_MAX,
+        arguments: ARGUMENTS_MAX,
+    })))
 }
 
 fn count<E: Error>() -> Result<(), E> {
     let Some(left) = LEFT.get() else { return Ok(()) };
-    let left = left.checked_sub(1).ok_or_else(|| {
+    let requests = left.requests.checked_sub(1).ok_or_else(|| {
         E::custom(format_args!(
             "the body has more than {REQUESTS_MAX} requests and steps; split it into several HTTP requests"
         ))
     })?;
-    LEFT.set(Some(left));
+    LEFT.set(Some(Left { requests, ..left }));
     Ok(())
 }
 
-struct Before(Option<usize>);
+/// Counts one argument.
+pub(super) fn count_argument<E: Error>() -> Result<(), E> {
+    let Some(left) = LEFT.get() else { return Ok(()) };
+    let arguments = left.arguments.checked_sub(1).ok_or_else(|| {
+        E::custom(format_args!(
+            "the body has more than {ARGUMENTS_MAX} arguments; split it into several HTTP requests"
+        ))
+    })?;
+    LEFT.set(Some(Left { arguments, ..left }));
+    Ok(())
+}
+
+struct Before(Option<Left>);
 
 impl Drop for Before {
     fn drop(&mut self) {

@@ -17,7 +17,7 @@ pub struct CursorRequest {
     #[serde(default)]
     pub baton: Option<String>,
     /// The batch to run.
-    #[serde(deserialize_with = "counted::batch")]
+    #[serde(deserialize_with = "counted::within_limits")]
     pub batch: Batch,
 }
 

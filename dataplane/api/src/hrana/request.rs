@@ -1,6 +1,6 @@
 //! Hrana request types: pipelines, statements, batches and their conditions.
 
-use super::counted;
+use super::{argument, counted};
 use crate::Value;
 use crate::number;
 use serde::de::Error as _;
@@ -76,7 +76,7 @@ pub struct Statement {
     /// Arguments by position.
     #[serde(
         default,
-        deserialize_with = "or_default",
+        deserialize_with = "argument::list",
         skip_serializing_if = "Vec::is_empty"
     )]
     pub args: Vec<Value>,
@@ -114,6 +114,7 @@ pub struct NamedArg {
     /// The parameter name, with or without its prefix (`:`, `@` or `$`).
     pub name: String,
     /// The value.
+    #[serde(deserialize_with = "argument::one")]
     pub value: Value,
 }
 

@@ -70,7 +70,7 @@ impl<T: fmt::Display> Serialize for Displayed<T> {
 
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
-        deserializer.deserialize_map(ValueVisitor)
+        deserializer.deserialize_map(ValueVisitor::TYPED)
     }
 }
 
@@ -80,6 +80,13 @@ enum Field {
     Type,
     Value,
     Base64,
+    // `json::from_str` replaces a number that is not finite by an object with one of these keys.
+    #[serde(rename = "$Infinity")]
+    Infinity,
+    #[serde(rename = "$NegativeInfinity")]
+    NegativeInfinity,
+    #[serde(rename = "$NaN")]
+    NaN,
     #[serde(other)]
     Unknown,
 }
@@ -94,7 +101,17 @@ enum Type {
     Blob,
 }
 
-struct ValueVisitor;
+/// Reads a value from an object.
+pub(super) struct ValueVisitor {
+    accepts_plain: bool,
+}
+
+impl ValueVisitor {
+    const TYPED: ValueVisitor = ValueVisitor { accepts_plain: false };
+
+    /// Also accepts the object that stands for a plain number that is not finite.
+    pub(super) const ARGUMENT: ValueVisitor = ValueVisitor { accepts_plain: true };
+}
 
 impl<'de> Visitor<'de> for ValueVisitor {
     type Value = Value;
@@ -107,15 +124,25 @@ impl<'de> Visitor<'de> for ValueVisitor {
         let mut kind = None;
         let mut value = None;
         let mut base64 = None;
+        let mut plain = None;
         while let Some(field) = map.next_key()? {
             match field {
                 Field::Type => kind = Some(map.next_value::<Type>()?),
                 Field::Value => value = Some(map.next_value::<Scalar<'de>>()?),
                 Field::Base64 => base64 = Some(map.next_value::<Scalar<'de>>()?),
-                Field::Unknown => {
+                other => {
                     map.next_value::<serde::de::IgnoredAny>()?;
+                    plain = match other {
+                        Field::Infinity => Some(NonFinite::Infinity),
+                        Field::NegativeInfinity => Some(NonFinite::NegativeInfinity),
+                        Field::NaN => Some(NonFinite::NaN),
+                        _ => None,
+                    };
                 }
             }
+        }
+        if let Some(number) = plain.filter(|_| self.accepts_plain && kind.is_none()) {
+            return Ok(number.into());
         }
         let value = || value.ok_or_else(|| A::Error::missing_field("value"));
         match kind.ok_or_else(|| A::Error::missing_field("type"))? {

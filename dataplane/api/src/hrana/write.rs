@@ -19,6 +19,11 @@ pub fn write_outcomes(out: &mut Vec<u8>, outcomes: &[Outcome]) {
     Writer(out).list(outcomes, Writer::outcome);
 }
 
+/// Appends one [`Response`].
+pub fn write_response(out: &mut Vec<u8>, response: &Response) {
+    Writer(out).response(response);
+}
+
 /// Appends a [`CursorEntry::Row`](super::CursorEntry::Row) of these values.
 pub fn write_cursor_row(out: &mut Vec<u8>, row: &[Value]) {
     let mut writer = Writer(out);
@@ -31,16 +36,26 @@ struct Writer<'a>(&'a mut Vec<u8>);
 impl Writer<'_> {
     fn outcome(&mut self, outcome: &Outcome) {
         match outcome {
-            Outcome::Ok(Response::Execute(result)) => {
-                self.raw(r#"{"type":"ok","response":{"type":"execute","result":"#);
-                self.statement(result).raw("}}")
+            Outcome::Ok(response) => self
+                .raw(r#"{"type":"ok","response":"#)
+                .response(response)
+                .raw("}"),
+            error => self.serialized(error),
+        };
+    }
+
+    fn response(&mut self, response: &Response) -> &mut Self {
+        match response {
+            Response::Execute(result) => {
+                self.raw(r#"{"type":"execute","result":"#);
+                self.statement(result).raw("}")
             }
-            Outcome::Ok(Response::Batch(result)) => {
-                self.raw(r#"{"type":"ok","response":{"type":"batch","result":"#);
-                self.batch(result).raw("}}")
+            Response::Batch(result) => {
+                self.raw(r#"{"type":"batch","result":"#);
+                self.batch(result).raw("}")
             }
             other => self.serialized(other),
-        };
+        }
     }
 
     fn batch(&mut self, batch: &BatchResult) -> &mut Self {

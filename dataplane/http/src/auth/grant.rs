@@ -91,6 +91,11 @@ impl Grant {
         is_known.then_some(()).ok_or(NOT_THIS_ONE)
     }
 
+    /// Whether the grant allows at least reading through the admin API.
+    pub(crate) fn is_admin(&self) -> bool {
+        self.admin.is_some()
+    }
+
     /// Checks that the grant allows the `wanted` access to the admin API.
     ///
     /// INVARIANT: a read-only token cannot change anything through the admin API either. Tested by

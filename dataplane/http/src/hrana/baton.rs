@@ -43,6 +43,14 @@ pub struct Baton {
 #[error("the baton was not issued by this node for this database")]
 pub struct Forged;
 
+/// Whether a baton from another node of this service says that its stream has no state. It is not verified.
+pub(crate) fn is_stateless(text: &str) -> bool {
+    let mut bytes = [0; BYTES];
+    URL_SAFE_NO_PAD.decode_slice(text, &mut bytes) == Ok(BYTES)
+        && bytes[0] == VERSION
+        && bytes[17] & 0x80 != 0
+}
+
 impl Baton {
     /// The text for the client.
     pub fn sign(self, database: DatabaseId, key: &Secret) -> String {
@@ -110,6 +118,7 @@ mod tests {
             let baton = Baton { is_empty, ..BATON };
             let text = baton.sign(database, &key);
             assert_eq!(Baton::verify(&text, database, &key), Ok(baton));
+            assert_eq!(is_stateless(&text), is_empty);
         }
     }
 

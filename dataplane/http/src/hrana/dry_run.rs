@@ -15,7 +15,7 @@
 //! LIMIT: these also count as writes: statements that need their stream's state (TEMP tables, texts from
 //! `store_sql`), scripts with several statements, and statements that write only TEMP tables.
 
-use super::plan::{Plan, Task};
+use super::plan::{BlobIo, Plan, Task};
 use orion_api::hrana::Outcome;
 use orion_engine::database::{Progress, Work};
 use orion_sqlite::sql::{Budget, Connection, TransactionControl};
@@ -53,6 +53,7 @@ impl DryRun {
             // The request may be valid on the stream's node, which has the stored texts.
             Task::Answered(Outcome::Error(_)) => !self.is_in_stream,
             Task::Answered(Outcome::Ok(_)) => true,
+            Task::Blob(_, io) => matches!(io, BlobIo::Read(_)),
             Task::Describe(_) | Task::GetAutocommit | Task::Close => true,
         }
     }

@@ -27,13 +27,15 @@ pub mod token;
 mod unit;
 mod used_batons;
 
+pub(crate) use baton::is_stateless;
 #[allow(deprecated, reason = "re-exports the former names")]
 pub use deprecated::{Seat, Seats};
 pub use dump::Dump;
 pub use permits::{ConnectionPermit, ConnectionPermits};
 pub use plan::Plan;
 pub use request_hash::request_hash;
-pub use service::{Answer, Outcomes, Service, idempotency_key};
+pub use service::{Answer, BlobCounts, Outcomes, Service, idempotency_key};
+pub(crate) use service::{Batons, BlobRequest, BlobResult, BlobStream};
 pub use streams::StreamLimits;
 pub use target::{Databases, StreamTarget, Target};
 pub use texts::Texts;

@@ -5,8 +5,10 @@
 //! anything.
 
 use super::{Texts, fault};
+use bytes::Bytes;
 use orion_api::Code;
 use orion_api::hrana::{Batch, Condition, Error, Outcome, Request, Response, Statement};
+use orion_sqlite::sql::blob::{Location, Range};
 use orion_sqlite::sql::{Args, words};
 use std::sync::Arc;
 
@@ -52,10 +54,21 @@ pub enum Task {
     Sequence(Arc<str>),
     /// Describe a statement.
     Describe(Arc<str>),
+    /// Read or write a part of a value. The result is one row: the value's size, and the bytes that were read.
+    Blob(Arc<Location>, BlobIo),
     /// Is a transaction open?
     GetAutocommit,
     /// Close the stream: what is open is rolled back.
     Close,
+}
+
+/// An access to a part of a value.
+#[derive(Debug)]
+pub enum BlobIo {
+    /// Read this range.
+    Read(Range),
+    /// Write these bytes at this offset.
+    Write(u64, Bytes),
 }
 
 /// A statement with its arguments.
@@ -129,8 +142,31 @@ impl Plan {
                 .iter()
                 .any(|step| step.call.as_ref().is_ok_and(Call::means_to_write)),
             Task::Sequence(_) => true,
+            Task::Blob(_, io) => matches!(io, BlobIo::Write(..)),
             Task::Answered(_) | Task::Describe(_) | Task::GetAutocommit | Task::Close => false,
         })
+    }
+
+    /// Makes each deferred transaction that begins, writes and commits within one batch an immediate one.
+    ///
+    /// A stream's own connection cannot restart such a batch, as a shared one does. If it read before its
+    /// first write, it would fail with `SQLITE_BUSY_SNAPSHOT` whenever another client commits in between.
+    pub(super) fn lock_whole_transactions(&mut self) {
+        for task in &mut self.tasks {
+            let Task::Batch(steps) = task else { continue };
+            let (mut deferred, mut writes) = (None, false);
+            for call in steps.iter_mut().filter_map(|step| step.call.as_mut().ok()) {
+                if call.begins_deferred() {
+                    (deferred, writes) = (Some(call), false);
+                } else if call.starts_with(&["COMMIT", "END"]) {
+                    if let Some(begin) = deferred.take().filter(|_| writes) {
+                        begin.sql = "BEGIN IMMEDIATE".into();
+                    }
+                } else {
+                    writes |= call.means_to_write();
+                }
+            }
+        }
     }
 
     /// Shows every text that the plan runs.
@@ -143,7 +179,11 @@ impl Plan {
                     .filter_map(|step| step.call.as_ref().ok())
                     .for_each(|call| visit(&call.sql)),
                 Task::Sequence(sql) => visit(sql),
-                Task::Answered(_) | Task::Describe(_) | Task::GetAutocommit | Task::Close => {}
+                Task::Answered(_)
+                | Task::Describe(_)
+                | Task::Blob(..)
+                | Task::GetAutocommit
+                | Task::Close => {}
             }
         }
     }
@@ -151,9 +191,19 @@ impl Plan {
 
 impl Call {
     fn means_to_write(&self) -> bool {
+        !self.starts_with(&READING)
+    }
+
+    fn starts_with(&self, keywords: &[&str]) -> bool {
         let beginning = &self.sql[..self.sql.floor_char_boundary(BEGINNING_BYTES)];
         let first = words(beginning).next().unwrap_or_default();
-        !READING.iter().any(|word| first.eq_ignore_ascii_case(word))
+        keywords.iter().any(|word| first.eq_ignore_ascii_case(word))
+    }
+
+    /// Recognizes the forms that clients generate.
+    fn begins_deferred(&self) -> bool {
+        let forms = ["BEGIN", "BEGIN DEFERRED", "BEGIN TRANSACTION"];
+        forms.iter().any(|form| self.sql.eq_ignore_ascii_case(form))
     }
 }
 
@@ -218,6 +268,34 @@ fn check(condition: &Condition, index: usize) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use orion_api::hrana::Step;
+
+    #[test]
+    fn only_a_whole_transaction_that_writes_is_locked_from_its_start() {
+        for (batch, expected) in [
+            (
+                "begin deferred;SELECT a FROM t;DELETE FROM t;COMMIT;ROLLBACK",
+                "BEGIN IMMEDIATE",
+            ),
+            ("BEGIN;SELECT a FROM t;COMMIT;DELETE FROM t", "BEGIN"),
+            ("BEGIN;DELETE FROM t", "BEGIN"),
+            (
+                "BEGIN TRANSACTION READONLY;DELETE FROM t;COMMIT",
+                "BEGIN TRANSACTION READONLY",
+            ),
+        ] {
+            let step = |sql| Step {
+                condition: None,
+                stmt: Statement::new(sql),
+            };
+            let steps = batch.split(';').map(step).collect();
+            let mut plan = Plan::of_batch(Batch { steps }, &Texts::default());
+            plan.lock_whole_transactions();
+            let mut texts = Vec::new();
+            plan.texts(&mut |sql| texts.push(sql.to_owned()));
+            assert_eq!(texts[0], expected, "{batch}");
+        }
+    }
 
     #[test]
     fn the_first_word_says_whether_a_statement_is_meant_to_write() {

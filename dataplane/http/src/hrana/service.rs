@@ -14,6 +14,11 @@
 //! a statement on a stream fails with `ORION_OVERLOADED`. Waiting after the commit instead would force a
 //! choice between unbounded memory and a false error.
 
+mod blobs;
+
+pub use blobs::BlobCounts;
+pub(crate) use blobs::{BlobRequest, BlobResult, BlobStream};
+
 use super::dry_run::DryRun;
 use super::permits::{ConnectionPermit, ConnectionPermits, Full};
 use super::plan::{Plan, Task};
@@ -27,8 +32,10 @@ use orion_api::hrana::{self, Batch, Outcome, PipelineRequest, ReadPolicy};
 use orion_api::{Code, DatabaseId, Kind, NodeId};
 use orion_core::memory_pool::{MemoryPool, Reservation};
 use orion_engine::database::{
-    Access, Error, ForwardTo, IdempotencyKey, Position, Purpose, Recorded, RequestOptions, Work, WorkResult,
+    Access, Error, Finished, ForwardTo, IdempotencyKey, Position, Purpose, Recorded, RequestOptions, Work,
+    WorkResult,
 };
+use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -39,6 +46,7 @@ pub struct Service<T: Target> {
     streams: Streams<Stream<T::Stream>>,
     permits: ConnectionPermits,
     texts: Arc<Stored>,
+    blob_counts: Mutex<BlobCounts>,
 }
 
 /// The result of a pipeline.
@@ -67,6 +75,15 @@ pub enum Outcomes {
     Stored(Bytes),
 }
 
+/// When a stream that stays open gets a baton.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Batons {
+    /// Always, because an HTTP client takes a missing baton for the end of its stream.
+    Always,
+    /// Only if the stream has state. A stream without state is no different from a new one.
+    ForState,
+}
+
 /// What a stream keeps.
 struct Stream<S> {
     connection: Option<Connected<S>>,
@@ -75,6 +92,7 @@ struct Stream<S> {
 
 struct Connected<S> {
     stream: S,
+    blobs: blobs::Handles,
     _permit: ConnectionPermit,
 }
 
@@ -114,6 +132,7 @@ impl<T: Target> Service<T> {
             streams: Streams::new(node, limits),
             permits: ConnectionPermits::new(limits.connected_per_node, limits.connected_per_database),
             texts: Arc::default(),
+            blob_counts: Mutex::default(),
         }
     }
 
@@ -125,6 +144,17 @@ impl<T: Target> Service<T> {
     /// Returns an empty reservation in that pool for one request.
     pub fn new_reservation(&self, database: &T) -> Reservation {
         Reservation::for_database(&self.replies, Some(database.id()))
+    }
+
+    /// The limits of streams.
+    pub(crate) fn limits(&self) -> &StreamLimits {
+        self.streams.limits()
+    }
+
+    /// Returns an empty set of SQL texts that counts toward the node's limit. The texts of all databases that
+    /// are not on this node count as those of one.
+    pub(crate) fn new_texts(&self, database: Option<DatabaseId>) -> Texts {
+        Texts::of(&self.texts, database.unwrap_or(DatabaseId::from_bytes([0; 16])))
     }
 
     /// Whether the baton's stream is idle in a transaction, or has state on another node.
@@ -149,11 +179,21 @@ impl<T: Target> Service<T> {
     }
 
     /// Runs the requests of a pipeline.
-    pub async fn pipeline(
+    pub fn pipeline(
         &self,
         database: &T,
         request: PipelineRequest,
         options: &RequestOptions,
+    ) -> impl Future<Output = Result<Answer, Error>> {
+        self.pipeline_with(database, request, options, Batons::Always)
+    }
+
+    pub(crate) async fn pipeline_with(
+        &self,
+        database: &T,
+        request: PipelineRequest,
+        options: &RequestOptions,
+        batons: Batons,
     ) -> Result<Answer, Error> {
         if options.purpose == Purpose::Look {
             let plan = Plan::new(request.requests, &mut Texts::default());
@@ -191,7 +231,7 @@ impl<T: Target> Service<T> {
                 ..Error::new(Code::NotLeader, message)
             });
         }
-        self.run(database, lease, stream, plan, options).await
+        self.run(database, (lease, stream), plan, options, batons).await
     }
 
     /// Runs the batch of a cursor: one outcome.
@@ -208,7 +248,8 @@ impl<T: Target> Service<T> {
         }
         let (lease, stream) = self.stream(database, baton, options).await?;
         let plan = Plan::of_batch(batch, &stream.texts);
-        self.run(database, lease, stream, plan, options).await
+        self.run(database, (lease, stream), plan, options, Batons::Always)
+            .await
     }
 
     /// Returns an empty result if the plan cannot have changed anything. No statement runs, and the stream,
@@ -275,27 +316,23 @@ impl<T: Target> Service<T> {
         }
     }
 
-    async fn run(
+    /// Runs a plan on a stream. An error ends the stream.
+    async fn execute(
         &self,
         database: &T,
-        lease: Option<Lease<Stream<T::Stream>>>,
-        mut stream: Stream<T::Stream>,
-        mut plan: Plan,
+        (lease, stream): &mut Lent<T>,
+        plan: Plan,
         options: &RequestOptions,
-    ) -> Result<Answer, Error> {
+    ) -> Result<Finished<Box<Unit>>, Error> {
         if options.access == Access::Read && stream.holds_turn() {
             let message = "the token is read-only, but the baton's stream is in a write transaction; the transaction was rolled back";
             return Err(Error::new(Code::AuthForbidden, message));
         }
-        if options.idempotency.is_some() {
-            plan.closes = true;
-        }
-        let (closes, requests) = (plan.closes, plan.tasks.len());
         let had_connection = stream.connection.is_some();
         let options = &*fresh_enough(options, &plan, had_connection);
         let unit = Box::new(Unit::new(plan, options.access, self.new_reservation(database)));
         let was_open = stream.idle_state() == IdleState::Transaction;
-        let placed = self.place(database, &mut stream, unit, options).await;
+        let placed = self.place(database, stream, unit, options).await;
         let finished = match placed.and_then(|ran| ran.work.refusal().map_or(Ok(ran), Err)) {
             Ok(finished) => finished,
             Err(mut error) => {
@@ -307,7 +344,7 @@ impl<T: Target> Service<T> {
                     Some(_) => !had_connection && error.elsewhere.is_some(),
                 };
                 // The request may be retried, here or on another node.
-                let may_come_again = lease.is_none_or(|lease| is_undone && lease.evict());
+                let may_come_again = lease.take().is_none_or(|lease| is_undone && lease.evict());
                 // Clients would retry after `NotLeader`, but the stream is gone. Tested by
                 // `a_stream_that_a_hand_over_ends_says_so_at_once`.
                 let is_bound = had_connection && !was_open && error.code == Code::NotLeader;
@@ -321,7 +358,26 @@ impl<T: Target> Service<T> {
             database.pay_for(finished.work.result_bytes()).await;
         }
         stream.texts.settle();
-        let baton = (!closes).then(|| {
+        Ok(finished)
+    }
+
+    async fn run(
+        &self,
+        database: &T,
+        mut lent: Lent<T>,
+        mut plan: Plan,
+        options: &RequestOptions,
+        batons: Batons,
+    ) -> Result<Answer, Error> {
+        plan.closes |= options.idempotency.is_some();
+        if !plan.closes && options.access == Access::Write {
+            plan.lock_whole_transactions();
+        }
+        let (closes, requests) = (plan.closes, plan.tasks.len());
+        let finished = self.execute(database, &mut lent, plan, options).await?;
+        let (lease, stream) = lent;
+        let is_kept = !closes && (batons == Batons::Always || stream.idle_state() != IdleState::Empty);
+        let baton = is_kept.then(|| {
             let lease = lease.unwrap_or_else(|| self.streams.open(database.id(), database.secret()));
             lease.give_back(stream, Instant::now())
         });
@@ -421,6 +477,7 @@ impl<T: Target> Service<T> {
             let permit = self.permit(database.id())?;
             stream.connection = Some(Connected {
                 stream: self.open(database, options.access).await?,
+                blobs: blobs::Handles::default(),
                 _permit: permit,
             });
         }

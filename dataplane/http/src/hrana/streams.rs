@@ -186,6 +186,10 @@ impl<S: Kept> Streams<S> {
         }
     }
 
+    pub(super) fn limits(&self) -> &StreamLimits {
+        &self.limits
+    }
+
     /// Opens a stream and leases it. Its batons are signed with the secret of the database's group.
     pub fn open(&self, database: DatabaseId, secret: &Secret) -> Lease<S> {
         let mut table = self.table.lock();
@@ -424,6 +428,23 @@ pub struct Lease<S: Kept> {
 }
 
 impl<S: Kept> Lease<S> {
+    /// Returns the baton that [`Lease::give_back`] will issue if the stream has state then.
+    pub(super) fn next_baton(&self) -> String {
+        let sequence = self
+            .table
+            .lock()
+            .streams
+            .get(&self.stream)
+            .map(|entry| entry.sequence);
+        let baton = Baton {
+            node: self.node,
+            stream: self.stream,
+            sequence: sequence.unwrap_or(0),
+            is_empty: false,
+        };
+        baton.sign(self.database, &self.secret)
+    }
+
     /// Returns the stream to the table, and issues the baton for its next request.
     pub fn give_back(mut self, state: S, now: Instant) -> String {
         let mut table = self.table.lock();

@@ -109,6 +109,11 @@ impl Texts {
         }
     }
 
+    /// The text that is stored under an id.
+    pub(crate) fn get(&self, id: i32) -> Option<&str> {
+        self.by_id.get(&id).map(|sql| &**sql)
+    }
+
     /// The text that a request means: its own, or the stored one that it names.
     pub fn resolve(&self, sql: Option<String>, id: Option<i32>) -> Result<Arc<str>, Error> {
         match (sql, id) {

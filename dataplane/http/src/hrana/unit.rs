@@ -17,15 +17,16 @@
 //! each result. The fixed amounts are reserved before anything runs, so that a successful COMMIT can always
 //! be reported.
 
-use super::plan::{BatchStep, Call, Plan, Task};
+use super::plan::{BatchStep, BlobIo, Call, Plan, Task};
 use super::result;
 use bytes::Bytes;
-use orion_api::Code;
 use orion_api::hrana::{
     BatchResult, Condition, DescribeResult, Error, Outcome, Response, StatementResult, write_outcomes,
 };
+use orion_api::{Code, Value};
 use orion_core::memory_pool::{MemoryPool, Reservation};
 use orion_engine::database::{self, Access, Progress, Work};
+use orion_sqlite::sql::blob::Location;
 use orion_sqlite::sql::{Budget, Connection, Role, reply_bytes};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -172,6 +173,10 @@ impl Unit {
                 Ok(description) => Outcome::Ok(Response::Describe(description)),
                 Err(error) => Outcome::Error(error),
             },
+            Task::Blob(location, io) => match self.blob(location, io, connection)? {
+                Ok(result) => Outcome::Ok(Response::Execute(result)),
+                Err(error) => Outcome::Error(error),
+            },
             Task::GetAutocommit => Outcome::Ok(Response::GetAutocommit {
                 is_autocommit: is_autocommit(connection),
             }),
@@ -229,6 +234,40 @@ impl Unit {
         let budget = self.budget(connection);
         match connection.describe(sql, budget) {
             Ok(description) => Ok(Ok(result::description(description))),
+            Err(_) if budget.take_pool_exhausted() => Ok(Err(told(self.starve(connection)))),
+            Err(error) => self.write_lock_or(&error, connection).map(Err),
+        }
+    }
+
+    fn blob(
+        &mut self,
+        location: &Location,
+        io: &BlobIo,
+        connection: &mut Connection,
+    ) -> Result<Result<StatementResult, Error>, Stop> {
+        if self.access == Access::Read && matches!(io, BlobIo::Write(..)) {
+            return Ok(Err(read_only()));
+        }
+        // The stream's handles live with its connection.
+        if self.placement == Placement::Shared {
+            return Err(Stop(Progress::NeedsOwnConnection));
+        }
+        let budget = self.budget(connection);
+        let result = match io {
+            BlobIo::Read(range) => connection.read_blob(location, *range, budget),
+            BlobIo::Write(offset, bytes) => {
+                let size = connection.write_blob(location, *offset, bytes, budget);
+                size.map(|size| (Vec::new(), size))
+            }
+        };
+        match result {
+            Ok((bytes, size)) => Ok(Ok(StatementResult {
+                rows: vec![vec![
+                    Value::Integer(size.cast_signed()),
+                    Value::Blob(bytes.into()),
+                ]],
+                ..StatementResult::default()
+            })),
             Err(_) if budget.take_pool_exhausted() => Ok(Err(told(self.starve(connection)))),
             Err(error) => self.write_lock_or(&error, connection).map(Err),
         }

@@ -121,7 +121,7 @@ impl Arrival {
 }
 
 /// A body that is being read.
-struct Arriving<'a> {
+pub(super) struct Arriving<'a> {
     body: Body,
     reading: Reading<'a>,
     /// The bytes received so far. `waited` is the time spent waiting for them.
@@ -129,18 +129,23 @@ struct Arriving<'a> {
     waited: Duration,
 }
 
-impl Reading<'_> {
+impl<'a> Reading<'a> {
+    /// Starts to read a body chunk by chunk. The caller limits its size and reserves memory for it.
+    pub(super) fn chunks(&self, body: Body) -> Arriving<'a> {
+        Arriving {
+            body,
+            reading: *self,
+            bytes: 0,
+            waited: Duration::ZERO,
+        }
+    }
+
     /// Reads the whole body.
     pub(super) async fn read(&self, headers: &HeaderMap, body: Body) -> Result<Whole, HttpError> {
         let announced = headers
             .get(header::CONTENT_LENGTH)
             .and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
-        let mut arriving = Arriving {
-            body,
-            reading: *self,
-            bytes: 0,
-            waited: Duration::ZERO,
-        };
+        let mut arriving = self.chunks(body);
         if announced.is_some_and(|length| length > self.bytes_max) {
             // A client that sent `Expect` has not sent the body yet, and need not.
             if !headers.contains_key(header::EXPECT) {
@@ -198,7 +203,7 @@ impl Reading<'_> {
         HttpError::new(Code::RequestTooLarge, message)
     }
 
-    fn pool_exhausted(&self) -> HttpError {
+    pub(super) fn pool_exhausted(&self) -> HttpError {
         let message = format!(
             "nothing was done: request bodies have used up this node's {} bytes (limits.body_bytes_total) or this database's half of them; retry later, or send smaller requests",
             self.pool.limit()
@@ -251,7 +256,7 @@ impl Arriving<'_> {
     }
 
     /// Returns the next chunk, or `None` at the end.
-    async fn next(&mut self) -> Result<Option<Bytes>, HttpError> {
+    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, HttpError> {
         loop {
             // The chunk is usually ready, which saves setting a timer.
             let frame = match self.body.frame().now_or_never() {

@@ -93,7 +93,11 @@ fn is_near(host: &str) -> bool {
 /// Whether web pages may read the responses of this path. They may use the SQL routes, but not the admin API
 /// or the metrics, which need no token.
 pub(super) fn is_for_pages(path: &str) -> bool {
-    !path.starts_with(ROOT) && path != "/metrics"
+    !path.starts_with(ROOT)
+        && !path.starts_with("/_orion/metrics/")
+        && !path.starts_with("/_orion/placement/")
+        && !path.starts_with("/v1/namespaces/")
+        && path != "/metrics"
 }
 
 /// Returns the response to a preflight request, which lists the allowed methods and headers.
@@ -115,6 +119,10 @@ pub(super) fn preflight(asked: &HeaderMap) -> Response {
 pub(super) fn show(response: &mut Response, origin: HeaderValue) {
     let headers = response.headers_mut();
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    headers.insert(
+        header::ACCESS_CONTROL_EXPOSE_HEADERS,
+        HeaderValue::from_static("*"),
+    );
     headers.insert(header::VARY, HeaderValue::from_static("origin"));
 }
 

@@ -8,12 +8,14 @@ use super::body::Arrival;
 use super::connections::Routes;
 use super::cors;
 use super::forward::{self, Here, Leaders};
+use super::replay::Replay;
 use super::state::Http;
-use super::{dry_runs, pipeline, resolve};
+use super::{dry_runs, pipeline, resolve, socket};
 use crate::hrana::Databases;
 use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use http::request::Parts;
 use http::{HeaderValue, Method, Request, header};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -42,6 +44,28 @@ impl<D: Databases> Dispatcher<D> {
         Arc::new(Dispatcher { http, here, leaders })
     }
 
+    pub(super) fn http(&self) -> &Http<D> {
+        &self.http
+    }
+
+    /// Whether a request whose local attempt returned `response` must be forwarded or retried.
+    pub(super) fn must_forward(&self, response: &Response) -> bool {
+        forward::is_wanted(response, self.leaders.as_ref())
+    }
+
+    /// Forwards or retries such a request, and returns the final response.
+    pub(super) async fn forward(&self, parts: &Parts, replay: &Replay, response: Response) -> Response {
+        // Box this rare and large future, which would otherwise enlarge the state of every connection.
+        Box::pin(forward::go_on(
+            &self.here,
+            self.leaders.as_ref(),
+            parts,
+            replay,
+            response,
+        ))
+        .await
+    }
+
     /// Handles a plain pipeline without the router, and forwards it if necessary. Any other request is handed
     /// back as `Err`.
     async fn pipeline(&self, request: Request<Body>) -> Result<Response, Request<Body>> {
@@ -57,24 +81,25 @@ impl<D: Databases> Dispatcher<D> {
         let mut body = Arrival::anywhere(body);
         let answer = pipeline::answer(&self.http, name.as_deref(), &parts, &mut body).await;
         let response = answer.unwrap_or_else(IntoResponse::into_response);
-        let leaders = self.leaders.as_ref();
-        if !forward::is_wanted(&response, leaders) {
+        if !self.must_forward(&response) {
             return Ok(response);
         }
         Ok(match body.whole(&self.here.bodies) {
-            // Box this rare and large future, which would otherwise enlarge the state of every connection.
-            Some(replay) => Box::pin(forward::go_on(&self.here, leaders, &parts, &replay, response)).await,
+            Some(replay) => self.forward(&parts, &replay, response).await,
             None => response,
         })
     }
 
-    /// Handles a request through the router, and forwards it if necessary.
-    async fn route(&self, request: Request<Body>) -> Response {
+    /// Opens a WebSocket, or handles a request through the router and forwards it if necessary.
+    async fn route(self: &Arc<Self>, request: Request<Body>) -> Response {
+        if socket::is_handshake(&request) {
+            return socket::accept(self, request.into_parts().0).unwrap_or_else(IntoResponse::into_response);
+        }
         Box::pin(forward::answer(&self.here, self.leaders.as_ref(), request)).await
     }
 
     /// Handles any request that is not a plain pipeline.
-    async fn other(&self, request: Request<Body>) -> Response {
+    async fn other(self: &Arc<Self>, request: Request<Body>) -> Response {
         let origin = match cors::is_for_pages(request.uri().path()) {
             true => request.headers().get(header::ORIGIN).cloned(),
             false => None,
@@ -86,7 +111,7 @@ impl<D: Databases> Dispatcher<D> {
     }
 
     /// Handles a request from a web page of `origin`.
-    async fn page(&self, request: Request<Body>, origin: HeaderValue) -> Response {
+    async fn page(self: &Arc<Self>, request: Request<Body>, origin: HeaderValue) -> Response {
         let (parts, body) = request.into_parts();
         if let Err(error) = self.http.check_page(&parts) {
             return error.into_response();
@@ -110,7 +135,12 @@ impl<D: Databases> Routes for Arc<Dispatcher<D>> {
         }
         let response = match self.pipeline(request).await {
             Ok(response) => response,
-            Err(request) => self.other(request).await,
+            Err(mut request) => {
+                if let Some(uri) = super::replica::with_database_segment(&request) {
+                    *request.uri_mut() = uri;
+                }
+                self.other(request).await
+            }
         };
         self.http.errors.count(&response);
         response

@@ -6,16 +6,19 @@
 //! 2. The token is verified with the database's keys, and its access is checked.
 //! 3. `headers` parses the options, and `body` reads the body within its limits.
 //! 4. `hrana::Service` runs the request, together with the others that are ready (`cohort`).
-//! 5. The reply is written into one JSON buffer.
+//! 5. The reply is written into one buffer.
 //!
 //! There is no middleware, because every layer adds a measurable cost to a short request. For the same
 //! reason, pipelines bypass the router (`dispatch`) unless a web page sent them (`cors`).
+//!
+//! A WebSocket (`socket`) takes the same steps for each of its requests.
 //!
 //! The admin API (`admin`) and the metrics are separate routers, which [`router`] merges. Most routes of this
 //! file also exist under `/{database}`. Some clients join `base_url` and the path with two slashes, so those
 //! paths are routes too.
 
 pub mod admin;
+mod blob;
 mod body;
 mod cohort;
 pub mod connections;
@@ -34,11 +37,14 @@ mod pace;
 mod path;
 mod pipeline;
 mod replay;
+pub mod replica;
 mod resolve;
+mod socket;
 mod state;
 mod status;
 #[cfg(test)]
 mod tests;
+mod v1;
 
 pub use dispatch::Dispatcher;
 pub use forward::{Leader, Leaders};
@@ -50,8 +56,10 @@ pub use state::{Http, HttpSettings};
 pub use status::{HttpError, status};
 
 use crate::hrana::Databases;
-use axum::routing::{any, get, post};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
 use axum::{Extension, Router};
+use http::{HeaderMap, header};
 use orion_api::Code;
 use orion_engine::database::Purpose;
 use std::sync::Arc;
@@ -71,6 +79,17 @@ fn statements<D: Databases>() -> Router<Arc<Http<D>>> {
         .route("/v3/cursor", post(cursor::run::<D>))
         .route("/{database}/v3/cursor", post(cursor::run::<D>))
         .route("/{database}//v3/cursor", post(cursor::run::<D>))
+        .route("/v1/execute", post(v1::execute::<D>))
+        .route("/v1/batch", post(v1::batch::<D>))
+        .route("/{database}/v1/execute", post(v1::execute::<D>))
+        .route("/{database}/v1/batch", post(v1::batch::<D>))
+        .route("/v3-protobuf/pipeline", post(pipeline::run_protobuf::<D>))
+        .route("/v3-protobuf/cursor", post(cursor::run_protobuf::<D>))
+        .route(
+            "/{database}/v3-protobuf/pipeline",
+            post(pipeline::run_protobuf::<D>),
+        )
+        .route("/{database}/v3-protobuf/cursor", post(cursor::run_protobuf::<D>))
 }
 
 /// The SQL routes as dry runs, which return 200 if a request cannot change anything. No statement runs, and
@@ -83,14 +102,16 @@ fn dry_runs<D: Databases>(http: Arc<Http<D>>) -> Router {
 /// the metrics.
 pub fn router<D: Databases>(http: Arc<Http<D>>, others: Router) -> Router {
     statements()
+        .merge(blob::routes("/v2/blob"))
+        .merge(blob::routes("/{database}/v2/blob"))
         .route("/v1", get(health::alive))
         .route("/v2", get(health::alive))
         .route("/v3", get(health::alive))
-        // Listed so that it is not mistaken for a database name. Clients get a 404 and fall back to JSON.
-        .route("/v3-protobuf", any(no_such_path))
+        .route("/v3-protobuf", get(health::alive))
         .route("/{database}/v1", get(health::alive))
         .route("/{database}/v2", get(health::alive))
         .route("/{database}/v3", get(health::alive))
+        .route("/{database}/v3-protobuf", get(health::alive))
         .route("/dump", get(dump::run::<D>))
         .route("/{database}/dump", get(dump::run::<D>))
         .route("/health", get(health::alive))
@@ -111,6 +132,10 @@ pub fn router<D: Databases>(http: Arc<Http<D>>, others: Router) -> Router {
         })
 }
 
-async fn no_such_path() -> HttpError {
-    HttpError::new(Code::NotFound, "there is no such path")
+async fn no_such_path(headers: HeaderMap) -> Response {
+    let content_type = headers.get(header::CONTENT_TYPE);
+    match content_type.is_some_and(|it| it.as_bytes().starts_with(b"application/grpc")) {
+        true => replica::refuse_grpc(),
+        false => HttpError::new(Code::NotFound, "there is no such path").into_response(),
+    }
 }

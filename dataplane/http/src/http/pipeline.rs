@@ -1,19 +1,23 @@
-//! The handler of `POST /v2/pipeline` and `POST /v3/pipeline`.
+//! The handler of `POST /v2/pipeline`, `POST /v3/pipeline` and `POST /v3-protobuf/pipeline`.
 
 use super::body::Arrival;
 use super::cohort;
 use super::headers::Asked;
 use super::path::InPath;
-use super::state::{Http, json, malformed, parse};
+use super::state::{Admitted, Http, json, malformed, parse};
 use super::status::HttpError;
-use crate::hrana::{Databases, Outcomes, idempotency_key};
+use crate::hrana::{Answer, Databases, Outcomes, idempotency_key};
+use crate::wire::{Encoding, write_protobuf_reply};
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderValue, Method, header};
-use orion_api::hrana::{PipelineRequest, Request as HranaRequest, write_outcomes};
+use orion_api::hrana::{
+    Batch, Condition, Outcome, PipelineReply, PipelineRequest, Request as HranaRequest, Statement,
+    write_outcomes,
+};
 use orion_core::contention;
 use orion_core::memory_pool::Reservation;
 use serde_json::value::RawValue;
@@ -22,6 +26,12 @@ use std::sync::Arc;
 
 /// The initial capacity of a reply buffer. The result of a small SELECT fits without growing it.
 const REPLY_BYTES: usize = 1024;
+
+/// This many arguments or conditions need as much memory as one request or step.
+const ARGUMENTS_PER_PART: usize = 16;
+
+/// The content type of Protobuf replies. Errors are always JSON.
+pub(super) const PROTOBUF: &str = "application/x-protobuf";
 
 /// Matches a plain pipeline path, and returns the database name if the path has one. Returns `None` for any
 /// other path. An escaped or unusual pipeline path reaches [`run`] through the router.
@@ -47,24 +57,70 @@ pub(super) async fn run<D: Databases>(
     answer(&http, path.as_deref(), &parts, &mut Arrival::of(&parts, body)).await
 }
 
+pub(super) async fn run_protobuf<D: Databases>(
+    State(http): State<Arc<Http<D>>>,
+    InPath(path): InPath,
+    request: Request,
+) -> Result<Response, HttpError> {
+    let (parts, body) = request.into_parts();
+    let decode = |body: &[u8]| {
+        let request = Encoding::Protobuf.pipeline(body);
+        request.map_err(|why| malformed("a pipeline", &why))
+    };
+    let mut body = Arrival::of(&parts, body);
+    let (admitted, answer) = execute(&http, path.as_deref(), &parts, &mut body, decode).await?;
+    let base_url = http.base_url(&answer, &admitted.name);
+    write_reply(answer.share, PROTOBUF, |buffer| {
+        let reply = PipelineReply {
+            baton: answer.baton,
+            base_url,
+            results: outcomes(answer.outcomes)?,
+            orion: None,
+        };
+        write_protobuf_reply(buffer, reply);
+        Ok(())
+    })
+}
+
+/// Authorizes a request, turns its body into a pipeline with `decode`, and runs that.
+pub(super) async fn execute<D: Databases>(
+    http: &Http<D>,
+    path: Option<&str>,
+    parts: &Parts,
+    body: &mut Arrival,
+    decode: impl Fn(&[u8]) -> Result<PipelineRequest, HttpError>,
+) -> Result<(Admitted<D::Database>, Answer), HttpError> {
+    let understand = |asked: &mut Asked, body: &[u8]| {
+        let request = decode(body)?;
+        if let Some(key) = asked.idempotency_key.take() {
+            asked.options.idempotency = Some(idempotency_key(key, &request)?);
+        }
+        Ok(request)
+    };
+    let count = |pipeline: &PipelineRequest| pipeline.requests.iter().map(parts_of).sum();
+    let (admitted, request) = http.receive(path, parts, body, understand, count).await?;
+    let (database, options) = (&admitted.database, &admitted.asked.options);
+    let _permit = http.permit(database, request.baton.as_deref())?;
+    let answer = cohort::stage(pin!(http.service.pipeline(database, request, options))).await;
+    match answer {
+        Ok(answer) => {
+            http.warn_of_default(&admitted, &answer);
+            Ok((admitted, answer))
+        }
+        Err(error) => {
+            body.reservation = Some(admitted.body_reservation);
+            Err(error.into())
+        }
+    }
+}
+
 pub(super) async fn answer<D: Databases>(
     http: &Http<D>,
     path: Option<&str>,
     parts: &Parts,
     body: &mut Arrival,
 ) -> Result<Response, HttpError> {
-    let (admitted, request) = http.receive(path, parts, body, understand, parts_of).await?;
-    let (database, options) = (&admitted.database, &admitted.asked.options);
-    let _permit = http.permit(database, request.baton.as_deref())?;
-    let answer = cohort::stage(pin!(http.service.pipeline(database, request, options))).await;
-    let answer = match answer {
-        Ok(answer) => answer,
-        Err(error) => {
-            body.reservation = Some(admitted.body_reservation);
-            return Err(error.into());
-        }
-    };
-    http.warn_of_default(&admitted, &answer);
+    let (admitted, answer) = execute(http, path, parts, body, |body| parse(body, "a pipeline")).await?;
     let (base_url, envelope) = (
         http.base_url(&answer, &admitted.name),
         http.envelope(&answer, &admitted),
@@ -93,33 +149,59 @@ pub(super) async fn answer<D: Databases>(
     })
 }
 
-fn understand(asked: &mut Asked, body: &[u8]) -> Result<PipelineRequest, HttpError> {
-    let request = parse(body, "a pipeline")?;
-    if let Some(key) = asked.idempotency_key.take() {
-        asked.options.idempotency = Some(idempotency_key(key, &request)?);
+/// Returns the outcomes as values. Those of an earlier run with the same idempotency key are stored as JSON.
+pub(super) fn outcomes(outcomes: Outcomes) -> Result<Vec<Outcome>, HttpError> {
+    match outcomes {
+        Outcomes::Fresh(outcomes) => Ok(outcomes),
+        Outcomes::Stored(reply) => parse(&reply, "a stored reply"),
     }
-    Ok(request)
 }
 
-/// Counts the requests and batch steps of a pipeline.
-fn parts_of(pipeline: &PipelineRequest) -> usize {
-    let of = |request: &HranaRequest| match request {
-        HranaRequest::Batch(batch) => batch.steps.len().max(1),
+/// Estimates the memory of a parsed request, in units of one request or batch step.
+pub(super) fn parts_of(request: &HranaRequest) -> usize {
+    match request {
+        HranaRequest::Execute(statement) => 1 + arguments(statement) / ARGUMENTS_PER_PART,
+        HranaRequest::Batch(batch) => parts_of_batch(batch).max(1),
         _ => 1,
-    };
-    pipeline.requests.iter().map(of).sum()
+    }
+}
+
+pub(super) fn parts_of_batch(batch: &Batch) -> usize {
+    let steps = batch.steps.iter();
+    let small = steps.map(|step| arguments(&step.stmt) + step.condition.as_ref().map_or(0, conditions));
+    small.map(|small| 1 + small / ARGUMENTS_PER_PART).sum()
+}
+
+fn arguments(statement: &Statement) -> usize {
+    statement.args.len() + 2 * statement.named_args.len()
+}
+
+fn conditions(condition: &Condition) -> usize {
+    1 + match condition {
+        Condition::Not(inner) => conditions(inner),
+        Condition::And(inner) | Condition::Or(inner) => inner.iter().map(conditions).sum(),
+        Condition::Ok(_) | Condition::Error(_) | Condition::IsAutocommit => 0,
+    }
 }
 
 /// A reply body that holds its reservation until hyper has written all of it.
-struct Held {
-    bytes: Vec<u8>,
+struct Held<B> {
+    bytes: B,
     _reservation: Reservation,
 }
 
-impl AsRef<[u8]> for Held {
+impl<B: AsRef<[u8]>> AsRef<[u8]> for Held<B> {
     fn as_ref(&self) -> &[u8] {
-        &self.bytes
+        self.bytes.as_ref()
     }
+}
+
+/// Returns bytes that hold `reservation` for as long as they live.
+pub(super) fn held(bytes: impl AsRef<[u8]> + Send + 'static, reservation: Reservation) -> Bytes {
+    Bytes::from_owner(Held {
+        bytes,
+        _reservation: reservation,
+    })
 }
 
 /// Builds a 200 reply from the output of `write`. `reservation` covers the results.
@@ -146,10 +228,7 @@ pub(super) fn reply_of(
     reservation.cover(buffer.len() as u64);
     let body = match reservation.is_free() {
         true => Body::from(buffer),
-        false => Body::from(Bytes::from_owner(Held {
-            bytes: buffer,
-            _reservation: reservation,
-        })),
+        false => Body::from(held(buffer, reservation)),
     };
     let mut response = Response::new(body);
     let content_type = HeaderValue::from_static(content_type);

@@ -22,7 +22,7 @@ use std::net::IpAddr;
 
 pub(super) const NAMESPACE_BIN: HeaderName = HeaderName::from_static("x-namespace-bin");
 pub(super) const NAMESPACE: HeaderName = HeaderName::from_static("x-namespace");
-const BASE64: GeneralPurpose = GeneralPurpose::new(
+pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );

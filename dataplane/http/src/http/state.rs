@@ -22,7 +22,9 @@ use orion_api::hrana::{Envelope, Freshness, Idempotency, IdempotencyStatus, Read
 use orion_api::{Code, DatabaseId, Kind, Version};
 use orion_core::contention;
 use orion_core::memory_pool::{MemoryPool, Reservation};
-use orion_engine::database::{Access, Admission, Error, ForwardTo, Position, Purpose, Recheck, Recorded};
+use orion_engine::database::{
+    Access, Admission, Error, ForwardTo, Position, Purpose, Recheck, Recorded, ViewScope,
+};
 use orion_raft::peer::Forwarded;
 use serde::de::DeserializeOwned;
 use std::fmt::Write;
@@ -31,7 +33,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A larger body takes 100 µs or more to parse, which would delay the other requests on the thread.
-const LARGE_BYTES: usize = 64 << 10;
+pub(super) const LARGE_BYTES: usize = 64 << 10;
 
 /// The settings of the HTTP transport.
 #[derive(Clone, Debug)]
@@ -195,6 +197,9 @@ impl<D: Databases> Http<D> {
         let recheck = waits.then(|| self.recheck(&parts.headers, database.id(), &name));
         asked.options.admission = Admission::Token { keys, recheck };
         asked.options.purpose = purpose;
+        if grant.is_admin() {
+            asked.options.view_scope = ViewScope::Node;
+        }
         asked.forwarded_from = parts.extensions.get::<Forwarded>().map(|forwarded| forwarded.0);
         let is_named = meant.is_ok_and(|meant| meant.names().contains(&name));
         let may_warn = !is_named && !self.has_warned_of_default.load(Ordering::Relaxed);
@@ -259,7 +264,7 @@ impl<D: Databases> Http<D> {
     ///
     /// INVARIANT: the token must be valid when the body is complete, because a client can delay the body for
     /// minutes. Tested by `a_token_that_ends_while_its_body_is_held_back_is_refused`.
-    fn admit_again(
+    pub(super) fn admit_again(
         &self,
         admitted: &mut Admitted<D::Database>,
         headers: &HeaderMap,

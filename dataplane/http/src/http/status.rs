@@ -5,7 +5,7 @@
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use orion_api::error::ErrorBody;
-use orion_api::{Code, GroupName, Kind};
+use orion_api::{Code, GroupName, Kind, hrana};
 use orion_core::error_chain;
 use orion_engine::database::{self, CodeLabel, ForwardTo};
 use orion_engine::node::LifecycleError;
@@ -88,6 +88,15 @@ impl From<database::Error> for HttpError {
             message: error.message,
             elsewhere: error.elsewhere,
         }
+    }
+}
+
+/// For routes on which the error of a statement fails the whole request.
+impl From<hrana::Error> for HttpError {
+    fn from(error: hrana::Error) -> HttpError {
+        // Clients compare the primary code, as in a pipeline's results.
+        let code = Code::from_name(&error.code).unwrap_or(Code::Internal);
+        HttpError::new(code, error.message)
     }
 }
 

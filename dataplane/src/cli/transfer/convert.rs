@@ -8,7 +8,7 @@ use crate::cli::input::Script;
 use crate::cli::shell::END_OF_A_DAMAGED_DUMP;
 use anyhow::{Context, bail, ensure};
 use orion_plan::DumpTranslator;
-use orion_sqlite::sql::{Splitter, quoted};
+use orion_sqlite::sql::{ScriptRunner, Splitter, quoted};
 use rusqlite::Connection;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use std::fs::File;
@@ -101,12 +101,8 @@ fn load_csv(database: &Connection, source: &Source) -> anyhow::Result<()> {
 fn load_script(database: &Connection, source: &Source) -> anyhow::Result<()> {
     let mut script = Script::new(File::open(&source.file)?)?;
     let (mut splitter, mut translator) = (Splitter::default(), DumpTranslator::default());
-    let run = |sql: String| {
-        let mut statement = database.prepare(&sql)?;
-        let mut rows = statement.query([])?;
-        while rows.next()?.is_some() {}
-        anyhow::Ok(())
-    };
+    let runner = ScriptRunner::on(database)?;
+    let run = |sql: String| anyhow::Ok(runner.run(&sql)?);
     let mut load_line = || {
         let Some(line) = script.next_line()? else {
             return Ok(false);

@@ -115,7 +115,11 @@ impl HistoryAdmin for Histories {
     }
 
     async fn restore(&self, request: StartRestore) -> Result<Job, Error> {
-        self.start_restore(request).await
+        self.start_restore(request, restore::Keys::OfGroup).await
+    }
+
+    async fn fork(&self, request: StartRestore) -> Result<Job, Error> {
+        self.start_restore(request, restore::Keys::OfSource).await
     }
 
     async fn verify(&self, name: DatabaseName, job: OperationId) -> Result<Job, Error> {

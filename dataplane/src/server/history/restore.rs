@@ -24,6 +24,13 @@ use std::time::Duration;
 /// A time this far ahead is waited for, because the client's clock may be ahead of the server's.
 const AHEAD_MAX_MS: u64 = 2000;
 
+/// The token keys that a copy gets. A database that is undropped always keeps its own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Keys {
+    OfGroup,
+    OfSource,
+}
+
 /// The database that is copied.
 struct Source {
     id: DatabaseId,
@@ -41,7 +48,7 @@ impl Source {
 }
 
 impl Histories {
-    pub(super) async fn start_restore(&self, request: StartRestore) -> Result<Job, Error> {
+    pub(super) async fn start_restore(&self, request: StartRestore, keys: Keys) -> Result<Job, Error> {
         let name = &request.database.name;
         let key = request.database.idempotency_key.clone();
         let key = key.filter(|key| (1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len()));
@@ -89,7 +96,8 @@ impl Histories {
         checked.map_err(|why| error(&group.name, why))?;
         let (this, id) = (self.clone(), DatabaseId::random_of_key(name, &key));
         let work = |running: Arc<Running>| async move {
-            this.run_restore(&running, &hosted, (id, &request), &source).await
+            this.run_restore(&running, &hosted, (id, &request), &source, keys)
+                .await
         };
         self.jobs.start(job, work).await
     }
@@ -145,6 +153,7 @@ impl Histories {
         hosted: &Hosted,
         (id, request): (DatabaseId, &StartRestore),
         source: &Source,
+        keys: Keys,
     ) -> Result<(), Error> {
         // The steps are boxed, because together their futures would overflow the stack.
         let read = Box::pin(self.read_source(running, hosted, request, source));
@@ -165,9 +174,10 @@ impl Histories {
         let (group, name) = (&hosted.group.name, &request.database.name);
         let undropped =
             (source.info.as_ref()).filter(|_| matches!(request.source, RestoreSource::Dropped(_)));
+        let with_keys = undropped.or(source.info.as_ref().filter(|_| keys == Keys::OfSource));
         let (policy, token_keys) = (
             undropped.map(|it| it.policy),
-            undropped.and_then(|it| it.token_keys.clone()),
+            with_keys.and_then(|it| it.token_keys.clone()),
         );
         running.enter(JobPhase::Checking, 0);
         check(running, &scratch, source).await?;

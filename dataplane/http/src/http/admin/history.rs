@@ -21,6 +21,8 @@ pub trait HistoryAdmin: Send + Sync {
     async fn history(&self, name: DatabaseName, query: GetHistory) -> Result<History, Error>;
     /// Creates a database from a state of another one.
     async fn restore(&self, request: StartRestore) -> Result<Job, Error>;
+    /// Like `restore`, but the new database accepts the same tokens as its source from the start.
+    async fn fork(&self, request: StartRestore) -> Result<Job, Error>;
     /// Checks every page of a database.
     async fn verify(&self, name: DatabaseName, job: OperationId) -> Result<Job, Error>;
     /// Replaces the base of a database.
@@ -35,7 +37,7 @@ pub(super) fn routes() -> Router<Arc<dyn Admin>> {
         .route("/databases/{name}/rebuilds/{job}", put(rebuild))
 }
 
-fn history(admin: &dyn Admin) -> Result<&dyn HistoryAdmin, Error> {
+pub(super) fn history(admin: &dyn Admin) -> Result<&dyn HistoryAdmin, Error> {
     let unsupported = || Error::new(Code::NotFound, "this server does not support restores");
     admin.history().ok_or_else(unsupported)
 }

@@ -6,6 +6,7 @@
 
 mod history;
 mod imports;
+mod namespaces;
 mod openapi;
 mod placement;
 mod reply;
@@ -164,8 +165,10 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
         .merge(placement::routes())
         .fallback(no_such_path)
         .method_not_allowed_fallback(reply::no_such_method)
-        .with_state(admin);
-    Router::new().nest(ROOT, routes)
+        .with_state(Arc::clone(&admin));
+    Router::new()
+        .nest(ROOT, routes)
+        .merge(namespaces::routes().with_state(admin))
 }
 
 /// List databases, ordered by name and paginated.
@@ -280,6 +283,9 @@ async fn drop_database(
 /// Whether a request deletes by name rather than by id. Repeating such a request could delete an object that
 /// another client has created in between.
 pub(super) fn deletes_by_name(method: &Method, uri: &Uri) -> bool {
+    if method == Method::DELETE && uri.path().starts_with(namespaces::ROOT) {
+        return true;
+    }
     let Some(path) = uri.path().strip_prefix(ROOT).filter(|_| method == Method::DELETE) else {
         return false;
     };

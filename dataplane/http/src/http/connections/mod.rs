@@ -16,7 +16,7 @@
 //! Each connection publishes its progress in a `slot`, as two atomic numbers, so a request needs no timer.
 //! `table` samples all slots periodically and records when each last changed. `stream` (between hyper and the
 //! socket) and `served` (between hyper and the routes) detect the phase changes. `accept` admits connections,
-//! and `load_shedding` rejects those over the limit.
+//! and `load_shedding` rejects those over the limit. A WebSocket reports its phases itself (`upgrade`).
 //!
 //! Each connection runs on one of several event loops (`loops`). A single client that sends requests back to
 //! back is served with busy polling (`busy_poll`).
@@ -42,9 +42,11 @@ mod stream;
 mod table;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 
 pub use accept::{Accept, serve};
 pub use limits::Limits;
 pub use loops::Loops;
 pub use served::Routes;
 pub use table::Connections;
+pub(super) use upgrade::{Activity, Presence, Transport, Upgrade, Upgraded};

@@ -4,11 +4,12 @@ use super::busy_poll::BusyPoll;
 use super::limits::Limits;
 use super::slot::{Phase, Slot};
 use super::stream::Stream;
+use super::upgrade::Upgrade;
 use crate::http::cohort;
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
-use http::{HeaderValue, Request, Response, header};
+use http::{HeaderValue, Request, Response, StatusCode, header};
 use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::server::conn::http1::Builder;
 use hyper::service::{Service, service_fn};
@@ -16,8 +17,8 @@ use hyper_util::rt::TokioIo;
 use orion_core::contention;
 use std::convert::Infallible;
 use std::future::poll_fn;
-use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tower::ServiceExt;
@@ -58,11 +59,12 @@ where
     Io: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let stream = TokioIo::new(Stream::new(io, Arc::clone(&slot)));
-    let service = service(routes, Arc::clone(&slot));
-    let connection = builder(&limits).serve_connection(stream, service);
-    let mut connection = pin!(connection);
+    let upgrade = Arc::new(OnceLock::new());
+    let service = service(routes, Arc::clone(&slot), Arc::clone(&upgrade));
+    let mut connection = builder(&limits).serve_connection(stream, service);
     let (mut is_last, mut is_idle) = (false, false);
     let serving = poll_fn(|context| {
+        let mut connection = Pin::new(&mut connection);
         slot.listen(context.waker());
         busy_poll.on_wake(slot.stamp());
         // Read pending input first. If it is a request, the connection is no longer idle.
@@ -85,7 +87,13 @@ where
         }
         Poll::Ready(if is_idle { End::Idle } else { End::Closed })
     });
-    cohort::serve(serving).await
+    let end = cohort::serve(serving).await;
+    let Some(upgrade) = upgrade.get().filter(|_| end == End::Closed).cloned() else {
+        return end;
+    };
+    let parts = connection.into_parts();
+    let io = Box::new(parts.io.into_inner());
+    cohort::serve(upgrade.serve(io, parts.read_buf, slot, busy_poll, limits.idle)).await
 }
 
 fn gone(error: &hyper::Error) {
@@ -106,9 +114,10 @@ pub(super) fn builder(limits: &Limits) -> Builder {
 fn service(
     routes: impl Routes,
     slot: Arc<Slot>,
+    upgrade: Arc<OnceLock<Upgrade>>,
 ) -> impl Service<Request<Incoming>, Response = Response<Reply>, Error = Infallible, Future: Send> {
     service_fn(move |request: Request<Incoming>| {
-        let (routes, slot) = (routes.clone(), Arc::clone(&slot));
+        let (routes, slot, upgrade) = (routes.clone(), Arc::clone(&slot), Arc::clone(&upgrade));
         async move {
             slot.begin_request(!request.body().is_end_stream());
             let request = request.map(|body| {
@@ -118,6 +127,12 @@ fn service(
                 })
             });
             let mut response = routes.answer(request).await;
+            if response.status() == StatusCode::SWITCHING_PROTOCOLS
+                && let Some(protocol) = response.extensions_mut().remove()
+            {
+                // hyper reads no request after this reply, so there is no second upgrade.
+                drop(upgrade.set(protocol));
+            }
             // INVARIANT: no request follows a body that was left unread. Otherwise hyper either closes
             // without notice, and a client's pool sends its next request on the closed connection, or it
             // continues before the reply is written, and buffers replies without limit. Tested by
@@ -200,6 +215,7 @@ mod tests {
     use super::*;
     use axum::routing::get;
     use std::future::pending;
+    use std::pin::pin;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     #[tokio::test]

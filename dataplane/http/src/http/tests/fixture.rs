@@ -60,7 +60,9 @@ impl<D: Databases> Drop for Server<D> {
 #[derive(Debug)]
 pub(super) struct Reply {
     pub(super) status: u16,
+    /// In lower case.
     pub(super) head: String,
+    pub(super) raw_head: String,
     pub(super) body: String,
 }
 
@@ -221,6 +223,7 @@ impl<D: Databases> Server<D> {
         Reply {
             status: head[9..12].parse().expect("a status"),
             head: head.to_ascii_lowercase(),
+            raw_head: head.to_owned(),
             body: body.to_owned(),
         }
     }

@@ -17,18 +17,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
 
-struct Running {
-    server: Server<Arc<Databases>>,
-    node: Arc<Node>,
+pub(super) struct Running {
+    pub(super) server: Server<Arc<Databases>>,
+    pub(super) node: Arc<Node>,
     dir: TempDir,
 }
 
 /// A node with the database "app" and in it an empty table t(a).
-async fn start() -> Running {
+pub(super) async fn start() -> Running {
     start_with(|_| {}).await
 }
 
-async fn start_with(change: impl FnOnce(&mut node::Options)) -> Running {
+pub(super) async fn start_with(change: impl FnOnce(&mut node::Options)) -> Running {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
     change(&mut options);
@@ -44,7 +44,7 @@ async fn start_with(change: impl FnOnce(&mut node::Options)) -> Running {
     Running { server, node, dir }
 }
 
-async fn count(server: &Server<Arc<Databases>>) -> serde_json::Value {
+pub(super) async fn count(server: &Server<Arc<Databases>>) -> serde_json::Value {
     let reply = server.pipeline(&closed(&["SELECT count(*) FROM t"])).await;
     value(&reply, 0)["value"].clone()
 }

@@ -20,6 +20,8 @@ async fn probes_answer() {
         "/v3",
         "/app/v2",
         "/app/v3",
+        "/v3-protobuf",
+        "/app/v3-protobuf",
         "/health",
         "/livez",
         "/version",
@@ -29,7 +31,7 @@ async fn probes_answer() {
         let reply = server.send("GET", path, &[], "").await;
         assert_eq!(reply.status, 200, "{path}");
     }
-    for path in ["/v3-protobuf", "/app/v3-protobuf", "/nothing/like/this"] {
+    for path in ["/app/v4", "/nothing/like/this"] {
         let reply = server.send("GET", path, &[], "").await;
         assert_eq!(
             (reply.status, reply.code().as_str()),

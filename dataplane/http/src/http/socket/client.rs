@@ -1,0 +1,216 @@
+//! Runs a socket's requests as pipelines.
+//!
+//! A [`Client`] holds the head of the HTTP request that would have carried them: the headers of the handshake,
+//! and the token of the latest `hello`. A pipeline runs on this node without being encoded. If it belongs on
+//! another node, it is encoded as JSON and forwarded like any HTTP request.
+//!
+//! INVARIANT: each request is authorized when it starts, so a token that has expired or was revoked stops
+//! working on open sockets too. Tested by `a_socket_loses_its_access_with_its_token`.
+
+use crate::hrana::{Batons, Databases, Target, is_stateless, token};
+use crate::http::replay::Replay;
+use crate::http::state::{Admitted, Http, json, parse};
+use crate::http::{Dispatcher, HttpError, cohort, fair_queue, pipeline};
+use axum::response::{IntoResponse, Response};
+use http::request::Parts;
+use http::{HeaderValue, Method, StatusCode, header};
+use orion_api::error::ErrorBody;
+use orion_api::hrana::{Error, Outcome, PipelineReply, PipelineRequest, ReadPolicy, Request};
+use orion_api::{Code, DatabaseId};
+use orion_core::contention;
+use orion_core::memory_pool::Reservation;
+use orion_engine::database::Position;
+use orion_raft::peer::OF_CONNECTION;
+use parking_lot::Mutex;
+use std::pin::pin;
+use std::sync::Arc;
+
+/// The identity and the options of a socket.
+pub(super) struct Client<D: Databases> {
+    dispatcher: Arc<Dispatcher<D>>,
+    /// The database in the path of the handshake.
+    path: Option<Arc<str>>,
+    head: Arc<Parts>,
+    /// The newest state that the socket has seen under the read policy `session`.
+    seen: Arc<Mutex<Option<Position>>>,
+}
+
+impl<D: Databases> Clone for Client<D> {
+    fn clone(&self) -> Client<D> {
+        Client {
+            dispatcher: Arc::clone(&self.dispatcher),
+            path: self.path.clone(),
+            head: Arc::clone(&self.head),
+            seen: Arc::clone(&self.seen),
+        }
+    }
+}
+
+/// The result of a pipeline.
+pub(super) struct Reply {
+    /// `None` if the stream is closed or has no state.
+    pub baton: Option<String>,
+    pub outcomes: Vec<Outcome>,
+    /// Covers the outcomes.
+    pub reservation: Reservation,
+}
+
+impl<D: Databases> Client<D> {
+    pub(super) fn new(dispatcher: Arc<Dispatcher<D>>, mut head: Parts) -> Result<Client<D>, HttpError> {
+        let path = head.uri.path().trim_end_matches('/').to_owned();
+        let uri = format!("{path}/v3/pipeline").parse();
+        head.uri = uri.map_err(|_| HttpError::new(Code::InvalidRequest, "the path is too long"))?;
+        head.method = Method::POST;
+        for name in OF_CONNECTION.iter().chain(&[header::CONTENT_LENGTH]) {
+            head.headers.remove(name);
+        }
+        Ok(Client {
+            dispatcher,
+            path: path.strip_prefix('/').map(Arc::from),
+            head: Arc::new(head),
+            seen: Arc::default(),
+        })
+    }
+
+    pub(super) fn http(&self) -> &Http<D> {
+        self.dispatcher.http()
+    }
+
+    /// Checks the token of a `hello`. Without one, the previous token or that of the handshake stays. Returns
+    /// the client with that token, and the database if this node has it.
+    pub(super) async fn authenticate(
+        mut self,
+        jwt: Option<String>,
+    ) -> Result<(Self, Option<DatabaseId>), Error> {
+        if let Some(jwt) = jwt.filter(|jwt| !jwt.is_empty()) {
+            let bearer = HeaderValue::try_from(format!("Bearer {}", jwt.trim()));
+            let bearer =
+                bearer.map_err(|_| Error::new(Code::AuthInvalid, "the token has a control character"))?;
+            Arc::make_mut(&mut self.head)
+                .headers
+                .insert(header::AUTHORIZATION, bearer);
+        }
+        let database = match self.admit().await {
+            Ok(admitted) => Some(admitted.database.id()),
+            // Another node may know the database or the token's key.
+            Err(error) => {
+                let requests = vec![Request::Close];
+                self.forward(
+                    error,
+                    PipelineRequest {
+                        baton: None,
+                        requests,
+                    },
+                )
+                .await?;
+                None
+            }
+        };
+        Ok((self, database))
+    }
+
+    /// Runs a pipeline whose messages had `bytes` bytes.
+    pub(super) async fn run(&self, pipeline: PipelineRequest, bytes: u64) -> Result<Reply, Error> {
+        match self.run_here(pipeline.clone(), bytes).await {
+            Ok(reply) => Ok(reply),
+            Err(error) => Box::pin(self.forward(error, pipeline)).await,
+        }
+    }
+
+    async fn admit(&self) -> Result<Admitted<D::Database>, HttpError> {
+        self.http().admit(&self.head, self.path.as_deref()).await
+    }
+
+    async fn run_here(&self, pipeline: PipelineRequest, bytes: u64) -> Result<Reply, HttpError> {
+        let (http, mut admitted) = (self.http(), self.admit().await?);
+        let (database, options) = (&admitted.database, &mut admitted.asked.options);
+        fair_queue::line_up(database.id()).await;
+        options.body_bytes = bytes;
+        let is_session = options.read_policy == ReadPolicy::Session;
+        if is_session {
+            let seen = self.seen.lock().filter(|seen| seen.database == database.id());
+            options.session = seen.or(options.session);
+        }
+        let _permit = http.permit(database, pipeline.baton.as_deref())?;
+        let running = http
+            .service
+            .pipeline_with(database, pipeline, options, Batons::ForState);
+        let answer = cohort::stage(pin!(running)).await?;
+        http.warn_of_default(&admitted, &answer);
+        if is_session {
+            self.remember(answer.seen);
+        }
+        Ok(Reply {
+            baton: answer.baton,
+            outcomes: pipeline::outcomes(answer.outcomes)?,
+            reservation: answer.share,
+        })
+    }
+
+    fn remember(&self, position: Position) {
+        let order = |position: Position| (position.epoch, position.version);
+        let seen = &mut *self.seen.lock();
+        if seen.is_none_or(|seen| seen.database != position.database || order(seen) < order(position)) {
+            *seen = Some(position);
+        }
+    }
+
+    /// Forwards a pipeline that failed here with `error`, if another node or a retry can help.
+    async fn forward(&self, error: HttpError, pipeline: PipelineRequest) -> Result<Reply, Error> {
+        let (http, mut response) = (self.http(), error.into_response());
+        if self.dispatcher.must_forward(&response) {
+            let (mut body, mut reservation) = (Vec::new(), Reservation::of(&http.bodies));
+            json(&mut body, &pipeline).map_err(told)?;
+            drop(pipeline);
+            reservation.cover(body.len() as u64);
+            let replay = Replay::of_whole(&http.bodies, body.into(), reservation);
+            response = self.dispatcher.forward(&self.head, &replay, response).await;
+        }
+        http.errors.count(&response);
+        self.reply_of(response).await
+    }
+
+    async fn reply_of(&self, response: Response) -> Result<Reply, Error> {
+        let status = response.status();
+        // The size limit for results bounds the body.
+        let Ok(body) = axum::body::to_bytes(response.into_body(), usize::MAX).await else {
+            let message =
+                "the reply of another node was cut off; the request may or may not have been applied";
+            return Err(Error::new(Code::CommitUnknown, message));
+        };
+        if status != StatusCode::OK {
+            return Err(match serde_json::from_slice::<ErrorBody>(&body) {
+                Ok(ErrorBody { error, code, .. }) => Error {
+                    message: error,
+                    code,
+                    extended_code: None,
+                },
+                Err(_) => Error::new(
+                    Code::CommitUnknown,
+                    format!("another server answered with {status}"),
+                ),
+            });
+        }
+        let mut reservation = Reservation::of(self.http().service.replies());
+        reservation.cover(body.len() as u64);
+        let reply = contention::block_in_place_if(!reservation.is_free(), || parse(&body, "a reply"));
+        let reply: PipelineReply = reply.map_err(told)?;
+        // The next read may run on this node, and must see what the leader has just written.
+        if let Some(envelope) = reply.orion.filter(|it| it.read_policy == ReadPolicy::Session)
+            && let Some(text) = envelope.session_token
+            && let Ok(Admitted { database, .. }) = self.admit().await
+            && let Ok(position) = token::decode(&text, database.id(), database.secret())
+        {
+            self.remember(position);
+        }
+        Ok(Reply {
+            baton: reply.baton.filter(|baton| !is_stateless(baton)),
+            outcomes: reply.results,
+            reservation,
+        })
+    }
+}
+
+fn told(error: HttpError) -> Error {
+    Error::new(error.code, error.message)
+}
