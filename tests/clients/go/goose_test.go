@@ -34,7 +34,8 @@ ALTER TABLE author_new RENAME TO author;
 const children = `SELECT group_concat(id || ':' || ifnull(author, 'null'), ' ' ORDER BY id)
 FROM (SELECT * FROM book UNION ALL SELECT * FROM review)`
 
-func openNewDatabase(t *testing.T) *sql.DB {
+// openNewDatabase creates a database and opens it with the given URL scheme, "http" or "ws".
+func openNewDatabase(t *testing.T, scheme string) *sql.DB {
 	server, name := os.Getenv("ORION_URL"), "go-"+strings.ToLower(rand.Text())
 	if server == "" {
 		t.Fatal("ORION_URL is not set: start these tests with tests/clients/run")
@@ -48,7 +49,7 @@ func openNewDatabase(t *testing.T) *sql.DB {
 	if reply.StatusCode >= 300 {
 		t.Fatalf("creating %s: %s", name, reply.Status)
 	}
-	db, err := sql.Open("libsql", server+"/"+name+"/")
+	db, err := sql.Open("libsql", strings.Replace(server, "http", scheme, 1)+"/"+name+"/")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +75,7 @@ func TestRebuildKeepsTheChildren(t *testing.T) {
 		"without a transaction with the pragma": noTransaction + up + withPragma,
 	} {
 		t.Run(name, func(t *testing.T) {
-			db := openNewDatabase(t)
+			db := openNewDatabase(t, "http")
 			provider, err := goose.NewProvider(goose.DialectTurso, db, fstest.MapFS{
 				"1_schema.sql":  {Data: []byte(schema)},
 				"2_rebuild.sql": {Data: []byte(migration)},

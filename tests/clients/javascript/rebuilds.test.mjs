@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -12,7 +12,7 @@ import BetterSqlite3Client from "knex/lib/dialects/better-sqlite3/index.js";
 import { Kysely, Migrator, sql } from "kysely";
 import { LibsqlDialect } from "kysely-libsql";
 import Libsql from "libsql";
-import { connect } from "./support.mjs";
+import { connect, errorOf } from "./support.mjs";
 
 const ROWS = [
     "INSERT INTO author (id, name, age) VALUES (1, 'Ann', 40), (2, 'Bob', 50)",
@@ -88,16 +88,17 @@ for (const inTransaction of [false, true]) {
     });
 }
 
-test("drizzle-kit push rebuilds a parent table", async (t) => {
-    const client = await connect(t);
+/** Creates a drizzle-kit project for the client's database. `declare` sets the definition of `author.name`. */
+async function drizzleProject(t, client, dialect) {
     // The schema imports drizzle-orm, so it must lie below this package.
     const here = fileURLToPath(new URL(".", import.meta.url));
-    const folder = await mkdtemp(join(here, "drizzle-push-"));
+    const folder = await mkdtemp(join(here, "drizzle-kit-"));
     t.after(() => rm(folder, { recursive: true }));
-    const push = async (name) => {
-        const schema = join(folder, "schema.ts");
-        await writeFile(
-            schema,
+    const config = { dialect, schema: "schema.ts", out: "out", dbCredentials: { url: client.databaseUrl } };
+    await writeFile(join(folder, "drizzle.config.json"), JSON.stringify(config));
+    const declare = (name) =>
+        writeFile(
+            join(folder, "schema.ts"),
             `import { integer, sqliteTable, text } from "drizzle-orm/sqlite-core";
             const id = () => integer("id").primaryKey();
             export const author = sqliteTable("author", { id: id(), name: ${name}, age: integer("age") });
@@ -106,11 +107,46 @@ test("drizzle-kit push rebuilds a parent table", async (t) => {
             export const book = child("book", "cascade");
             export const review = child("review", "set null");`,
         );
-        const options = ["--dialect=sqlite", `--schema=${schema}`, `--url=${client.databaseUrl}`, "--force"];
-        await promisify(execFile)(join(here, "node_modules/.bin/drizzle-kit"), ["push", ...options], { cwd: here });
-    };
-    await push(`text("name")`);
-    await client.batch(ROWS);
-    await push(`text("name").notNull().default("")`);
+    const run = (...args) => promisify(execFile)(join(here, "node_modules/.bin/drizzle-kit"), args, { cwd: folder });
+    return { folder, declare, run };
+}
+
+const NULLABLE = `text("name")`;
+const REQUIRED = `text("name").notNull().default("unknown")`;
+
+async function assertNameIsRequired(client) {
     await assertRebuilt(client, [["name", 1], ["age", 0]]);
+    const error = await errorOf(client.execute("INSERT INTO author (name) VALUES (NULL)"));
+    assert.match(error.message, /NOT NULL constraint failed: author\.name/);
+    await client.execute("INSERT INTO author (id) VALUES (3)");
+    assert.deepEqual(await rows(client, "SELECT id, name FROM author"), [[1, "Ann"], [3, "unknown"]]);
+}
+
+// The dialect `sqlite` rebuilds the table, and `turso` sends libSQL's ALTER COLUMN.
+for (const [dialect, statement] of [["sqlite", /DROP TABLE `author`/], ["turso", /ALTER COLUMN "name" TO/]]) {
+    test(`drizzle-kit push changes a column of a parent table in the dialect ${dialect}`, async (t) => {
+        const client = await connect(t);
+        const { declare, run } = await drizzleProject(t, client, dialect);
+        await declare(NULLABLE);
+        await run("push", "--force");
+        await client.batch(ROWS);
+        await declare(REQUIRED);
+        assert.match((await run("push", "--force", "--verbose")).stdout, statement);
+        await assertNameIsRequired(client);
+        assert.match((await run("push", "--force")).stdout, /No changes detected/);
+    });
+}
+
+test("drizzle-kit generate and migrate change a column in the dialect turso", async (t) => {
+    const client = await connect(t);
+    const { folder, declare, run } = await drizzleProject(t, client, "turso");
+    await declare(NULLABLE);
+    await run("generate", "--name=tables");
+    await run("migrate");
+    await client.batch(ROWS);
+    await declare(REQUIRED);
+    await run("generate", "--name=required");
+    assert.match(await readFile(join(folder, "out/0001_required.sql"), "utf8"), /ALTER COLUMN "name" TO/);
+    await run("migrate");
+    await assertNameIsRequired(client);
 });

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { createClient as createHttpClient } from "@libsql/client/http";
 import { createClient as createWebClient } from "@libsql/client/web";
+import { createClient as createWsClient } from "@libsql/client/ws";
 
 const SERVER = process.env.ORION_URL;
 assert.ok(SERVER, "ORION_URL is not set: start these tests with tests/clients/run");
@@ -13,8 +14,15 @@ assert.ok(SERVER, "ORION_URL is not set: start these tests with tests/clients/ru
 /** Where the server listens. */
 export const server = SERVER.replace(/\/$/, "");
 
-/** The entries of @libsql/client that speak HTTP. */
-export const transports = { http: createHttpClient, web: createWebClient };
+/** The WebSocket URL that corresponds to an HTTP URL. */
+export const wsUrl = (url) => url.replace(/^http/, "ws");
+
+/** The entry points of @libsql/client for remote databases. Each takes an HTTP URL here. */
+export const transports = {
+    http: createHttpClient,
+    web: createWebClient,
+    ws: (config) => createWsClient({ ...config, url: wsUrl(config.url) }),
+};
 
 /** Makes an empty database; answers its name and the URL for clients. */
 export async function createDatabase() {

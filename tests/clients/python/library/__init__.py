@@ -1,0 +1,1 @@
+"""A small Django application for test_django.py."""

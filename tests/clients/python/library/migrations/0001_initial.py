@@ -1,0 +1,18 @@
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    operations = (
+        migrations.CreateModel(
+            "Author",
+            [("id", models.AutoField(primary_key=True)), ("name", models.CharField(max_length=20, null=True))],
+        ),
+        migrations.CreateModel(
+            "Book",
+            [
+                ("id", models.AutoField(primary_key=True)),
+                ("author", models.ForeignKey("Author", models.CASCADE)),
+                ("name", models.TextField()),
+            ],
+        ),
+    )
