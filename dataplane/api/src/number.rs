@@ -101,7 +101,7 @@ mod tests {
             pipeline(r#"{"type":"store_sql","sql_id":"1","sql":""}"#),
             statement(r#"{"sql_id":-3000000000}"#),
             statement(r#"{"args":1}"#),
-            statement(r#"{"args":[1]}"#),
+            statement(r#"{"args":[[1]]}"#),
             statement(r#"{"args":[{"type":"x"}]}"#),
             statement(r#"{"args":[{"type":1}]}"#),
             statement(r#"{"named_args":[1]}"#),

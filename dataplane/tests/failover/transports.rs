@@ -1,4 +1,5 @@
-//! WebSockets, blobs and the JSON metrics on real groups: at a follower, and across a change of leader and a move.
+//! WebSockets, blobs and the JSON metrics on real groups: at a follower, and across a change of leader and a
+//! move.
 
 use crate::promotion::protected;
 use crate::replicas::get;

@@ -172,7 +172,8 @@ async fn push(State(server): Server, path: InPath, parts: Parts) -> Result<Respo
     Err(HttpError::new(Code::InvalidRequest, message))
 }
 
-/// Answers a client that has fallen back to libsql-server's replication over gRPC, with the status UNIMPLEMENTED.
+/// Answers a client that has fallen back to libsql-server's replication over gRPC, with the status
+/// UNIMPLEMENTED.
 pub(super) fn refuse_grpc() -> Response {
     let message = "replication over gRPC is not supported; the client tries it when GET /info fails, so check the database name and the token";
     let headers = [

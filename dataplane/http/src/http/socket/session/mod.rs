@@ -3,6 +3,7 @@
 //! # Backpressure
 //! A request counts as outstanding from its arrival until its response is written. At [`OUTSTANDING_MAX`] the
 //! socket stops reading, and at [`BACKLOG_BYTES`] it stops running requests.
+//!
 //! Requests and responses hold memory reservations, and a client that stops reading is
 //! disconnected like an HTTP client. Tested by `a_socket_that_is_not_read_holds_bounded_memory`.
 //!
