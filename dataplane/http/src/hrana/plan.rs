@@ -54,7 +54,8 @@ pub enum Task {
     Sequence(Arc<str>),
     /// Describe a statement.
     Describe(Arc<str>),
-    /// Read or write a part of a value. The result is one row: the value's size, and the bytes that were read.
+    /// Read or write a part of a value. The result is one row: the value's size, and the bytes that were
+    /// read.
     Blob(Arc<Location>, BlobIo),
     /// Is a transaction open?
     GetAutocommit,

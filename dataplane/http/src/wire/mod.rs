@@ -1,5 +1,5 @@
-//! Hrana's messages in their two encodings, JSON and Protobuf. Nothing here does I/O, so the fuzz targets call
-//! the decoders directly.
+//! Hrana's messages in their two encodings, JSON and Protobuf. Nothing here does I/O, so the fuzz targets
+//! call the decoders directly.
 //!
 //! A decoded message can be many times larger than its bytes. Both encodings therefore enforce
 //! [`REQUESTS_MAX`](orion_api::hrana::REQUESTS_MAX), [`ARGUMENTS_MAX`](orion_api::hrana::ARGUMENTS_MAX) and a

@@ -4,9 +4,9 @@
 //! handle is a running statement: it would keep its snapshot and prevent a commit.
 //!
 //! `sqlite3_blob_open` asks neither the authorizer nor the defensive mode, so it would write to the schema
-//! table and to shadow tables. Each operation therefore first runs a statement on the same column that matches
-//! no row. That statement applies the policy, requests the write lock, loads a changed schema, and fails in a
-//! transaction that was lost or is read-only.
+//! table and to shadow tables. Each operation therefore first runs a statement on the same column that
+//! matches no row. That statement applies the policy, requests the write lock, loads a changed schema, and
+//! fails in a transaction that was lost or is read-only.
 //!
 //! INVARIANT: a write applies completely or not at all, and only where an UPDATE is allowed. Tested by
 //! `a_blob_write_obeys_the_policy` and `a_blob_write_is_part_of_the_open_transaction` in `orion-http`.

@@ -315,7 +315,8 @@ impl Histories {
         Err(Error::new(Code::InvalidRequest, message))
     }
 
-    /// The source's version with every acknowledged write, if this node is a member of the group that serves it.
+    /// The source's version with every acknowledged write, if this node is a member of the group that serves
+    /// it.
     async fn newest(&self, history: &History, source: &Source) -> Result<Option<Arc<Snapshot>>, Error> {
         let group = self.node.groups.get(&history.owner().group);
         let Some(group) =

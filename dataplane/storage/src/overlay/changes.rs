@@ -1,4 +1,5 @@
-//! Finds the pages of a version that differ from an earlier version, so that a copy can be brought up to date.
+//! Finds the pages of a version that differ from an earlier version, so that a copy can be brought up to
+//! date.
 //!
 //! The overlay and the page version index name those pages without a request. If the index is younger than
 //! the earlier version, the base is scanned instead, because each stored page records its version.

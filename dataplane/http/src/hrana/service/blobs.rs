@@ -1,10 +1,10 @@
 //! Blob handles on a stream.
 //!
-//! A handle only names a value. SQLite's own handle is opened for each access (see `orion_sqlite::sql::blob`),
-//! so an open handle holds no snapshot and no lock.
+//! A handle only names a value. SQLite's own handle is opened for each access (see
+//! `orion_sqlite::sql::blob`), so an open handle holds no snapshot and no lock.
 //!
-//! A [`BlobStream`] is a stream that one request holds for several steps, such as the chunks of a large value.
-//! Dropping it ends the stream, and rolls back its transaction.
+//! A [`BlobStream`] is a stream that one request holds for several steps, such as the chunks of a large
+//! value. Dropping it ends the stream, and rolls back its transaction.
 
 use super::{Answer, Lent, Outcomes, Service};
 use crate::hrana::plan::{BlobIo, Plan, Task};

@@ -2,8 +2,8 @@
 //! headers.
 //!
 //! `read-stream` and `write-stream` move one chunk at a time, so they hold little memory and follow the
-//! client's pace. Outside a transaction they open one, so that a read sees one version of the value and a write
-//! applies completely or not at all. The time limits of transactions apply.
+//! client's pace. Outside a transaction they open one, so that a read sees one version of the value and a
+//! write applies completely or not at all. The time limits of transactions apply.
 //!
 //! INVARIANT: a transfer that fails after its first byte ends the stream, which rolls back a partial write.
 //! Tested by `a_streamed_write_that_is_cut_short_changes_nothing`.

@@ -1,8 +1,9 @@
 //! Connections that switch from HTTP to another protocol.
 //!
-//! A handler attaches an [`Upgrade`] to its 101 reply. The new protocol then runs on the connection's own task.
-//! So the connection keeps its event loop, counts toward the connection limit, and delays a shutdown until
-//! its requests are answered. The protocol reports its [`Activity`], and the table applies the usual timeouts.
+//! A handler attaches an [`Upgrade`] to its 101 reply. The new protocol then runs on the connection's own
+//! task. So the connection keeps its event loop, counts toward the connection limit, and delays a shutdown
+//! until its requests are answered. The protocol reports its [`Activity`], and the table applies the usual
+//! timeouts.
 
 use super::busy_poll::BusyPoll;
 use super::served::End;

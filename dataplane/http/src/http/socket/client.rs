@@ -1,8 +1,8 @@
 //! Runs a socket's requests as pipelines.
 //!
-//! A [`Client`] holds the head of the HTTP request that would have carried them: the headers of the handshake,
-//! and the token of the latest `hello`. A pipeline runs on this node without being encoded. If it belongs on
-//! another node, it is encoded as JSON and forwarded like any HTTP request.
+//! A [`Client`] holds the head of the HTTP request that would have carried them: the headers of the
+//! handshake, and the token of the latest `hello`. A pipeline runs on this node without being encoded. If it
+//! belongs on another node, it is encoded as JSON and forwarded like any HTTP request.
 //!
 //! INVARIANT: each request is authorized when it starts, so a token that has expired or was revoked stops
 //! working on open sockets too. Tested by `a_socket_loses_its_access_with_its_token`.

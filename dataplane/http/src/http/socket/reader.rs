@@ -88,8 +88,8 @@ impl Reader {
         (self, received)
     }
 
-    /// Discards input until the client closes its side. Closing a socket with unread input would reset it, and
-    /// the client might never see the close frame.
+    /// Discards input until the client closes its side. Closing a socket with unread input would reset it,
+    /// and the client might never see the close frame.
     pub(super) async fn discard(mut self) {
         self.partial = None;
         while self.fill().await.is_ok() {

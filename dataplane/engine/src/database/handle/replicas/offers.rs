@@ -1,7 +1,7 @@
 //! [`Offers`] chooses the range of generations for a new replica.
 //!
-//! Every client asks for a generation at each start, and only a new replica goes on to use it. Clients built on
-//! the libsql crate before 0.9.21 refuse to start if it is below their own generation, so ranges ascend. A
+//! Every client asks for a generation at each start, and only a new replica goes on to use it. Clients built
+//! on the libsql crate before 0.9.21 refuse to start if it is below their own generation, so ranges ascend. A
 //! range that was offered and not used is offered again later.
 
 use orion_core::replica::RANGES;

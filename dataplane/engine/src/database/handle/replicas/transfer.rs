@@ -1,4 +1,5 @@
-//! A [`Transfer`] encodes the pages of one version for a replica, as a file or as the frames of a transaction.
+//! A [`Transfer`] encodes the pages of one version for a replica, as a file or as the frames of a
+//! transaction.
 
 use super::{content_of, not_recorded};
 use crate::database::{Database, Error};

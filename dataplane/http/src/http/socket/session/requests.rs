@@ -165,8 +165,8 @@ impl<D: Databases> Session<D> {
         }));
     }
 
-    /// Answers the requests of a finished pipeline. If it found its stream lost, returns since when the socket
-    /// has a lost stream.
+    /// Answers the requests of a finished pipeline. If it found its stream lost, returns since when the
+    /// socket has a lost stream.
     pub(super) fn finish(
         &mut self,
         stream_id: i32,
