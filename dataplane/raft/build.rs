@@ -111,6 +111,29 @@ fn main() {
             .server_streaming()
             .build(),
         )
+        .method(
+            method(
+                "forward_batches",
+                "ForwardBatches",
+                "Forwards small client requests. Replies come in any order.",
+                "BatchedRequest",
+                "BatchedReply",
+            )
+            .client_streaming()
+            .server_streaming()
+            .build(),
+        )
+        .method(
+            method(
+                "fetch_body",
+                "FetchBody",
+                "Streams the body of a reply that was too large for a batch.",
+                "BodyTicket",
+                "Part",
+            )
+            .server_streaming()
+            .build(),
+        )
         .build();
     Builder::new().compile(&[service]);
 }

@@ -150,6 +150,16 @@ impl Replay {
     /// INVARIANT: bytes that another node receives before it has reserved memory for them are counted on this
     /// node. Tested by `a_body_without_a_reservation_is_not_forwarded`.
     pub(super) fn while_kept(&self) -> Option<Body> {
+        // A body of a known size can be forwarded in a batch.
+        if let Recording {
+            is_reserved: true,
+            read,
+            ..
+        } = &*self.0.lock()
+            && let [whole] = &read[..]
+        {
+            return Some(Body::from(whole.clone()));
+        }
         let (pieces, replay) = (self.body()?.into_data_stream(), self.clone());
         Some(Body::from_stream(
             pieces.take_while(move |_| future::ready(!replay.is_forgotten())),

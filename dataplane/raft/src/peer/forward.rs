@@ -1,14 +1,16 @@
 //! Forwards a client's HTTP request to the node that can serve it.
 //!
-//! [`forward_request`] sends the request over the bulk connection, and the receiver runs it through its
-//! normal routes. There is at most one hop: a forwarded request is never forwarded again.
+//! [`forward_request`] sends a small request in a batch (`batch`), and any other as a call on the bulk
+//! connection. The receiver runs it through its normal routes. There is at most one hop: a forwarded request is
+//! never forwarded again.
 
 use super::Link;
-use super::wire::{Chunk, Header, Part, ReplyHead, RequestHead, part};
+use super::wire::{BodyTicket, Chunk, Header, Part, ReplyHead, RequestHead, part};
 use axum::Router;
-use axum::body::{Body, BodyDataStream, Bytes};
+use axum::body::{Body, Bytes};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt, future, stream};
+use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
 use orion_api::client::cause;
 use orion_api::{GroupName, NodeId};
@@ -118,29 +120,40 @@ fn malformed() -> Status {
 
 /// Forwards a request over `link` and returns the reply.
 pub async fn forward_request(link: &Link, request: Request<Body>) -> Result<Response<Body>, ForwardError> {
+    let (mut parts, mut body) = request.into_parts();
+    parts.headers.remove(header::CONTENT_LENGTH);
+    // INVARIANT: read-only routes take no body. If a body were sent to a route whose large reply is not read,
+    // both directions would block on flow control and hold their memory forever. Tested by
+    // `the_body_of_a_read_only_request_is_not_forwarded`.
+    if parts.method.is_safe() {
+        body = Body::empty();
+    }
+    if let Some(reply) = link.batches.forward(link, &parts, &mut body).await {
+        return reply;
+    }
+    let reply = Box::pin(call(link, request_head(&parts), body)).await?;
+    link.batches.prepare(link);
+    Ok(reply)
+}
+
+pub(super) fn request_head(parts: &Parts) -> RequestHead {
+    RequestHead {
+        method: parts.method.to_string(),
+        // With its authority, if it has one: that may name the database.
+        uri: parts.uri.to_string(),
+        headers: headers(&parts.headers),
+    }
+}
+
+/// Forwards a request as a call of its own.
+async fn call(link: &Link, head: RequestHead, body: Body) -> Result<Response<Body>, ForwardError> {
     let broken = |detail: &str| ForwardError::Broken(link.address.clone(), detail.to_owned());
     let failed = |status: Status| match never_sent(&status) {
         true => ForwardError::NotSent(link.address.clone(), status.message().to_owned()),
         false => broken(status.message()),
     };
-    let (mut parts, body) = request.into_parts();
-    parts.headers.remove(header::CONTENT_LENGTH);
-    let head = RequestHead {
-        method: parts.method.to_string(),
-        // With its authority, if it has one: that may name the database.
-        uri: parts.uri.to_string(),
-        headers: headers(&parts.headers),
-    };
     let head = Part {
         kind: Some(part::Kind::Request(head)),
-    };
-    // INVARIANT: read-only routes take no body. If a body were sent to a route whose large reply is not read,
-    // both directions would block on flow control and hold their memory forever. Tested by
-    // `the_body_of_a_read_only_request_is_not_forwarded`.
-    let body = if parts.method.is_safe() {
-        Body::empty()
-    } else {
-        body
     };
     // A body error ends the stream. The receiver then sees a truncated body and rejects it.
     let body = body
@@ -155,19 +168,26 @@ pub async fn forward_request(link: &Link, request: Request<Body>) -> Result<Resp
     let Some(part::Kind::Reply(head)) = first.and_then(|part| part.kind) else {
         return Err(broken("the reply has no headers"));
     };
-    let status = u16::try_from(head.status)
-        .ok()
-        .and_then(|status| StatusCode::from_u16(status).ok());
-    let (Some(status), Some(map)) = (status, header_map(head.headers)) else {
-        return Err(broken("the reply has a malformed status or headers"));
-    };
-    let mut response = Response::new(Body::from_stream(chunks(reply)));
-    *response.status_mut() = status;
-    *response.headers_mut() = map;
+    let response = response_of(head, Body::from_stream(chunks(reply)));
+    response.ok_or_else(|| broken("the reply has a malformed status or headers"))
+}
+
+/// Returns `None` if the head is malformed.
+pub(super) fn response_of(head: ReplyHead, body: Body) -> Option<Response<Body>> {
+    let mut response = Response::new(body);
+    *response.status_mut() = StatusCode::from_u16(head.status.try_into().ok()?).ok()?;
+    *response.headers_mut() = header_map(head.headers)?;
     if head.not_done {
         response.extensions_mut().insert(NotDone);
     }
-    Ok(response)
+    Some(response)
+}
+
+/// Fetches the body of a reply that was too large for a batch.
+pub(super) async fn fetch_body(link: &Link, ticket: u64) -> Result<Body, Status> {
+    let mut bulk = link.bulk.clone();
+    let parts = Box::pin(bulk.fetch_body(link.request(None, BodyTicket { ticket }))).await?;
+    Ok(Body::from_stream(chunks(parts.into_inner())))
 }
 
 /// The peer refused the call before it took any of it, or there was no connection to send it over.
@@ -193,27 +213,40 @@ pub(super) async fn answer(
     let Some(part::Kind::Request(head)) = parts.message().await?.and_then(|part| part.kind) else {
         return Err(malformed());
     };
+    let (head, body) = run(router, from, head, Body::from_stream(chunks(parts))).await?;
+    let head = Part {
+        kind: Some(part::Kind::Reply(head)),
+    };
+    Ok(stream::iter([Ok(head)]).chain(body_parts(body)).boxed())
+}
+
+/// Runs a forwarded request through the routes.
+pub(super) async fn run(
+    router: Router,
+    from: NodeId,
+    head: RequestHead,
+    body: Body,
+) -> Result<(ReplyHead, Body), Status> {
     let request = Request::builder()
         .method(head.method.as_str())
         .uri(head.uri.as_str());
-    let mut request = request
-        .body(Body::from_stream(chunks(parts)))
-        .map_err(|_| malformed())?;
+    let mut request = request.body(body).map_err(|_| malformed())?;
     *request.headers_mut() = header_map(head.headers).ok_or_else(malformed)?;
     request.extensions_mut().insert(Forwarded(from));
     let Ok::<_, Infallible>(response) = router.oneshot(request).await;
     let (head, body) = response.into_parts();
-    let head = Part {
-        kind: Some(part::Kind::Reply(ReplyHead {
-            status: head.status.as_u16().into(),
-            headers: headers(&head.headers),
-            not_done: head.extensions.get::<ForwardTo>().is_some(),
-        })),
+    let head = ReplyHead {
+        status: head.status.as_u16().into(),
+        headers: headers(&head.headers),
+        not_done: head.extensions.get::<ForwardTo>().is_some(),
     };
-    let body: BodyDataStream = body.into_data_stream();
-    let body = body
+    Ok((head, body))
+}
+
+/// Splits the body of a reply into messages.
+pub(super) fn body_parts(body: Body) -> impl Stream<Item = Result<Part, Status>> + Send {
+    body.into_data_stream()
         .map_ok(|bytes| stream::iter(slices(bytes)).map(|slice| Ok(chunk(slice))))
         .try_flatten()
-        .map_err(|error: axum::Error| Status::aborted(error.to_string()));
-    Ok(stream::iter([Ok(head)]).chain(body).boxed())
+        .map_err(|error: axum::Error| Status::aborted(error.to_string()))
 }

@@ -7,6 +7,7 @@
 //! Connections are opened on demand and reopened after a failure. The host name is resolved again each time.
 
 use super::Error;
+use super::batch::Batcher;
 use super::connect::CONNECT;
 use super::generated::peer_client::PeerClient;
 use super::transport::{Dial, Traffic, Transport};
@@ -18,6 +19,7 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::runtime::Handle;
 use tonic::metadata::AsciiMetadataValue;
 
 /// The largest message. An entry is at most a bit more than 1 MiB, unless a keyed request makes a larger one.
@@ -27,6 +29,8 @@ pub(super) const MESSAGE_BYTES_MAX: usize = 320 << 20;
 pub struct Links {
     own: Hello,
     dial: Box<dyn Dial>,
+    /// The runtime for forwarded requests.
+    requests: Handle,
     known: Mutex<HashMap<u64, Place>>,
 }
 
@@ -56,13 +60,16 @@ pub struct Link {
     pub log: PeerClient<Transport>,
     /// For snapshots and forwarded requests.
     pub(crate) bulk: PeerClient<Transport>,
+    /// For small forwarded requests.
+    pub(super) batches: Batcher,
 }
 
 impl Links {
-    pub(super) fn new(own: Hello, dial: Box<dyn Dial>) -> Links {
+    pub(super) fn new(own: Hello, dial: Box<dyn Dial>, requests: Handle) -> Links {
         Links {
             own,
             dial,
+            requests,
             known: Mutex::default(),
         }
     }
@@ -213,6 +220,7 @@ impl Links {
             control: client(Traffic::Raft)?,
             log: client(Traffic::Raft)?,
             bulk: client(Traffic::Requests)?,
+            batches: Batcher::new(client(Traffic::Batches)?, self.requests.clone()),
         })
     }
 }

@@ -1,8 +1,8 @@
 //! The gRPC transport between nodes, shared by all groups.
 //!
-//! [`Peers`] keeps three connections to each peer, so that urgent messages never queue behind large ones:
-//! *control* (heartbeats, votes, read indexes, leadership transfers), *log* (entry streams) and *bulk*
-//! (snapshots, forwarded requests).
+//! [`Peers`] keeps four connections to each peer, so that urgent messages never queue behind large ones:
+//! *control* (heartbeats, votes, read indexes, leadership transfers), *log* (entry streams), *batches* (small
+//! forwarded requests) and *bulk* (snapshots, other forwarded requests).
 //!
 //! Peers are identified by node id. An id belongs to a disk and never changes, but an address may change (see
 //! `links.rs`). Every call therefore names the node that it is addressed to.
@@ -15,6 +15,7 @@
 //! group from its old members. Tested by `a_call_of_another_incarnation_is_refused`.
 
 mod accept;
+mod batch;
 mod connect;
 mod counters;
 mod forward;
@@ -96,6 +97,7 @@ pub struct Peers {
     router: OnceLock<axum::Router>,
     /// Forwarded requests in progress. Closed when the node stops.
     forwarded: TaskTracker,
+    parked: batch::Parked,
     threads: Threads,
     stalls: Stalls,
     /// Bytes sent to peers.
@@ -177,12 +179,13 @@ impl Peers {
         tls: Option<Tls>,
     ) -> Arc<Peers> {
         Arc::new(Peers {
-            links: Links::new(own.clone(), dial),
+            links: Links::new(own.clone(), dial, threads.requests.clone()),
             own,
             members: RwLock::default(),
             incoming,
             router: OnceLock::new(),
             forwarded: TaskTracker::new(),
+            parked: batch::Parked::default(),
             threads,
             stalls: Stalls::default(),
             counters: Counters::default(),

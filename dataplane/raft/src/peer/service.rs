@@ -6,10 +6,11 @@ use super::links::MESSAGE_BYTES_MAX;
 use super::member::{Member, MemberStopped};
 use super::snapshot::Incoming;
 use super::wire::{
-    Append, Appended, Ballot, FROM, GROUP, Hello, INCARNATION, Join, Joined, Known, Malformed, PROTOCOLS,
-    Part, ReadAt, ReadIndex, SnapshotPart, SnapshotTaken, Stored, TO, Transfer, Transferred, TryStore, Voted,
+    Append, Appended, Ballot, BatchedReply, BatchedRequest, BodyTicket, FROM, GROUP, Hello, INCARNATION,
+    Join, Joined, Known, Malformed, PROTOCOLS, Part, ReadAt, ReadIndex, SnapshotPart, SnapshotTaken, Stored,
+    TO, Transfer, Transferred, TryStore, Voted,
 };
-use super::{Peers, accept, forward, tls};
+use super::{Peers, accept, batch, forward, tls};
 use crate::raft::Types;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, future};
@@ -20,6 +21,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
@@ -113,6 +115,11 @@ impl Service {
             return Err(Status::failed_precondition(text));
         }
         id(metadata, FROM).ok_or_else(|| Status::invalid_argument("the call has no sender node id"))
+    }
+
+    fn router(&self) -> Result<axum::Router, Status> {
+        let router = self.peers.router.get().cloned();
+        router.ok_or_else(|| Status::unavailable("this node does not serve clients yet"))
     }
 
     fn member(&self, metadata: &MetadataMap) -> Result<Arc<dyn Member>, Status> {
@@ -296,8 +303,7 @@ impl Peer for Service {
         request: Request<Streaming<Part>>,
     ) -> Result<Response<Self::ForwardStream>, Status> {
         let from = self.check_meant(request.metadata())?;
-        let router = self.peers.router.get().cloned();
-        let router = router.ok_or_else(|| Status::unavailable("this node does not serve clients yet"))?;
+        let router = self.router()?;
         let answering = self.peers.forwarded.token();
         if self.peers.forwarded.is_closed() {
             // Nothing was applied, so the caller can try another node.
@@ -307,10 +313,37 @@ impl Peer for Service {
         // The request is cancelled if the forwarding node disconnects.
         let reply = AbortOnDropHandle::new(self.peers.threads.requests.spawn(answering_here)).await;
         let reply = reply.map_err(|error| Status::aborted(error.to_string()))??;
-        // Track the request until its last chunk is sent.
-        let reply = reply.inspect(move |_| {
-            let _ = &answering;
-        });
-        Ok(Response::new(reply.boxed()))
+        Ok(tracked(reply, answering))
     }
+
+    type ForwardBatchesStream = BoxStream<'static, Result<BatchedReply, Status>>;
+
+    async fn forward_batches(
+        &self,
+        request: Request<Streaming<BatchedRequest>>,
+    ) -> Result<Response<Self::ForwardBatchesStream>, Status> {
+        let from = self.check_meant(request.metadata())?;
+        let replies = batch::serve(&self.peers, self.router()?, from, request.into_inner());
+        Ok(Response::new(replies))
+    }
+
+    type FetchBodyStream = Parts;
+
+    async fn fetch_body(&self, request: Request<BodyTicket>) -> Result<Response<Parts>, Status> {
+        self.check_meant(request.metadata())?;
+        let answering = self.peers.forwarded.token();
+        let body = self.peers.parked.take(request.get_ref().ticket);
+        let body = body.ok_or_else(|| Status::aborted("the reply was dropped with its stream"))?;
+        Ok(tracked(forward::body_parts(body).boxed(), answering))
+    }
+}
+
+type Parts = BoxStream<'static, Result<Part, Status>>;
+
+/// Tracks a forwarded request until its last chunk is sent.
+fn tracked(reply: Parts, answering: TaskTrackerToken) -> Response<Parts> {
+    let reply = reply.inspect(move |_| {
+        let _ = &answering;
+    });
+    Response::new(reply.boxed())
 }

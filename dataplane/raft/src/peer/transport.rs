@@ -25,6 +25,9 @@ const PROBE: Duration = Duration::from_millis(500);
 const ANSWER_WINDOW: u32 = 64 << 10;
 const WINDOW: u32 = (1 << 31) - 1;
 
+/// The standing stream carries the replies of all clients, and is always read.
+const BATCHES_WINDOW: u32 = 4 << 20;
+
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Traffic {
@@ -32,6 +35,8 @@ pub enum Traffic {
     Raft,
     /// Forwarded client requests and other bulk traffic.
     Requests,
+    /// The standing stream for small forwarded requests.
+    Batches,
 }
 
 /// Creates transports to peers.
@@ -128,6 +133,12 @@ impl Dial for Connections {
         let (threads, endpoint) = match traffic {
             Traffic::Raft => (&self.threads.raft, endpoint),
             Traffic::Requests => (&self.threads.requests, endpoint.keep_alive_while_idle(true)),
+            Traffic::Batches => (
+                &self.threads.requests,
+                endpoint
+                    .keep_alive_while_idle(true)
+                    .initial_stream_window_size(BATCHES_WINDOW),
+            ),
         };
         // A connection belongs to the threads that made it.
         let _on_these = threads.enter();

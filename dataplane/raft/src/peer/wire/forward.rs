@@ -1,4 +1,5 @@
-//! Messages for forwarded client requests and their replies. Each is sent as a head followed by body chunks.
+//! Messages for forwarded client requests and their replies. In a call of its own, each is sent as a head
+//! followed by body chunks. In a batch, each is one message.
 
 use bytes::Bytes;
 
@@ -75,4 +76,42 @@ pub(crate) struct Chunk {
     /// Its bytes.
     #[prost(bytes = "bytes", tag = "1")]
     pub(crate) bytes: Bytes,
+}
+
+/// A whole request on the standing stream.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct BatchedRequest {
+    /// Identifies the request within the stream.
+    #[prost(uint64, tag = "1")]
+    pub(crate) id: u64,
+    /// A message without a head cancels the request with this id.
+    #[prost(message, optional, tag = "2")]
+    pub(crate) head: Option<RequestHead>,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub(crate) body: Bytes,
+}
+
+/// The reply to a [`BatchedRequest`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct BatchedReply {
+    #[prost(uint64, tag = "1")]
+    pub(crate) id: u64,
+    /// The head is absent if the request was refused, or failed with an unknown outcome.
+    #[prost(message, optional, tag = "2")]
+    pub(crate) head: Option<ReplyHead>,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub(crate) body: Bytes,
+    /// If this is present, the body must be fetched with a [`BodyTicket`].
+    #[prost(fixed64, optional, tag = "4")]
+    pub(crate) ticket: Option<u64>,
+    /// The node is shutting down, and has not started the request.
+    #[prost(bool, tag = "5")]
+    pub(crate) is_refused: bool,
+}
+
+/// Asks for the body of a [`BatchedReply`].
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub struct BodyTicket {
+    #[prost(fixed64, tag = "1")]
+    pub(crate) ticket: u64,
 }

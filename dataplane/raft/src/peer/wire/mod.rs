@@ -11,7 +11,9 @@ mod raft;
 pub use discovery::{
     Hello, Join, Joined, Known, KnownGroup, KnownMember, ReadAt, ReadIndex, Stored, TryStore,
 };
-pub(crate) use forward::{Chunk, Header, Part, ReplyHead, RequestHead, part};
+pub(crate) use forward::{
+    BatchedReply, BatchedRequest, BodyTicket, Chunk, Header, Part, ReplyHead, RequestHead, part,
+};
 pub use raft::Ballot;
 pub(crate) use raft::{
     Append, Appended, Malformed, SnapshotPart, SnapshotTaken, Transfer, Transferred, Voted,
