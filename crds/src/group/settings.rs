@@ -436,12 +436,12 @@ fn of_a_node() -> Quantity {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = CACHE_RULES))]
 pub struct Cache {
-    /// The in-memory page cache for all databases. Defaults to 128Mi. The pods' memory limit must allow for
-    /// it.
+    /// The in-memory page cache for all databases. Defaults to an eighth of the pod's memory limit, or of the
+    /// machine's memory without a limit, between 32Mi and 8Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_bytes: Option<Quantity>,
     /// The page cache on the member's disk, used while 3Gi of the disk stay free. Defaults to 4Gi; 0 disables
-    /// it. Twice the working set is a good size. It needs 1% of its size in memory.
+    /// it. Twice the working set is a good size. It needs 2% of its size in memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_bytes: Option<Quantity>,
     /// The prefetch budget per five seconds. A cold database of up to half this size is read whole. Defaults

@@ -18,13 +18,23 @@ pub(super) const DATABASE: &str = "default";
 /// A server without a configuration has one group.
 pub(super) const GROUP: &str = "default";
 /// Logs starts, stops and events that need attention.
-pub(super) const LOG_FILTER: &str = "info,openraft=error,slatedb=warn,object_store=warn";
+pub(super) const LOG_FILTER: &str =
+    "info,openraft=error,slatedb=warn,object_store=warn,fjall=warn,lsm_tree=warn";
 
-/// Together with the log this fits on a disk of 10 GiB. It needs about 45 MiB of memory.
+/// Together with the log this fits on a disk of 10 GiB. When full, it needs about 80 MiB of memory.
 pub(super) const DISK_CACHE_BYTES: u64 = 4 << 30;
 
 /// For each five seconds. That is a tenth of a 1 Gbit/s link.
 pub(super) const PREFETCH_BYTES: u32 = 64 << 20;
+
+/// An eighth of the `memory`, which leaves enough for the other pools. The upper bound protects a large machine
+/// from a pod that has no memory limit.
+pub(super) fn page_cache_bytes(memory: Option<u64>) -> u64 {
+    memory.map_or_else(
+        || node().page_cache_bytes,
+        |bytes| (bytes / 8).clamp(32 << 20, 8 << 30),
+    )
+}
 
 fn database() -> database::Options {
     database::Options::new(PathBuf::new())

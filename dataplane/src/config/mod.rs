@@ -63,7 +63,7 @@ pub struct Config {
     pub object_store: store::Config,
     /// The size of the in-memory page cache, which all databases share.
     pub page_cache_bytes: u64,
-    /// The size of the local disk cache for pages of a remote object store.
+    /// The size of the local disk cache for pages of the object store.
     pub disk_cache_bytes: u64,
     /// The budget for prefetching cold databases from a remote object store, for each five seconds.
     pub waking_bytes: u32,
@@ -232,8 +232,9 @@ impl Config {
         options.more_groups = self.more_groups.clone();
         options.topology = self.topology.clone();
         options.page_cache_bytes = self.page_cache_bytes;
+        options.disk_cache_bytes = self.disk_cache_bytes;
+        options.warms_disk_cache = self.waking_bytes > 0;
         if self.object_store.is_remote() {
-            options.disk_cache_bytes = self.disk_cache_bytes;
             options.base.waking_bytes = self.waking_bytes;
         }
         options.drop_retention = self.materialize.dropped_retention;

@@ -238,7 +238,8 @@ impl Config {
             object_store,
             page_cache_bytes: at_least(
                 "page_cache_bytes",
-                self.page_cache_bytes.unwrap_or(defaults::node().page_cache_bytes),
+                self.page_cache_bytes
+                    .unwrap_or_else(|| defaults::page_cache_bytes(super::memory::available())),
                 1 << 20,
             )?,
             disk_cache_bytes: self.disk_cache_bytes.unwrap_or(defaults::DISK_CACHE_BYTES),

@@ -86,10 +86,11 @@ object_store:
   total_timeout_ms: {total_ms}
 
 # The size of the in-memory page cache, which all databases share. At least 1MiB.
-page_cache_bytes: {page_cache}
+# The default is an eighth of the memory of the machine or container, between 32MiB and 8GiB.
+# page_cache_bytes: 1GiB
 
-# The size of the cache in data_dir for pages of a remote object store that do not fit in memory.
-# The cache leaves 3 GiB of the disk free, and needs about 1% of its size in memory.
+# The size of the cache in data_dir for pages of the object store. It survives restarts.
+# The cache leaves 3 GiB of the disk free, and needs about 2% of its size in memory.
 # Use 0 to disable it.
 disk_cache_bytes: {disk_cache}
 
@@ -299,7 +300,6 @@ log:
         attempts = retry.attempts,
         attempt_ms = retry.attempt.as_millis(),
         total_ms = retry.total.as_millis(),
-        page_cache = defaults::node().page_cache_bytes,
         disk_cache = defaults::DISK_CACHE_BYTES,
         prefetch = defaults::PREFETCH_BYTES,
         size = limits.size_bytes,

@@ -41,6 +41,23 @@ fn prefetch_bytes_also_accepts_its_former_name() {
 }
 
 #[test]
+fn the_page_cache_follows_the_memory_unless_it_is_configured() {
+    let memory = [None, Some(128 << 20), Some(2 << 30), Some(1 << 40)];
+    assert_eq!(
+        memory.map(defaults::page_cache_bytes),
+        [128 << 20, 32 << 20, 256 << 20, 8 << 30]
+    );
+    let size = |text| {
+        Config::parse(text)
+            .expect("valid")
+            .node_options()
+            .page_cache_bytes
+    };
+    assert_eq!(size("{}"), defaults::page_cache_bytes(memory::available()));
+    assert_eq!(size("page_cache_bytes: 2MiB"), 2 << 20);
+}
+
+#[test]
 fn sizes_may_have_units() {
     let parsed = |size: &str| {
         Config::parse(&format!("materialize: {{flush_bytes: {size}}}")).map(|it| format!("{it:?}"))

@@ -7,4 +7,5 @@
 pub mod base;
 pub mod overlay;
 pub mod owner;
+pub mod page_store;
 pub mod store;

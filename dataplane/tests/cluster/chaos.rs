@@ -1,6 +1,6 @@
 //! Runs all checkers at once against one cluster while faults are injected.
 
-use crate::checkers::{accounts, at, bounds, lists, retries, sessions, surely, transactions};
+use crate::checkers::{accounts, at, bounds, large_table, lists, retries, sessions, surely, transactions};
 use crate::environment::Environment;
 use crate::groups::{self, SECOND};
 use crate::nemesis;
@@ -53,14 +53,15 @@ async fn environment([on_s3, on_small_disks, of_two]: [bool; 3], seed: u64) -> E
         more: match of_two {
             true => format!("more_groups: [{SECOND}]\n"),
             false => String::new(),
-        },
+        } + large_table::SETTINGS,
+        disk_reserve: Some(u64::from(DISK_MIB / 8) << 20),
         ..Environment::default()
     }
 }
 
 /// Where clients reach a database of the second group, if there is one; else the default database.
 async fn in_second_group(cluster: &Cluster, urls: &[String]) -> Vec<String> {
-    if cluster.environment.more.is_empty() {
+    if !cluster.environment.more.contains("more_groups") {
         return urls.to_vec();
     }
     groups::wait_until_all_vote(cluster).await;
@@ -86,6 +87,7 @@ async fn run(environment: Environment, rng: &mut SmallRng) {
     let bounds = bounds::Checker::begin(&urls).await;
     let transactions =
         transactions::Checker::begin(&another_database(&urls, "interactive", None).await).await;
+    let large = large_table::Checker::begin(&another_database(&urls, "large", None).await).await;
     let stop = CancellationToken::new();
     let (seed, faults_seed) = (rng.random(), rng.random());
     let clients = async {
@@ -96,6 +98,7 @@ async fn run(environment: Environment, rng: &mut SmallRng) {
             sessions.run(seed, &stop),
             bounds.run(seed, &stop),
             transactions.run(seed, &stop),
+            large.run(&urls, seed, &stop),
         );
     };
     let mut faults_rng = SmallRng::seed_from_u64(faults_seed);
@@ -120,6 +123,7 @@ async fn run(environment: Environment, rng: &mut SmallRng) {
     sessions.check();
     bounds.check();
     transactions.check().await;
+    large.check().await;
     crate::checkers::same_everywhere::check(&urls).await;
     crate::checkers::same_everywhere::check(&of_second).await;
     crate::archive::check_replay(&cluster, &urls).await;

@@ -80,9 +80,13 @@ impl Disk {
     }
 
     fn filler(&self) -> PathBuf {
+        self.path().join("filler")
+    }
+
+    /// The root of the disk, as the test sees it.
+    pub fn path(&self) -> PathBuf {
         let root = PathBuf::from(format!("/proc/{}/root", self.keeper.id()));
         root.join(self.at.strip_prefix("/").expect("an absolute path"))
-            .join("filler")
     }
 }
 

@@ -13,6 +13,8 @@ pub struct Environment {
     pub s3: Option<S3Server>,
     /// MiB of a file system of its own for each node's data.
     pub disk_mib: Option<u32>,
+    /// The bytes that the page store leaves free. With the default, a small disk has no page store.
+    pub disk_reserve: Option<u64>,
     /// Connects the nodes without proxies, so a node that is down refuses connections.
     pub without_links: bool,
     /// Lines of each node's configuration below `cluster`, by its number.
@@ -39,6 +41,8 @@ impl Environment {
 /// What belongs to one node and outlives its process.
 pub struct Place {
     disk: Option<Disk>,
+    data: PathBuf,
+    disk_reserve: Option<u64>,
     /// Says how slow its disk is.
     delay: PathBuf,
     clocks: PathBuf,
@@ -50,6 +54,8 @@ impl Place {
     pub fn new(environment: &Environment, data: &Path) -> Place {
         let place = Place {
             disk: environment.disk_mib.map(|mib| Disk::new(data, mib)),
+            data: data.to_owned(),
+            disk_reserve: environment.disk_reserve,
             delay: data.with_extension("delay"),
             clocks: data.with_extension("clocks"),
             slept_ms: 0,
@@ -66,10 +72,22 @@ impl Place {
         };
         command
             .env("ORION_CLOCKS", &self.clocks)
+            .envs(
+                self.disk_reserve
+                    .map(|bytes| ("ORION_DISK_RESERVE", bytes.to_string())),
+            )
             .env("ORION_DISK", &self.delay)
             .env("AWS_ACCESS_KEY_ID", KEY_ID)
             .env("AWS_SECRET_ACCESS_KEY", SECRET);
         command
+    }
+
+    /// The directory of the node's page store, as the test sees it.
+    pub fn page_store(&self) -> PathBuf {
+        self.disk
+            .as_ref()
+            .map_or(self.data.clone(), Disk::path)
+            .join("pages")
     }
 
     /// Not a byte fits on the disk any more. False if it has none of its own.

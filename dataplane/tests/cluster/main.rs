@@ -29,6 +29,7 @@ mod moves;
 mod names;
 mod nemesis;
 mod nodes;
+mod page_store;
 mod reads;
 mod releases;
 #[path = "../support/s3.rs"]

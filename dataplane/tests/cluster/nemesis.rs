@@ -3,6 +3,7 @@
 
 use crate::links::Rule;
 use crate::nodes::{Cluster, Node, TIMEOUT};
+use crate::page_store;
 use crate::s3::FaultRates;
 use rand::RngExt;
 use rand::rngs::SmallRng;
@@ -38,6 +39,12 @@ enum Fault {
     Clocks,
     /// The object store throttles, fails, is slow, breaks connections, or is away, where it is a server.
     Objects,
+    /// Files of its page store are damaged while it runs.
+    DamagePages,
+    /// It is killed, and starts with a damaged page store.
+    KillAndDamagePages,
+    /// It is killed, and another node's page store is copied over its own.
+    RestorePages,
 }
 
 const FAULTS: &[Fault] = &[
@@ -54,6 +61,9 @@ const FAULTS: &[Fault] = &[
     Fault::Hang,
     Fault::Clocks,
     Fault::Objects,
+    Fault::DamagePages,
+    Fault::KillAndDamagePages,
+    Fault::RestorePages,
 ];
 
 /// Of so many times two faults strike at once.
@@ -126,6 +136,16 @@ async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, (fault, at_leader): Ca
     let node = &mut cluster.nodes[victim];
     match fault {
         Fault::Kill => kill(node),
+        Fault::DamagePages => page_store::damage(&node.place.page_store(), rng),
+        Fault::KillAndDamagePages => {
+            kill(node);
+            page_store::damage(&node.place.page_store(), rng);
+        }
+        Fault::RestorePages => {
+            kill(node);
+            let store = |number: usize| cluster.nodes[number % cluster.nodes.len()].place.page_store();
+            page_store::copy_over(&store(victim + 1), &store(victim));
+        }
         Fault::Freeze => node.freeze(),
         Fault::Restart => {
             // One that is stopped would not hear it, and one whose disk hangs would not end.

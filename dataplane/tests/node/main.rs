@@ -35,6 +35,7 @@ mod running;
 #[allow(dead_code, reason = "shared with the S3 tests")]
 mod s3;
 mod tls;
+mod warm_restart;
 
 use orion_core::port;
 use orion_testkit::authority;

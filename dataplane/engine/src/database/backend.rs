@@ -133,7 +133,7 @@ impl ConnectionBackend {
 
     fn read_mode(&self) -> ReadMode {
         if self.is_inline.load(Ordering::Relaxed) {
-            ReadMode::NonBlocking
+            ReadMode::Inline
         } else {
             ReadMode::Blocking
         }

@@ -17,6 +17,7 @@ mod incarnation;
 mod lifecycle;
 mod lineage;
 mod options;
+mod page_store;
 mod placement;
 mod problems;
 #[cfg(test)]
@@ -40,7 +41,7 @@ use orion_group::group::{Group, Groups};
 use orion_raft::log::{self, Disk};
 use orion_raft::peer::{self, Peers};
 use orion_storage::base::{self, Bases};
-use orion_storage::overlay::{DiskCache, PageCache, Pages};
+use orion_storage::overlay::{PageCache, Pages};
 use orion_storage::owner::Chains;
 use orion_storage::store::Store;
 use parking_lot::Mutex;
@@ -125,18 +126,9 @@ impl Node {
             ..options.base.clone()
         };
         let bases = Arc::new(Bases::new(store.clone(), base));
-        let on_disk = (options.disk_cache_bytes > 0).then(|| DiskCache::start(dir, options.disk_cache_bytes));
-        // A full disk must not prevent the node from starting.
-        let on_disk = on_disk.and_then(|started| {
-            started
-                .inspect_err(
-                    |error| tracing::warn!(%error, "the disk cache is disabled until the next start"),
-                )
-                .ok()
-        });
-        let cache = PageCache::over(options.page_cache_bytes, on_disk);
+        let cache = PageCache::over(options.page_cache_bytes, page_store::start(&options));
         let pages = Pages::new(cache, bases, Handle::current(), options.base_timeout);
-        let pages = Arc::new(pages.with_warming(options.base.waking_bytes > 0));
+        let pages = Arc::new(pages.with_warming(options.warms_disk_cache || options.base.waking_bytes > 0));
         let (stop_peers, answers_peers) = (CancellationToken::new(), TaskTracker::new());
         let for_maintenance =
             Threads::for_maintenance().map_err(io("start the maintenance threads for", dir))?;
@@ -400,6 +392,9 @@ impl Node {
         let (threads, disk) = (Arc::clone(&self.threads), self.disk());
         tokio::task::block_in_place(|| {
             threads.stop();
+            if let Some(store) = self.pages().cache.disk() {
+                store.close(page_store::CLOSE_TIMEOUT);
+            }
             disk.close();
         });
     }

@@ -32,6 +32,8 @@ pub struct Options {
     pub page_cache_bytes: u64,
     /// Bytes of pages that are kept on the local disk.
     pub disk_cache_bytes: u64,
+    /// Whether misses fill the disk cache in the background, even if cold databases are not prefetched.
+    pub warms_disk_cache: bool,
     /// How long a read waits for the object store.
     pub base_timeout: Duration,
     /// Threads that run SQLite.
@@ -131,6 +133,7 @@ impl Options {
             base: base::Options::default(),
             page_cache_bytes: 128 << 20,
             disk_cache_bytes: 0,
+            warms_disk_cache: false,
             base_timeout: Duration::from_secs(10),
             // More than cores, because a thread that waits for the object store runs nothing.
             sql_threads: 16,

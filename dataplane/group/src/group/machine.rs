@@ -359,6 +359,7 @@ impl Machine {
         let is_large = database.published.load().is_large();
         // Only transactions that have already pinned a version still read the database.
         let publish = || {
+            self.pages.release(&database.published.load());
             let empty = Snapshot::empty(database.id, database.epoch);
             self.catalog.publish(&database, empty);
         };

@@ -4,11 +4,12 @@
 //! of a busy database at every materialization. The member that proposes a change drops the page's previous
 //! image, because versions that no reader asks for would fill the cache.
 
-use super::disk_cache::DiskCache;
+use crate::base::Checkpoint;
+use crate::page_store::PageStore;
 use orion_api::{DatabaseId, Epoch, Version};
 use orion_core::page::{Image, PageNo};
 use quick_cache::sync::Cache;
-use quick_cache::{DefaultHashBuilder, Lifecycle, OptionsBuilder, Weighter};
+use quick_cache::{OptionsBuilder, Weighter};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -47,26 +48,11 @@ impl Weighter<Key, Image> for Bytes {
     }
 }
 
-/// Passes evicted pages to the disk cache. Removed pages are not passed on, because obsolete versions would
-/// fill most of it.
-#[derive(Clone, Debug)]
-struct Below(Option<Arc<DiskCache>>);
-
-impl Lifecycle<Key, Image> for Below {
-    type RequestState = ();
-
-    fn on_evict(&self, (): &mut (), key: Key, image: Image) {
-        if let Some(disk) = &self.0 {
-            disk.put(key, image);
-        }
-    }
-}
-
 /// The node's page cache.
 #[derive(Debug)]
 pub struct PageCache {
-    images: Cache<Key, Image, Bytes, DefaultHashBuilder, Below>,
-    disk: Option<Arc<DiskCache>>,
+    images: Cache<Key, Image, Bytes>,
+    disk: Option<Arc<PageStore>>,
     hits: AtomicU64,
     misses: AtomicU64,
 }
@@ -77,8 +63,8 @@ impl PageCache {
         PageCache::over(bytes_max, None)
     }
 
-    /// A cache of at most `bytes_max` that evicts pages to `disk`.
-    pub fn over(bytes_max: u64, disk: Option<Arc<DiskCache>>) -> PageCache {
+    /// A cache of at most `bytes_max` in front of the page store `disk`.
+    pub fn over(bytes_max: u64, disk: Option<Arc<PageStore>>) -> PageCache {
         let expected = (bytes_max / 4224).clamp(16, 1 << 20) as usize;
         let options = OptionsBuilder::new()
             .estimated_items_capacity(expected)
@@ -87,7 +73,7 @@ impl PageCache {
             .build();
         let options = options.expect("both capacities are given");
         PageCache {
-            images: Cache::with_options(options, Bytes, Default::default(), Below(disk.clone())),
+            images: Cache::with_options(options, Bytes, Default::default(), Default::default()),
             disk,
             hits: AtomicU64::new(0),
             misses: AtomicU64::new(0),
@@ -107,13 +93,18 @@ impl PageCache {
         self.images.contains_key(&Key::new(of, no, version))
     }
 
-    /// Whether the image is in memory or in the disk cache.
-    pub(super) fn has_anywhere(&self, key: Key) -> bool {
-        self.images.contains_key(&key) || self.disk().is_some_and(|disk| disk.has(key))
+    /// The image, if it is in memory. This does not count as a use.
+    pub(super) fn peek(&self, of: (DatabaseId, Epoch), no: PageNo, version: Version) -> Option<Image> {
+        self.images.peek(&Key::new(of, no, version))
     }
 
-    /// The disk cache that receives evicted pages, if there is one.
-    pub fn disk(&self) -> Option<&Arc<DiskCache>> {
+    /// Whether a page of the checkpoint `at` is in memory or in the page store.
+    pub(super) fn has_anywhere(&self, at: &Checkpoint, key: Key) -> bool {
+        self.images.contains_key(&key) || self.disk().is_some_and(|disk| disk.has(at, key.no))
+    }
+
+    /// The local page store, if there is one.
+    pub fn disk(&self) -> Option<&Arc<PageStore>> {
         self.disk.as_ref()
     }
 

@@ -33,7 +33,7 @@ impl Pages {
         let is_near = |no| {
             snapshot
                 .stored_key(no)
-                .is_some_and(|key| self.cache.has_anywhere(key))
+                .is_some_and(|key| self.cache.has_anywhere(checkpoint, key))
         };
         let cold = Vec::from_iter(changed.filter(|no| self.is_cold(snapshot, *no) && !is_near(*no)));
         let requests = self.read_ahead.together(&cold, size).into_iter();

@@ -12,8 +12,8 @@
 //!    lowest page count since the checkpoint. Such a page was truncated, and reads as zeros.
 //!
 //! The node caches images under the key (database, epoch, page, version that wrote it). The content for a key
-//! never changes, so the cache needs no invalidation. With a remote object store, images that are evicted
-//! from memory go to the local disk.
+//! never changes, so the cache needs no invalidation. Pages of checkpoints are also kept in the
+//! [local page store](crate::page_store).
 //!
 //! INVARIANT: applying a commit never reads the base and never waits for the object store. Deltas against the
 //! base are kept as they are, and resolved by a read or a materialization.
@@ -24,7 +24,6 @@ mod cache;
 mod changes;
 mod checksum;
 mod cold;
-mod disk_cache;
 mod expiries;
 mod pages;
 mod pass;
@@ -40,8 +39,6 @@ mod warming;
 pub use cache::PageCache;
 pub use changes::Changes;
 pub use checksum::sum;
-pub use disk_cache::DiskCache;
-pub use disk_cache::Ring;
 pub use expiries::Expiries;
 pub use pages::{Pages, ReadMode, SnapshotView};
 pub use pass::{Cursor, Pull};

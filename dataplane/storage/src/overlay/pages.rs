@@ -2,7 +2,7 @@
 //! the base.
 
 use super::Expiries;
-use super::cache::{Key, PageCache};
+use super::cache::PageCache;
 use super::read_ahead::ReadAhead;
 use super::slot::{Content, Prior, Slot};
 use super::snapshot::Snapshot;
@@ -176,6 +176,51 @@ impl Pages {
                 self.cache.put(of, no, version, image);
             }
         }
+        self.advance_page_store(before, after);
+    }
+
+    /// Tells the page store how the checkpoint of `after` differs from that of `before`, and stores the new
+    /// images.
+    ///
+    /// LIMIT: a changed page whose image is not in memory leaves the page store until it is read again.
+    fn advance_page_store(&self, before: &Snapshot, after: &Snapshot) {
+        let (Some(disk), Some(to)) = (self.cache.disk(), &after.checkpoint) else {
+            return;
+        };
+        if let Some(from) = &before.checkpoint {
+            // An image hides earlier changes, so only a chain that starts at the base shows when they began.
+            let is_unchanged = |slot: &Slot| {
+                slot.stored_version().is_some() && slot.chain().all(|change| change.version > to.version)
+            };
+            let changed = before.slots().filter(|(_, slot)| !is_unchanged(slot));
+            disk.advance(
+                from,
+                to,
+                before.base_limit,
+                changed.map(|(no, _)| no.get()).collect(),
+            );
+        }
+        for (no, slot) in before.slots() {
+            let Some(stored) = slot.chain().find(|change| change.version <= to.version) else {
+                continue;
+            };
+            let image = match &stored.content {
+                Content::Image(image) => Some(image.clone()),
+                Content::Delta { .. } => self
+                    .cache
+                    .peek((before.database, before.epoch), no, stored.version),
+            };
+            if let Some(image) = image {
+                disk.put_with_checksum(to, no, stored.checksum, image);
+            }
+        }
+    }
+
+    /// Releases the disk space of a database that was dropped at the version `last`.
+    pub fn release(&self, last: &Snapshot) {
+        if let (Some(disk), Some(at)) = (self.cache.disk(), &last.checkpoint) {
+            disk.release(at);
+        }
     }
 
     /// Called when `before` gets a newer checkpoint. Removes the images that the checkpoint of `before` had
@@ -266,16 +311,23 @@ impl Pages {
         let Some(checkpoint) = &snapshot.checkpoint else {
             return Ok(zeros(snapshot));
         };
-        if read_mode == ReadMode::NonBlocking {
-            return Err(ReadError::WouldWait { page: no });
-        }
-        let (key, disk) = (Key::new(of, no, version), self.cache.disk());
-        if let Some(image) = disk.and_then(|disk| disk.get(key, zeros_len(snapshot))) {
+        let on_disk = self.cache.disk().and_then(|disk| match read_mode {
+            ReadMode::NonBlocking => None,
+            ReadMode::Inline => disk.get_if_fast(checkpoint, no),
+            ReadMode::Blocking => disk.get(checkpoint, no),
+        });
+        if let Some(image) = on_disk {
             self.cache.put(of, no, version, image.clone());
             return Ok(image);
         }
+        if read_mode != ReadMode::Blocking {
+            return Err(ReadError::WouldWait { page: no });
+        }
         let image = match self.fetch(snapshot, checkpoint, no)? {
-            Some(page) if page.image.len() == zeros_len(snapshot) => page.image,
+            Some(page) if page.image.len() == zeros_len(snapshot) => {
+                self.keep_on_disk(snapshot, no, &page);
+                page.image
+            }
             Some(page) => {
                 return Err(corrupt(
                     no,
@@ -336,7 +388,14 @@ impl Pages {
         {
             if let Some(key) = snapshot.stored_key(*no) {
                 self.cache.put(of, *no, key.version, page.image.clone());
+                self.keep_on_disk(snapshot, *no, page);
             }
+        }
+    }
+
+    fn keep_on_disk(&self, snapshot: &Snapshot, no: PageNo, page: &StoredPage) {
+        if let (Some(disk), Some(at)) = (self.cache.disk(), &snapshot.checkpoint) {
+            disk.put(at, no, page.image.clone());
         }
     }
 
@@ -451,8 +510,10 @@ pub struct SnapshotView {
 /// Whether a read may wait for the object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadMode {
-    /// The read must not block, because the thread serves connections.
+    /// The read uses only memory.
     NonBlocking,
+    /// The read also uses the local page store while that is fast. For threads that serve connections.
+    Inline,
     /// The read may block. For SQL threads.
     Blocking,
 }

@@ -1,4 +1,4 @@
-//! Warms the [disk cache](super::disk_cache) for a database that is too large for the page cache.
+//! Warms the [disk cache](crate::page_store) for a database that is too large for the page cache.
 //!
 //! Random access takes one round trip per page, and would need hours to load 1 GiB. So a miss also starts a
 //! background fetch of the surrounding *stretch* of 8 MiB. No read waits for that fetch.
@@ -8,10 +8,10 @@
 //! `stretches_are_few_at_once_and_end_where_the_disk_cache_is_too_small`.
 
 use super::cache::Key;
-use super::disk_cache::{DiskCache, stored_size_for};
 use super::read_ahead::{REQUEST_BYTES, SINGLE_MAX, request_pages};
 use super::{Pages, Snapshot};
 use crate::base::{Bases, Checkpoint};
+use crate::page_store::{PageStore, stored_size_for};
 use futures::future::join_all;
 use orion_api::DatabaseId;
 use orion_core::page::PageNo;
@@ -78,7 +78,7 @@ impl FetchGuard {
         bases: &Bases,
         at: &Checkpoint,
         wanted: &[Key],
-        disk: &DiskCache,
+        disk: &PageStore,
         page_bytes: usize,
     ) {
         let [first, .., last] = wanted else {
@@ -87,8 +87,8 @@ impl FetchGuard {
         self.0.0.lock().bytes += u64::from(last.no.get() - first.no.get() + 1) * stored_size_for(page_bytes);
         for (no, page) in bases.pages(at, first.no..=last.no).await.unwrap_or_default() {
             let found = wanted.binary_search_by_key(&no, |key| key.no);
-            if let Some(index) = found.ok().filter(|_| page.image.len() == page_bytes) {
-                disk.put(wanted[index], page.image);
+            if found.is_ok() && page.image.len() == page_bytes {
+                disk.put(at, no, page.image);
             }
         }
     }
@@ -105,7 +105,7 @@ impl Pages {
             && self
                 .read_ahead
                 .is_busy_and_large(snapshot.database, snapshot.extent);
-        if !pays || disk.takes_bytes() < IN_FLIGHT_BYTES {
+        if !pays || disk.free_queue_bytes() < IN_FLIGHT_BYTES {
             return None;
         }
         let pages = request_pages(size);
@@ -115,7 +115,7 @@ impl Pages {
             let numbers =
                 (1..=pages).filter_map(|within| PageNo::new((request * pages).checked_add(within)?));
             let keys = numbers.filter_map(|no| snapshot.stored_key(no));
-            Vec::from_iter(keys.filter(|key| !self.cache.has_anywhere(*key)))
+            Vec::from_iter(keys.filter(|key| !self.cache.has_anywhere(&at, *key)))
         };
         let requests = (0..REQUESTS).map(|within| lacking(stretch * REQUESTS + within));
         let requests = Vec::from_iter(requests.filter(|wanted| wanted.len() > SINGLE_MAX));

@@ -3,6 +3,7 @@
 
 pub mod accounts;
 pub mod bounds;
+pub mod large_table;
 pub mod lists;
 pub mod retries;
 pub mod same_everywhere;

@@ -8,7 +8,8 @@ use orion_core::backend::ReadError;
 use orion_core::entry::{Commit, CommitBody, PageChange, PageContent, Record};
 use orion_core::page::{Delta, PageNo, checksum};
 use orion_storage::base::{Bases, Checkpoint, Options, Writer};
-use orion_storage::overlay::{CHAIN_MAX, Cursor, PageCache, Pages, Pull, Ring, Snapshot, sum};
+use orion_storage::overlay::{CHAIN_MAX, Cursor, PageCache, Pages, Pull, Snapshot, sum};
+use orion_storage::page_store;
 use orion_storage::store::Store;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -34,8 +35,9 @@ struct Run<'a> {
     runtime: &'a Runtime,
     bases: Arc<Bases>,
     pages: Arc<Pages>,
-    /// Of their disk cache, if they have one.
-    ring: Option<Ring>,
+    /// The writer of their page store, if they have one.
+    disk: Option<page_store::Writer>,
+    directory: tempfile::TempDir,
     database: DatabaseId,
     model: Version,
     current: Arc<Snapshot>,
@@ -57,7 +59,8 @@ impl<'a> Run<'a> {
             runtime,
             bases,
             pages,
-            ring: None,
+            disk: None,
+            directory: tempfile::tempdir().expect("a folder"),
             database,
             model: Version::default(),
             current: Arc::new(Snapshot::empty(database, EPOCH)),
@@ -70,7 +73,7 @@ impl<'a> Run<'a> {
 
     fn step(&mut self) {
         self.now += self.random.random_range(0..10);
-        while self.ring.as_mut().is_some_and(Ring::write_next) {}
+        while self.disk.as_mut().is_some_and(page_store::Writer::write_next) {}
         match self.random.random_range(0..100) {
             0..60 => self.commit(),
             60..70 => self.store(),
@@ -81,27 +84,31 @@ impl<'a> Run<'a> {
                 let restored = crate::group::tests::round_trip(&self.current);
                 self.current = Arc::new(restored);
                 self.pages = pages(&mut self.random, &self.bases, self.runtime);
-                if self.random.random() {
-                    let bytes = (
-                        self.random.random_range(2_000..10_000),
-                        self.random.random_range(0..1 << 20),
-                    );
-                    self.cache_on_disk(bytes, 16 << 10);
+                // The page store is closed or loses its queue, and then may miss some materializations.
+                if let Some(mut disk) = self.disk.take().filter(|_| self.random.random_bool(0.7)) {
+                    disk.flush();
+                }
+                if self.random.random_bool(0.8) {
+                    let in_memory = self.random.random_range(2_000..10_000);
+                    let on_disk = self.random.random_range(1..4) << 20;
+                    self.cache_on_disk(in_memory, on_disk);
                 }
             }
             _ => self.give_up(),
         }
     }
 
-    /// From now on with empty caches of so many bytes, in memory and on the disk.
-    fn cache_on_disk(&mut self, (in_memory, on_disk): (u64, u64), segment_bytes: u64) {
-        let mut ring = Ring::new(tempfile::tempfile().expect("a file"), on_disk, segment_bytes);
-        ring.fit(u64::MAX);
-        let cache = PageCache::over(in_memory, Some(Arc::clone(&ring.cache)));
+    /// Continues with an empty page cache, and opens the page store again.
+    fn cache_on_disk(&mut self, in_memory: u64, on_disk: u64) {
+        self.disk = None;
+        let mut options = page_store::Options::new(self.directory.path().to_owned(), on_disk);
+        options.reserve_bytes = 0;
+        let disk = page_store::Writer::open(options).expect("the page store opens");
+        let cache = PageCache::over(in_memory, Some(Arc::clone(disk.store())));
         let (bases, handle) = (Arc::clone(&self.bases), self.runtime.handle().clone());
         let pages = Pages::new(cache, bases, handle, Duration::from_secs(30));
         self.pages = Arc::new(pages.with_warming(true));
-        self.ring = Some(ring);
+        self.disk = Some(disk);
     }
 
     fn commit(&mut self) {
@@ -778,10 +785,10 @@ fn pages_on_disk_are_read_and_materialized_without_the_object_store() {
     let runtime = Runtime::new().expect("a runtime");
     let mut run = stored(&runtime, 300);
     // Too small for stretches.
-    run.cache_on_disk((10_000, 4 << 20), 16 << 10);
+    run.cache_on_disk(10_000, 2 << 20);
     for no in 1..=300 {
         read(&run, no);
-        run.ring.as_mut().map(Ring::write_next);
+        run.disk.as_mut().map(page_store::Writer::write_next);
     }
     let changed = (1..=20).map(|no| (no, [&[0xff], &run.model.pages[no as usize - 1][1..]].concat()));
     let changed = Vec::from_iter(changed);
@@ -793,7 +800,7 @@ fn pages_on_disk_are_read_and_materialized_without_the_object_store() {
         .expect("resolved");
     for no in 1..=300 {
         read(&run, no);
-        run.ring.as_mut().map(Ring::write_next);
+        run.disk.as_mut().map(page_store::Writer::write_next);
     }
     assert_eq!(run.bases.store().metrics().requests(), requests);
 }
@@ -809,7 +816,7 @@ fn a_miss_in_a_busy_database_brings_its_stretch_to_the_disk() {
             .warming(&run.current, PageNo::new(4000).expect("a page"))
     };
     for (on_disk, pays) in [(32 << 20, false), (64 << 20, true)] {
-        run.cache_on_disk((10_000, on_disk), 4 << 20);
+        run.cache_on_disk(10_000, on_disk);
         for no in 1..=32 {
             assert!(warming(&run).is_none(), "after {no} misses");
             read(&run, no);
@@ -821,7 +828,7 @@ fn a_miss_in_a_busy_database_brings_its_stretch_to_the_disk() {
     runtime.block_on(orion_testkit::wait::until("the stretch is read", || {
         Arc::strong_count(all) == 1
     }));
-    assert!(run.ring.as_mut().is_some_and(Ring::write_next));
+    assert!(run.disk.as_mut().is_some_and(page_store::Writer::write_next));
     let misses = disk_misses(&run);
     (2049..=4096).for_each(|no| read(&run, no));
     assert_eq!(disk_misses(&run), misses);
