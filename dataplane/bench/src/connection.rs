@@ -7,8 +7,9 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use super::outcome::{Outcome, judge};
+use super::outcome::Outcome;
 use super::reply::{Reader, Status};
+use super::target::Product;
 
 /// Longest wait between attempts to connect again.
 const BACKOFF_MAX: Duration = Duration::from_millis(100);
@@ -46,7 +47,7 @@ impl Connection {
 
     /// Sends one request and returns its outcome. A failed connect counts as an error after an exponential
     /// backoff, so that an unavailable server is not flooded.
-    pub(crate) async fn exchange(&mut self, request: &[u8]) -> Outcome {
+    pub(crate) async fn exchange(&mut self, product: Product, request: &[u8]) -> Outcome {
         if self.connect().await.is_err() {
             self.backoff = (self.backoff * 2).clamp(Duration::from_millis(1), BACKOFF_MAX);
             tokio::time::sleep(self.backoff).await;
@@ -54,7 +55,7 @@ impl Connection {
         }
         self.backoff = Duration::ZERO;
         match self.request(request).await {
-            Ok(status) => judge(status.code, self.reader.body()),
+            Ok(status) => product.judge(status.code, self.reader.body()),
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 Outcome::Unknown("MALFORMED_REPLY".into())
             }

@@ -21,6 +21,17 @@ pub(crate) struct Disk {
     pub(crate) p99_ms: f64,
 }
 
+impl Disk {
+    /// Writes the line of a text report.
+    pub(crate) fn write(&self, out: &mut impl Write) -> std::io::Result<()> {
+        writeln!(
+            out,
+            "  disk    p50 {:.3} ms  p99 {:.3} ms  (4 KiB append + fdatasync, {} times)",
+            self.p50_ms, self.p99_ms, self.count
+        )
+    }
+}
+
 /// Measures for `time` in a file of its own below `directory`, which is removed afterwards.
 pub(crate) fn measure(directory: &Path, time: Duration) -> anyhow::Result<Disk> {
     let path = directory.join(format!("orion-bench-{}.tmp", std::process::id()));

@@ -1,11 +1,13 @@
 //! `orion bench` measures any server that speaks Hrana over HTTP, from a local or remote process. Only
 //! acknowledged requests count as operations, and errors are listed by code. After a workload that inserts,
-//! it counts the rows and checks that every acknowledged row exists.
+//! it counts the rows and checks that every acknowledged row exists. With `--target`, it runs the same
+//! workload against rqlite or a second Orion in turn, and reports the ratio.
 //!
 //! The client often shares a machine with the server, so it is designed to be cheap. Requests are byte
 //! templates, replies go through a minimal parser, and one thread drives many connections. Each run also
 //! measures the disk, because write figures are meaningless without that baseline.
 
+mod comparison;
 mod connection;
 mod create;
 mod disk;
@@ -14,8 +16,10 @@ mod options;
 mod outcome;
 mod pace;
 mod payload;
+mod reads;
 mod reply;
 mod report;
+mod rqlite;
 mod session;
 mod steal;
 mod suite;
@@ -44,10 +48,8 @@ pub fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()> {
             let report = create::measure(&common.target()?, count)?;
             (Report { disk, ..report }, common)
         }
-        options::Plan::One(workload, settings) => {
-            let load = settings.load(workload)?;
-            (measure(&load, settings.common.measure_disk()?)?, &settings.common)
-        }
+        options::Plan::One(load, common) => (measure(&load, common.measure_disk()?)?, common),
+        options::Plan::Compare(comparison, common) => return comparison.run(common, out),
     };
     match common.output {
         options::Output::Table => report.write(out)?,
@@ -76,8 +78,17 @@ fn measure_beside<Other>(
     disk: Option<disk::Disk>,
     begin: impl FnOnce() -> anyhow::Result<Other>,
 ) -> anyhow::Result<Report> {
+    runtime()?.block_on(session::prepare(load))?;
+    measure_prepared(load, disk, begin)
+}
+
+/// Like [`measure_beside`], for a workload that is already prepared.
+fn measure_prepared<Other>(
+    load: &Load,
+    disk: Option<disk::Disk>,
+    begin: impl FnOnce() -> anyhow::Result<Other>,
+) -> anyhow::Result<Report> {
     let runtime = runtime()?;
-    runtime.block_on(session::prepare(&load.target, &load.workload))?;
     let count = || runtime.block_on(session::count_rows(&load.target, &load.workload));
     let before = if load.workload.inserts() {
         Some(count()?)
@@ -90,6 +101,10 @@ fn measure_beside<Other>(
     let mut report = Report::new(load.workload.name(), load.connections, load.duration, &tally);
     report.stolen_percent = began.and_then(|began| Some(steal::Ticks::now()?.stolen_since(began)));
     drop(other);
+    if load.reads.no_load {
+        // A check before the run would open the database and warm its caches.
+        runtime.block_on(session::check_loaded(load))?;
+    }
     if let Some(before) = before {
         report.rows = Some(RowCheck::new(&tally, before, count()?));
     }

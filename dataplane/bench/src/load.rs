@@ -18,9 +18,10 @@ use tokio::task::LocalSet;
 use super::connection::Connection;
 use super::outcome::Outcome;
 use super::pace::Pace;
+use super::reads::Reads;
 use super::tally::{Tally, Window};
 use super::target::Target;
-use super::workload::{Generator, Workload};
+use super::workload::{Generator, Templates, Workload};
 
 /// How long a request that was due before the end may still take.
 const GRACE: Duration = Duration::from_secs(30);
@@ -28,7 +29,11 @@ const GRACE: Duration = Duration::from_secs(30);
 /// A run.
 #[derive(Clone, Debug)]
 pub struct Load {
+    /// The first node. It also receives the statements before and after the run.
     pub target: Target,
+    /// More nodes of the same cluster. Connections are assigned to all nodes round-robin.
+    pub(crate) other_nodes: Vec<Target>,
+    pub(crate) reads: Reads,
     pub(crate) workload: Workload,
     pub connections: usize,
     pub threads: usize,
@@ -39,6 +44,11 @@ pub struct Load {
 }
 
 impl Load {
+    /// All nodes that receive requests.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &Target> {
+        std::iter::once(&self.target).chain(&self.other_nodes)
+    }
+
     /// Runs to the end.
     pub fn run(&self) -> anyhow::Result<Tally> {
         // Time for every connection to be made before the first request of any.
@@ -50,7 +60,10 @@ impl Load {
         };
         let shared = Arc::new(Shared {
             load: self.clone(),
-            heads: Generator::heads(&self.workload, &self.target),
+            nodes: self
+                .nodes()
+                .map(|node| (node.clone(), Templates::new(&self.workload, self.reads, node)))
+                .collect(),
             begin,
             window,
         });
@@ -73,7 +86,7 @@ impl Load {
 
 struct Shared {
     load: Load,
-    heads: Arc<Vec<super::target::Head>>,
+    nodes: Vec<(Target, Templates)>,
     begin: Instant,
     window: Window,
 }
@@ -110,8 +123,9 @@ async fn drive(
     tally: &RefCell<Tally>,
 ) -> std::io::Result<()> {
     let load = &shared.load;
-    let mut connection = Connection::new(&load.target.address);
-    let mut generator = Generator::new(&load.workload, shared.heads.clone(), number, load.connections);
+    let (node, templates) = &shared.nodes[number % shared.nodes.len()];
+    let mut connection = Connection::new(&node.address);
+    let mut generator = Generator::new(templates, number, load.connections);
     let mut request = Vec::new();
     // A failure shows again, and is counted, at the first request.
     let _ = connection.connect().await;
@@ -126,7 +140,7 @@ async fn drive(
             return Ok(());
         }
         let asked = generator.next(&mut request);
-        let exchange = tokio::time::timeout_at(last, connection.exchange(&request));
+        let exchange = tokio::time::timeout_at(last, connection.exchange(node.product, &request));
         let outcome = exchange
             .await
             .unwrap_or_else(|_| Outcome::Unknown("CLIENT_TIMEOUT".into()));

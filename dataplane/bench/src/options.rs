@@ -4,12 +4,14 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context, bail};
 
+use super::comparison::Comparison;
 use super::disk::{self, Disk};
 use super::load::Load;
+use super::reads::Reads;
 use super::suite::SuiteOptions;
-use super::target::Target;
+use super::target::{Product, Target};
 use super::workload::Workload;
 
 /// The valid rates of an open loop, in requests per second.
@@ -27,10 +29,20 @@ pub struct Options {
 enum Command {
     /// Insert one row of about 100 bytes per request.
     Insert(Settings),
-    /// Select one of 100,000 rows by rowid, with strong consistency. Loads the rows first.
-    Select(Settings),
+    /// Select one random row by rowid per request. Loads the missing rows first.
+    Select {
+        #[command(flatten)]
+        reads: Reads,
+        #[command(flatten)]
+        settings: Settings,
+    },
     /// Run 90 % selects and 10 % inserts.
-    Mixed(Settings),
+    Mixed {
+        #[command(flatten)]
+        reads: Reads,
+        #[command(flatten)]
+        settings: Settings,
+    },
     /// Insert many rows per transaction.
     Bulk {
         /// Rows per transaction.
@@ -66,7 +78,9 @@ enum Command {
 #[derive(Clone, Debug)]
 pub enum Plan<'a> {
     /// One workload.
-    One(Workload, &'a Settings),
+    One(Box<Load>, &'a Common),
+    /// One workload against two servers in turn.
+    Compare(Box<Comparison>, &'a Common),
     /// Create this many databases.
     Create(u32, &'a Common),
     /// Run the whole suite.
@@ -76,7 +90,8 @@ pub enum Plan<'a> {
 /// The server to measure, and the output options.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Common {
-    /// Server URL. Its path selects a database other than the default one.
+    /// Server URL. Its path selects a database other than the default one. Separate several nodes of one
+    /// cluster with commas to spread the connections over them.
     #[arg(long, env = "ORION_URL", default_value = "http://127.0.0.1:8091")]
     pub url: String,
     /// Database to use. Overrides the path of the URL.
@@ -116,6 +131,18 @@ pub struct Settings {
     /// Total requests per second (open loop). Latency counts from when each request was due.
     #[arg(long, short)]
     pub(crate) rate: Option<f64>,
+    /// Compare with a second server of this kind: run both in turn, and print the ratio of their rates.
+    #[arg(long, value_enum, requires = "target_url", conflicts_with = "rate")]
+    target: Option<Product>,
+    /// URL of the second server, or the URLs of several of its nodes, separated by commas.
+    #[arg(long, requires = "target")]
+    target_url: Option<String>,
+    /// Bearer token for `--target orion`. The second server never receives `--token`.
+    #[arg(long, requires = "target")]
+    target_token: Option<String>,
+    /// Number of pairs of runs in a comparison.
+    #[arg(long, default_value_t = 3, requires = "target")]
+    pairs: u32,
 }
 
 /// Format of the result.
@@ -133,8 +160,8 @@ impl Options {
         let (workload, settings) = match &self.command {
             Command::Suite(options) => return Ok(Plan::Suite(options)),
             Command::Insert(settings) => (Workload::Insert, settings),
-            Command::Select(settings) => (Workload::Select, settings),
-            Command::Mixed(settings) => (Workload::Mixed, settings),
+            Command::Select { reads, settings } => return settings.plan(Workload::Select, *reads),
+            Command::Mixed { reads, settings } => return settings.plan(Workload::Mixed, *reads),
             Command::Bulk { rows: 0, .. } => bail!("--rows must be at least 1"),
             Command::Bulk {
                 rows,
@@ -152,21 +179,31 @@ impl Options {
             Command::Databases { databases, settings } => (Workload::Databases(*databases), settings),
             Command::Create { databases, common } => return Ok(Plan::Create(*databases, common)),
         };
-        Ok(Plan::One(workload, settings))
+        settings.plan(workload, Reads::default())
     }
 }
 
 impl Common {
     pub fn target(&self) -> anyhow::Result<Target> {
-        let url = match &self.database {
-            None => self.url.clone(),
-            Some(name) => {
-                let mut url = url::Url::parse(&self.url)?;
+        if self.url.contains(',') {
+            bail!("this workload uses one connection, so --url must be a single URL");
+        }
+        self.node(&self.url, Product::Orion, self.token.as_deref())
+    }
+
+    /// Parses the URL of one node. `--database` does not apply to rqlite, which has only one database.
+    fn node(&self, url: &str, product: Product, token: Option<&str>) -> anyhow::Result<Target> {
+        let url = match (&self.database, product) {
+            (Some(name), Product::Orion) => {
+                let mut url = url::Url::parse(url).with_context(|| format!("{url:?} is not a URL"))?;
                 url.set_path(name);
                 url.to_string()
             }
+            _ => url.to_owned(),
         };
-        Target::new(&url, self.token.clone())
+        let mut node = Target::new(&url, token.map(str::to_owned))?;
+        node.product = product;
+        Ok(node)
     }
 
     pub(crate) fn measure_disk(&self) -> anyhow::Result<Option<Disk>> {
@@ -178,6 +215,54 @@ impl Common {
 }
 
 impl Settings {
+    /// Plans a single run, or a comparison if there is a second server.
+    fn plan(&self, workload: Workload, reads: Reads) -> anyhow::Result<Plan<'_>> {
+        let orion = Load {
+            reads,
+            ..self.load(workload)?
+        };
+        let (Some(product), Some(urls)) = (self.target, &self.target_url) else {
+            return Ok(Plan::One(Box::new(orion), &self.common));
+        };
+        if self.pairs == 0 {
+            bail!("--pairs must be at least 1");
+        }
+        if product == Product::Rqlite && matches!(orion.workload, Workload::Databases(_)) {
+            bail!("rqlite has only one database\nhelp: compare insert, select, mixed or bulk");
+        }
+        if product == Product::Rqlite && self.target_token.is_some() {
+            bail!("rqlite does not accept bearer tokens\nhelp: remove --target-token");
+        }
+        let nodes = self.nodes(urls, product, self.target_token.as_deref());
+        let (target, other_nodes) = nodes.context("invalid --target-url")?;
+        let comparison = Comparison {
+            target: Load {
+                target,
+                other_nodes,
+                ..orion.clone()
+            },
+            orion,
+            pairs: self.pairs,
+        };
+        Ok(Plan::Compare(Box::new(comparison), &self.common))
+    }
+
+    /// Parses comma-separated URLs into the first node and the other nodes.
+    fn nodes(
+        &self,
+        urls: &str,
+        product: Product,
+        token: Option<&str>,
+    ) -> anyhow::Result<(Target, Vec<Target>)> {
+        let count = urls.split(',').count();
+        if count > self.connections {
+            bail!("each URL needs a connection\nhelp: set --connections to at least {count}");
+        }
+        let mut nodes = urls.split(',').map(|url| self.common.node(url, product, token));
+        let first = nodes.next().context("the list of URLs is empty")??;
+        Ok((first, nodes.collect::<anyhow::Result<_>>()?))
+    }
+
     /// A run of `workload` with these settings.
     pub fn load(&self, workload: Workload) -> anyhow::Result<Load> {
         if self.connections == 0 || self.duration <= 0.0 {
@@ -186,8 +271,12 @@ impl Settings {
         if self.rate.is_some_and(|rate| !RATES.contains(&rate)) {
             bail!("--rate must be between {} and {}", RATES.start(), RATES.end());
         }
+        let nodes = self.nodes(&self.common.url, Product::Orion, self.common.token.as_deref());
+        let (target, other_nodes) = nodes.context("invalid --url")?;
         Ok(Load {
-            target: self.common.target()?,
+            target,
+            other_nodes,
+            reads: Reads::default(),
             workload,
             connections: self.connections,
             threads: self.threads,

@@ -99,7 +99,8 @@ fn judge_slowly(body: &[u8], count: usize) -> Outcome {
     }
 }
 
-fn transport_error(status: u16, body: &[u8]) -> Outcome {
+/// Classifies a reply whose status is not 2xx.
+pub(crate) fn transport_error(status: u16, body: &[u8]) -> Outcome {
     let code = serde_json::from_slice::<Failure>(body)
         .ok()
         .and_then(|failure| failure.code);

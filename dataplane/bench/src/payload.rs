@@ -43,6 +43,21 @@ impl Random {
     }
 }
 
+/// An SQL expression for [`PAYLOAD_BYTES`] pseudorandom hex digits, computed from a column `i` below 2³².
+///
+/// It gives every server the same rows. `randomblob` would not: rqlite replaces it with a constant before it
+/// replicates a statement.
+pub(crate) fn sql_expression() -> String {
+    /// The largest prime with eight hex digits.
+    const MODULUS: u64 = 4_294_967_291;
+    let mut random = Random(0);
+    let words: Vec<String> = (0..PAYLOAD_BYTES.div_ceil(8))
+        .map(|_| format!("i * {} % {MODULUS}", random.below(1 << 31)))
+        .collect();
+    let (format, words) = ("%08X".repeat(words.len()), words.join(", "));
+    format!("substr(printf('{format}', {words}), 1, {PAYLOAD_BYTES})")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -109,6 +109,19 @@ impl Report {
         self.errors.values().sum()
     }
 
+    /// The number of errors, in total and by code.
+    pub(crate) fn error_summary(&self) -> String {
+        let errors: Vec<String> = self
+            .errors
+            .iter()
+            .map(|(code, count)| format!("{code} {count}"))
+            .collect();
+        match errors.is_empty() {
+            true => "none".to_owned(),
+            false => format!("{}: {}", self.error_count(), errors.join(", ")),
+        }
+    }
+
     /// Whether the run can meet a target. The figures cover only successes, so they are invalid if requests
     /// failed or the row count is wrong.
     pub(crate) fn is_sound(&self) -> bool {
@@ -144,15 +157,7 @@ impl Report {
                 )?;
             }
         }
-        let errors: Vec<String> = self
-            .errors
-            .iter()
-            .map(|(code, count)| format!("{code} {count}"))
-            .collect();
-        match errors.is_empty() {
-            true => writeln!(out, "  errors  none")?,
-            false => writeln!(out, "  errors  {}: {}", self.error_count(), errors.join(", "))?,
-        }
+        writeln!(out, "  errors  {}", self.error_summary())?;
         if let Some(rows) = self.rows {
             let verdict = if rows.ok {
                 "as acknowledged"
@@ -172,11 +177,7 @@ impl Report {
             )?;
         }
         if let Some(disk) = self.disk {
-            writeln!(
-                out,
-                "  disk    p50 {:.3} ms  p99 {:.3} ms  (4 KiB append + fdatasync, {} times)",
-                disk.p50_ms, disk.p99_ms, disk.count
-            )?;
+            disk.write(out)?;
         }
         Ok(())
     }

@@ -5,9 +5,11 @@ use anyhow::{Context, bail};
 use serde_json::{Value, json};
 
 use super::connection::Connection;
-use super::outcome::{Outcome, judge};
-use super::target::Target;
-use super::workload::{INSERT_TABLE, SELECT_ROWS, SELECT_TABLE, Workload, database_names};
+use super::load::Load;
+use super::outcome::Outcome;
+use super::target::{Product, Target};
+use super::workload::{INSERT_TABLE, SELECT_TABLE, Workload, database_names};
+use super::{payload, rqlite};
 
 /// Rows of one statement that fills the table to select from.
 const FILL_ROWS: u64 = 10_000;
@@ -32,18 +34,48 @@ impl Session {
 
     /// Runs one statement in `database` and returns its result.
     pub(crate) async fn execute(&mut self, database: Option<&str>, sql: &str) -> anyhow::Result<Value> {
-        let request = request_of(&self.target, database, sql);
+        match self.target.product {
+            Product::Orion => {
+                let request = request_of(&self.target, database, sql);
+                let mut reply = self.send(&request, sql).await?;
+                Ok(reply["results"][0]["response"]["result"].take())
+            }
+            Product::Rqlite => self.send_to_rqlite(rqlite::EXECUTE, sql).await,
+        }
+    }
+
+    /// Runs a query that returns one integer.
+    async fn query_integer(&mut self, database: Option<&str>, sql: &str) -> anyhow::Result<u64> {
+        let integer = match self.target.product {
+            Product::Orion => {
+                let result = self.execute(database, sql).await?;
+                result["rows"][0][0]["value"]
+                    .as_str()
+                    .and_then(|text| text.parse().ok())
+            }
+            Product::Rqlite => self.send_to_rqlite(rqlite::QUERY, sql).await?["values"][0][0].as_u64(),
+        };
+        integer.with_context(|| format!("{sql:?} did not return an integer"))
+    }
+
+    async fn send_to_rqlite(&mut self, path: &str, sql: &str) -> anyhow::Result<Value> {
+        let (mut request, body) = (Vec::new(), json!([[sql]]).to_string());
+        self.target
+            .post(path)
+            .render(&mut request, |out| out.extend(body.bytes()));
+        Ok(self.send(&request, sql).await?["results"][0].take())
+    }
+
+    /// Sends the request that runs `sql`, and returns the whole reply if the statement succeeded.
+    async fn send(&mut self, request: &[u8], sql: &str) -> anyhow::Result<Value> {
         let status = self
             .connection
-            .request(&request)
+            .request(request)
             .await
             .context("the server does not answer")?;
         let reply = self.connection.body();
-        match judge(status.code, reply) {
-            Outcome::Done => {
-                let mut reply: Value = serde_json::from_slice(reply)?;
-                Ok(reply["results"][0]["response"]["result"].take())
-            }
+        match self.target.product.judge(status.code, reply) {
+            Outcome::Done => Ok(serde_json::from_slice(reply)?),
             Outcome::Refused(_) | Outcome::Unknown(_) => {
                 bail!(
                     "{sql:?} failed ({}): {}",
@@ -84,13 +116,15 @@ impl Session {
 
     /// Rows in `table`.
     pub(crate) async fn count(&mut self, database: Option<&str>, table: &str) -> anyhow::Result<u64> {
-        let result = self
-            .execute(database, &format!("SELECT count(*) FROM {table}"))
-            .await?;
-        let text = result["rows"][0][0]["value"]
-            .as_str()
-            .context("count(*) did not return an integer")?;
-        Ok(text.parse()?)
+        self.query_integer(database, &format!("SELECT count(*) FROM {table}"))
+            .await
+    }
+
+    /// Rows in the table to select from. Its ids have no gaps, so the largest id gives the count without a
+    /// scan that would fill the server's caches.
+    async fn loaded_rows(&mut self) -> anyhow::Result<u64> {
+        let sql = format!("SELECT coalesce(max(id), 0) FROM {SELECT_TABLE}");
+        self.query_integer(None, &sql).await
     }
 
     async fn create_table(&mut self, database: Option<&str>, table: &str) -> anyhow::Result<()> {
@@ -100,16 +134,17 @@ impl Session {
         Ok(())
     }
 
-    async fn fill_select_table(&mut self) -> anyhow::Result<()> {
+    async fn fill_select_table(&mut self, wanted: u64) -> anyhow::Result<()> {
         self.create_table(None, SELECT_TABLE).await?;
-        let mut rows = self.count(None, SELECT_TABLE).await?;
-        while rows < SELECT_ROWS {
-            let last = (rows + FILL_ROWS).min(SELECT_ROWS);
+        let mut rows = self.loaded_rows().await?;
+        let payload = payload::sql_expression();
+        while rows < wanted {
+            let last = (rows + FILL_ROWS).min(wanted);
             self.execute(
                 None,
                 &format!(
                     "WITH RECURSIVE n(i) AS (SELECT {rows} + 1 UNION ALL SELECT i + 1 FROM n WHERE i < {last}) \
-                     INSERT INTO {SELECT_TABLE} (id, payload) SELECT i, hex(randomblob(50)) FROM n"
+                     INSERT INTO {SELECT_TABLE} (id, payload) SELECT i, {payload} FROM n"
                 ),
             )
             .await?;
@@ -129,11 +164,16 @@ pub(super) fn request_of(target: &Target, database: Option<&str>, sql: &str) -> 
     request
 }
 
-/// Makes what `workload` needs: databases, tables, rows.
-pub(crate) async fn prepare(target: &Target, workload: &Workload) -> anyhow::Result<()> {
+/// Creates the databases, tables and rows that `load` needs, unless they exist.
+pub(crate) async fn prepare(load: &Load) -> anyhow::Result<()> {
+    let (target, workload) = (&load.target, &load.workload);
+    for node in &load.other_nodes {
+        let connected = Connection::new(&node.address).connect().await;
+        connected.with_context(|| format!("cannot connect to {}", node.address))?;
+    }
     let mut session = Session::new(target);
-    if workload.needs_select_table() {
-        session.fill_select_table().await?;
+    if workload.needs_select_table() && !load.reads.no_load {
+        session.fill_select_table(load.reads.rows).await?;
     }
     match workload {
         Workload::Databases(count) => {
@@ -144,6 +184,17 @@ pub(crate) async fn prepare(target: &Target, workload: &Workload) -> anyhow::Res
         }
         _ if workload.inserts() => session.create_table(None, INSERT_TABLE).await?,
         _ => {}
+    }
+    Ok(())
+}
+
+/// Checks that all rows that `load` selects from exist. A select that finds no row succeeds, and is faster.
+pub(crate) async fn check_loaded(load: &Load) -> anyhow::Result<()> {
+    let found = Session::new(&load.target).loaded_rows().await;
+    let found = found.context("cannot check the rows that --no-load relies on")?;
+    let wanted = load.reads.rows;
+    if found < wanted {
+        bail!("{SELECT_TABLE} has {found} rows, but --rows is {wanted}\nhelp: run once without --no-load");
     }
     Ok(())
 }

@@ -4,8 +4,13 @@
 
 use anyhow::{Context, bail};
 
+use super::outcome::{self, Outcome};
+use super::rqlite;
+
 /// Width of the padded number in `content-length`, patched in place for each request.
 const LENGTH_DIGITS: usize = 10;
+/// The start of the last header line.
+const LENGTH_NAME: &str = "content-length: ";
 
 /// A server and how to speak to it.
 #[derive(Clone, Debug)]
@@ -15,6 +20,34 @@ pub struct Target {
     /// Path before `/v2/pipeline`, empty or beginning with `/` and not ending with one.
     prefix: String,
     token: Option<String>,
+    pub(crate) product: Product,
+}
+
+/// The kind of a server, which determines the protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Product {
+    /// Orion, or another server that speaks Hrana over HTTP.
+    Orion,
+    /// rqlite, through its HTTP API.
+    Rqlite,
+}
+
+impl Product {
+    /// Its name as on the command line.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Product::Orion => "orion",
+            Product::Rqlite => "rqlite",
+        }
+    }
+
+    /// Classifies a reply from this kind of server.
+    pub(crate) fn judge(self, code: u16, body: &[u8]) -> Outcome {
+        match self {
+            Product::Orion => outcome::judge(code, body),
+            Product::Rqlite => rqlite::judge(code, body),
+        }
+    }
 }
 
 impl Target {
@@ -35,6 +68,7 @@ impl Target {
             address: format!("{host}:{port}"),
             prefix: parsed.path().trim_end_matches('/').to_owned(),
             token,
+            product: Product::Orion,
         })
     }
 
@@ -42,8 +76,13 @@ impl Target {
     pub fn pipeline(&self, database: Option<&str>) -> Head {
         match database {
             Some(name) => self.head("POST", &format!("/{name}/v2/pipeline")),
-            None => self.head("POST", &format!("{}/v2/pipeline", self.prefix)),
+            None => self.post("/v2/pipeline"),
         }
+    }
+
+    /// The head of a POST request to `path` below the URL's own path.
+    pub(crate) fn post(&self, path: &str) -> Head {
+        self.head("POST", &format!("{}{path}", self.prefix))
     }
 
     /// The head of any request that is answered with JSON.
@@ -55,7 +94,7 @@ impl Target {
         if let Some(token) = &self.token {
             text.push_str(&format!("authorization: Bearer {token}\r\n"));
         }
-        text.push_str("content-length: ");
+        text.push_str(LENGTH_NAME);
         let length_at = text.len();
         text.push_str(&" ".repeat(LENGTH_DIGITS));
         text.push_str("\r\n\r\n");
@@ -74,6 +113,15 @@ pub struct Head {
 }
 
 impl Head {
+    /// Adds a header.
+    pub(crate) fn with_header(mut self, name: &str, value: &str) -> Head {
+        let line = format!("{name}: {value}\r\n");
+        let at = self.length_at - LENGTH_NAME.len();
+        self.bytes.splice(at..at, line.bytes());
+        self.length_at += line.len();
+        self
+    }
+
     /// Fills `out` with this head and the body that `write_body` appends. Whitespace before a header value is
     /// allowed (RFC 9112, 5.1), so the length is right-aligned in its gap and no bytes move.
     pub fn render(&self, out: &mut Vec<u8>, write_body: impl FnOnce(&mut Vec<u8>)) {

@@ -1,12 +1,12 @@
-//! The [`Workload`]s, and the [`Generator`] that writes the bytes of the next request. The requests are plain
-//! Hrana over HTTP, and use nothing that is specific to Orion.
-
-use std::sync::Arc;
+//! The [`Workload`]s, and the [`Generator`] that writes the bytes of the next request. Orion receives plain
+//! Hrana over HTTP. rqlite receives the same statements and parameters in its own JSON format.
 
 use super::payload::Random;
-use super::target::{Head, Target};
+use super::reads::Reads;
+use super::rqlite;
+use super::target::{Head, Product, Target};
 
-/// Rows that `select` and `mixed` choose from.
+/// Rows that `select` and `mixed` choose from by default.
 pub(crate) const SELECT_ROWS: u64 = 100_000;
 /// The table that inserts go to.
 pub(crate) const INSERT_TABLE: &str = "bench_insert";
@@ -16,6 +16,13 @@ pub(crate) const SELECT_TABLE: &str = "bench_select";
 const INSERT_BEFORE: &[u8] = br#"{"requests":[{"type":"execute","stmt":{"sql":"INSERT INTO bench_insert (payload) VALUES (?)","args":[{"type":"text","value":""#;
 const SELECT_BEFORE: &[u8] = br#"{"requests":[{"type":"execute","stmt":{"sql":"SELECT payload FROM bench_select WHERE id = ?","args":[{"type":"integer","value":""#;
 const EXECUTE_AFTER: &[u8] = br#""}]}},{"type":"close"}]}"#;
+
+const HRANA: Bodies = Bodies {
+    insert: [INSERT_BEFORE, EXECUTE_AFTER],
+    select: [SELECT_BEFORE, EXECUTE_AFTER],
+    values: [VALUES_BEFORE, VALUES_AFTER],
+    write_bulk,
+};
 
 const BULK_BEFORE: &[u8] =
     br#"{"requests":[{"type":"batch","batch":{"steps":[{"stmt":{"sql":"BEGIN IMMEDIATE"}}"#;
@@ -32,7 +39,7 @@ const VALUES_AFTER: &[u8] = br#"')"}},{"type":"close"}]}"#;
 pub enum Workload {
     /// One row, one transaction.
     Insert,
-    /// One row by its rowid, strong.
+    /// One row by its rowid.
     Select,
     /// Nine selects to one insert.
     Mixed,
@@ -86,11 +93,55 @@ pub struct Asked {
     pub rows: u32,
 }
 
-/// Writes requests. One for each connection; the heads are shared.
+/// The request bodies of one protocol. Each array holds the bytes before and after the generated part.
 #[derive(Debug)]
-pub(crate) struct Generator {
+pub(crate) struct Bodies {
+    pub(crate) insert: [&'static [u8]; 2],
+    pub(crate) select: [&'static [u8]; 2],
+    pub(crate) values: [&'static [u8]; 2],
+    /// Appends a transaction with the given number of single-row inserts.
+    pub(crate) write_bulk: fn(&mut Random, u32, &mut Vec<u8>),
+}
+
+/// The fixed parts of a workload's requests to one node.
+#[derive(Debug)]
+pub(crate) struct Templates {
     workload: Workload,
-    heads: Arc<Vec<Head>>,
+    select_rows: u64,
+    read: Head,
+    /// One head for each database.
+    writes: Vec<Head>,
+    bodies: Bodies,
+}
+
+impl Templates {
+    pub(crate) fn new(workload: &Workload, reads: Reads, target: &Target) -> Templates {
+        let writes = match (target.product, workload) {
+            (Product::Orion, Workload::Databases(count)) => database_names(*count)
+                .iter()
+                .map(|name| target.pipeline(Some(name)))
+                .collect(),
+            (Product::Orion, _) => vec![target.pipeline(None)],
+            (Product::Rqlite, Workload::Bulk(_)) => vec![target.post(rqlite::TRANSACTION)],
+            (Product::Rqlite, _) => vec![target.post(rqlite::EXECUTE)],
+        };
+        Templates {
+            workload: workload.clone(),
+            select_rows: reads.rows,
+            read: reads.head(target),
+            writes,
+            bodies: match target.product {
+                Product::Orion => HRANA,
+                Product::Rqlite => rqlite::BODIES,
+            },
+        }
+    }
+}
+
+/// Writes the requests of one connection.
+#[derive(Debug)]
+pub(crate) struct Generator<'a> {
+    templates: &'a Templates,
     random: Random,
     /// Next database of the round.
     next: usize,
@@ -98,55 +149,39 @@ pub(crate) struct Generator {
     stride: usize,
 }
 
-impl Generator {
+impl<'a> Generator<'a> {
     /// The generator of connection `number` of `connections`.
-    pub(crate) fn new(
-        workload: &Workload,
-        heads: Arc<Vec<Head>>,
-        number: usize,
-        connections: usize,
-    ) -> Generator {
+    pub(crate) fn new(templates: &'a Templates, number: usize, connections: usize) -> Generator<'a> {
         Generator {
-            workload: workload.clone(),
-            next: number % heads.len(),
+            templates,
+            next: number % templates.writes.len(),
             stride: connections,
-            heads,
             random: Random::from_system(),
         }
     }
 
-    /// The heads that a workload needs.
-    pub(crate) fn heads(workload: &Workload, target: &Target) -> Arc<Vec<Head>> {
-        Arc::new(match workload {
-            Workload::Databases(count) => database_names(*count)
-                .iter()
-                .map(|name| target.pipeline(Some(name)))
-                .collect(),
-            _ => vec![target.pipeline(None)],
-        })
-    }
-
     /// Makes `out` the next request.
     pub(crate) fn next(&mut self, out: &mut Vec<u8>) -> Asked {
-        let head = &self.heads[self.next];
-        self.next = (self.next + self.stride) % self.heads.len();
+        let templates = self.templates;
+        let (head, bodies) = (&templates.writes[self.next], &templates.bodies);
+        self.next = (self.next + self.stride) % templates.writes.len();
         let random = &mut self.random;
-        match self.workload {
-            Workload::Insert | Workload::Databases(_) => insert(head, random, out),
-            Workload::Select => select(head, random, out),
-            Workload::Mixed if random.below(10) == 0 => insert(head, random, out),
-            Workload::Mixed => select(head, random, out),
-            Workload::Bulk(rows) => bulk(head, random, rows, out),
-            Workload::BulkValues(rows) => bulk_values(head, random, rows, out),
+        match templates.workload {
+            Workload::Insert | Workload::Databases(_) => insert(head, bodies, random, out),
+            Workload::Mixed if random.below(10) == 0 => insert(head, bodies, random, out),
+            Workload::Select | Workload::Mixed => select(templates, random, out),
+            Workload::Bulk(rows) => bulk(head, bodies, random, rows, out),
+            Workload::BulkValues(rows) => bulk_values(head, bodies, random, rows, out),
         }
     }
 }
 
-fn insert(head: &Head, random: &mut Random, out: &mut Vec<u8>) -> Asked {
+fn insert(head: &Head, bodies: &Bodies, random: &mut Random, out: &mut Vec<u8>) -> Asked {
+    let [before, after] = bodies.insert;
     head.render(out, |out| {
-        out.extend_from_slice(INSERT_BEFORE);
+        out.extend_from_slice(before);
         random.write_payload(out);
-        out.extend_from_slice(EXECUTE_AFTER);
+        out.extend_from_slice(after);
     });
     Asked {
         class: Class::Write,
@@ -154,12 +189,13 @@ fn insert(head: &Head, random: &mut Random, out: &mut Vec<u8>) -> Asked {
     }
 }
 
-fn select(head: &Head, random: &mut Random, out: &mut Vec<u8>) -> Asked {
-    let id = 1 + random.below(SELECT_ROWS);
-    head.render(out, |out| {
-        out.extend_from_slice(SELECT_BEFORE);
+fn select(templates: &Templates, random: &mut Random, out: &mut Vec<u8>) -> Asked {
+    let id = 1 + random.below(templates.select_rows);
+    let [before, after] = templates.bodies.select;
+    templates.read.render(out, |out| {
+        out.extend_from_slice(before);
         write_decimal(out, id);
-        out.extend_from_slice(EXECUTE_AFTER);
+        out.extend_from_slice(after);
     });
     Asked {
         class: Class::Read,
@@ -167,38 +203,41 @@ fn select(head: &Head, random: &mut Random, out: &mut Vec<u8>) -> Asked {
     }
 }
 
-fn bulk(head: &Head, random: &mut Random, rows: u32, out: &mut Vec<u8>) -> Asked {
-    head.render(out, |out| {
-        out.extend_from_slice(BULK_BEFORE);
-        for _ in 0..rows {
-            out.extend_from_slice(BULK_ROW_BEFORE);
-            random.write_payload(out);
-            out.extend_from_slice(BULK_ROW_AFTER);
-        }
-        let commit = rows + 1;
-        out.extend_from_slice(
-            format!(
-                r#",{{"condition":{{"type":"ok","step":{rows}}},"stmt":{{"sql":"COMMIT"}}}},{{"condition":{{"type":"not","cond":{{"type":"ok","step":{commit}}}}},"stmt":{{"sql":"ROLLBACK"}}}}]}}}},{{"type":"close"}}]}}"#
-            )
-            .as_bytes(),
-        );
-    });
+fn bulk(head: &Head, bodies: &Bodies, random: &mut Random, rows: u32, out: &mut Vec<u8>) -> Asked {
+    head.render(out, |out| (bodies.write_bulk)(random, rows, out));
     Asked {
         class: Class::Write,
         rows,
     }
 }
 
-fn bulk_values(head: &Head, random: &mut Random, rows: u32, out: &mut Vec<u8>) -> Asked {
+fn write_bulk(random: &mut Random, rows: u32, out: &mut Vec<u8>) {
+    out.extend_from_slice(BULK_BEFORE);
+    for _ in 0..rows {
+        out.extend_from_slice(BULK_ROW_BEFORE);
+        random.write_payload(out);
+        out.extend_from_slice(BULK_ROW_AFTER);
+    }
+    let commit = rows + 1;
+    out.extend_from_slice(
+        format!(
+            r#",{{"condition":{{"type":"ok","step":{rows}}},"stmt":{{"sql":"COMMIT"}}}},{{"condition":{{"type":"not","cond":{{"type":"ok","step":{commit}}}}},"stmt":{{"sql":"ROLLBACK"}}}}]}}}},{{"type":"close"}}]}}"#
+        )
+        .as_bytes(),
+    );
+}
+
+fn bulk_values(head: &Head, bodies: &Bodies, random: &mut Random, rows: u32, out: &mut Vec<u8>) -> Asked {
+    let [before, after] = bodies.values;
     head.render(out, |out| {
-        out.extend_from_slice(VALUES_BEFORE);
+        out.extend_from_slice(before);
         for row in 0..rows {
             if row > 0 {
                 out.extend_from_slice(b"'),('");
             }
             random.write_payload(out);
         }
-        out.extend_from_slice(VALUES_AFTER);
+        out.extend_from_slice(after);
     });
     Asked {
         class: Class::Write,
@@ -228,7 +267,7 @@ mod tests {
     fn body_of(workload: &Workload) -> serde_json::Value {
         let target = Target::new("http://127.0.0.1:1", None).expect("valid");
         let mut out = Vec::new();
-        Generator::new(workload, Generator::heads(workload, &target), 0, 1).next(&mut out);
+        Generator::new(&Templates::new(workload, Reads::default(), &target), 0, 1).next(&mut out);
         let text = String::from_utf8(out).expect("ASCII");
         let (head, body) = text.split_once("\r\n\r\n").expect("a head");
         let length = head.rsplit_once("content-length:").expect("a length").1.trim();
@@ -263,10 +302,10 @@ mod tests {
     fn connections_go_round_all_databases() {
         let target = Target::new("http://127.0.0.1:1", None).expect("valid");
         let workload = Workload::Databases(10);
-        let heads = Generator::heads(&workload, &target);
+        let templates = Templates::new(&workload, Reads::default(), &target);
         let mut seen = vec![0; 10];
         for number in 0..3 {
-            let mut generator = Generator::new(&workload, heads.clone(), number, 3);
+            let mut generator = Generator::new(&templates, number, 3);
             for _ in 0..10 {
                 seen[generator.next] += 1;
                 generator.next(&mut Vec::new());

@@ -20,6 +20,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::load::Load;
+use super::reads::Reads;
 use super::report::Report;
 use super::target::Target;
 use super::workload::Workload;
@@ -135,6 +136,8 @@ impl Suite {
     fn load(&self, target: &Target, workload: Workload, connections: usize) -> Load {
         Load {
             target: target.clone(),
+            other_nodes: Vec::new(),
+            reads: Reads::default(),
             workload,
             connections,
             threads: 1,

@@ -146,7 +146,7 @@ fn spread(suite: &Suite, nodes: &Nodes) -> anyhow::Result<Line> {
         .map(|(connections, child)| suite.load(&child.target, Workload::Select, connections))
         .collect();
     let runtime = runtime()?;
-    runtime.block_on(session::prepare(&loads[0].target, &loads[0].workload))?;
+    runtime.block_on(session::prepare(&loads[0]))?;
     let running: Vec<_> = loads
         .into_iter()
         .map(|load| std::thread::spawn(move || load.run()))

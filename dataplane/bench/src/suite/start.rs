@@ -12,7 +12,7 @@ pub(super) fn measure(suite: &Suite) -> anyhow::Result<Vec<Line>> {
     let mut server = suite.server()?;
     let fresh = server.first_write;
     let runtime = runtime()?;
-    runtime.block_on(session::prepare(&server.target, &Workload::Select))?;
+    runtime.block_on(session::prepare(&suite.load(&server.target, Workload::Select, 1)))?;
     server.crash_and_restart()?;
     Ok(vec![
         line("start to first write, fresh", fresh, 100),
