@@ -103,6 +103,7 @@ pub(super) fn materialize() -> Materialize {
     Materialize {
         flush_bytes: options.flush_bytes,
         age: options.flush_age,
+        age_max: options.materialize.flush_age_max,
         snapshot_log_bytes: options.snapshot_log_bytes,
         database_overlay_bytes: options.database.overlay_bytes,
         node_overlay_bytes: options.overlay_node_bytes,

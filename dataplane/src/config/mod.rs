@@ -144,6 +144,8 @@ pub struct Materialize {
     pub flush_bytes: u64,
     /// A database is materialized when its oldest unmaterialized commit reaches this age.
     pub age: Duration,
+    /// The age up to which a small overlay may wait instead. It equals `age` if that is configured.
+    pub age_max: Duration,
     /// Writes to a database wait while its overlay has this size.
     pub database_overlay_bytes: u64,
     /// Writes wait while all overlays together have this size. From three quarters of it, the largest
@@ -247,6 +249,7 @@ impl Config {
         options.overlay_node_bytes = self.materialize.node_overlay_bytes;
         options.flush_bytes = self.materialize.flush_bytes;
         options.flush_age = self.materialize.age;
+        options.materialize.flush_age_max = self.materialize.age_max;
         options.snapshot_log_bytes = self.materialize.snapshot_log_bytes;
         options.archive = self.archive.clone();
         options.cluster = self.cluster.clone();

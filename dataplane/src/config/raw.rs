@@ -432,6 +432,7 @@ impl RawMaterialize {
             )?,
             node_overlay_bytes: self.node_overlay_bytes.unwrap_or(default.node_overlay_bytes),
             age: seconds("materialize.age_seconds", self.age_seconds, default.age)?,
+            age_max: seconds("materialize.age_seconds", self.age_seconds, default.age_max)?,
             snapshot_log_bytes: at_least(
                 "materialize.snapshot_log_bytes",
                 self.snapshot_log_bytes.unwrap_or(default.snapshot_log_bytes),

@@ -193,8 +193,9 @@ materialize:
   # Flush a database when its overlay reaches this size. At least 4KiB.
   flush_bytes: {flush}
 
-  # Flush a database when the oldest commit in its overlay reaches this age.
-  age_seconds: {age}
+  # Flush a database when the oldest commit in its overlay reaches this age. If this is not set,
+  # the age is {age} seconds, and grows to six hours for small changes that the log archive has.
+  # age_seconds: {age}
 
   # Writes to a database wait while its overlay has this size. At least 1MiB and flush_bytes.
   database_overlay_bytes: {overlay}

@@ -10,6 +10,14 @@ fn the_template_is_the_defaults() {
 }
 
 #[test]
+fn a_configured_flush_age_does_not_grow() {
+    for (text, seconds) in [("", 6 * 3600), ("materialize: {age_seconds: 300}", 300)] {
+        let options = Config::parse(text).expect("valid").node_options();
+        assert_eq!(options.materialize.flush_age_max.as_secs(), seconds);
+    }
+}
+
+#[test]
 fn a_file_keeps_its_tokens_with_every_usual_encoding_and_line_end() {
     let dir = tempfile::tempdir().expect("a folder");
     let path = dir.path().join("orion.yaml");

@@ -252,6 +252,10 @@ pub struct Materialized {
     /// removes the marker. Since level 5.
     #[prost(uint64, optional, tag = "7")]
     pub base: Option<u64>,
+    /// The id of the current checkpoint, if the new one has the same version and only uses newer tables. The
+    /// entry is refused if another checkpoint is current. Since level 5.
+    #[prost(bytes = "bytes", optional, tag = "8")]
+    pub replaces: Option<Bytes>,
 }
 
 /// The leader is about to delete a checkpoint that is no longer needed.

@@ -44,6 +44,9 @@ pub const FORGET_FORMAT: u32 = 4;
 /// The level since which commits record their time.
 pub const COMMIT_TIME_FORMAT: u32 = 5;
 
+/// The level since which a checkpoint can replace one of the same version.
+pub const REPLACE_CHECKPOINT_FORMAT: u32 = 5;
+
 /// A command that is proposed to Raft or read from its log.
 #[derive(Clone)]
 pub struct Proposal {

@@ -147,16 +147,17 @@ impl Shared {
             stop.clone(),
         ));
         tasks.spawn(Arc::clone(&group).keep_log_short(stop.clone()));
+        let archived = Arc::<archive::Counters>::default();
         let scheduler = Scheduler::new(
             Arc::clone(&group),
             Arc::clone(&self.groups),
             options.materialize(),
+            Arc::clone(&archived),
         );
         let materializes = vital(&group, "the materializer", scheduler.run(stop.clone()));
         tasks.spawn_on(once(&trusted, stop, materializes), &self.maintenance);
         let sweeps = materialize::keep_sweeping(Arc::clone(&group), self.chains.clone());
         tasks.spawn_on(stop.clone().run_until_cancelled_owned(sweeps), &self.maintenance);
-        let archived = Arc::<archive::Counters>::default();
         let archivers = Archivers {
             stop: stop.child_token(),
             ..Archivers::default()

@@ -284,7 +284,9 @@ async fn store_lags_catalog(group: &Group, chains: &Chains, database: &Database)
         .checkpoints(database.id, database.base_epoch())
         .await;
     match there.map_err(|error| error.kind()) {
-        Ok(there) => Ok(there.iter().all(|checkpoint| checkpoint.version < named.version)),
+        // Another checkpoint of the same version is the one that `named` has replaced. A store that had seen
+        // a later replacement would not lack this member's entries in its archive.
+        Ok(there) => Ok(!there.contains(&named) && there.iter().all(|at| at.version <= named.version)),
         Err(base::Kind::Unavailable | base::Kind::Denied) => Err(Kind::Unavailable),
         Err(_) => Ok(false),
     }

@@ -53,7 +53,8 @@ pub struct Options {
     pub overlay_node_bytes: u64,
     /// Bytes of a database's overlay at which it is materialized.
     pub flush_bytes: u64,
-    /// Age of a database's oldest change at which it is materialized.
+    /// Age of a database's oldest change at which it is materialized. Only the default grows for small
+    /// overlays.
     pub flush_age: Duration,
     /// Bytes of log after which there is a local snapshot.
     pub snapshot_log_bytes: u64,
@@ -174,7 +175,12 @@ impl Options {
 
     /// When databases are materialized.
     pub(super) fn materialize(&self) -> materialize::Options {
+        let is_default = self.flush_age == self.materialize.flush_age;
+        let archive = self.archive.as_ref().filter(|_| is_default && self.runs_archiver);
+        // A late flush keeps deleted rows in the base, so a short retention limits the wait.
+        let archive_allows = archive.map_or(Duration::ZERO, |it| it.retention / 24);
         materialize::Options {
+            flush_age_max: self.materialize.flush_age_max.min(archive_allows),
             flush_bytes: self.flush_bytes,
             flush_age: self.flush_age,
             node_bytes: self.overlay_node_bytes,

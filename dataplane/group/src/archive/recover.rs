@@ -733,8 +733,8 @@ pub(crate) fn starting_point(
     match (named, newest) {
         (_, Some(newest)) if newest.version > replayed => Ok(Some(newest)),
         (Some(named), _) if there.contains(&named) => Ok(Some(named)),
-        // The named checkpoint was deleted because a newer one had replaced it.
-        (Some(named), Some(newest)) if newest.version > named.version => Ok(Some(newest)),
+        // The named checkpoint was deleted because a later one had replaced it, perhaps of the same version.
+        (Some(named), Some(newest)) if newest.version >= named.version => Ok(Some(newest)),
         (Some(named), _) => Err(named.version),
         (None, _) => Ok(None),
     }

@@ -36,6 +36,9 @@ pub struct Options {
     pub retention: Duration,
     /// A new snapshot is taken when the newest is this old, if anything was archived since.
     pub snapshot_age: Duration,
+    /// With fewer entries than this since the newest snapshot, the next one [waits
+    /// longer](Self::snapshot_age_of).
+    pub few_entries: u64,
     /// A new snapshot is taken after this many archived bytes. That bounds what a recovery must replay.
     pub snapshot_bytes: u64,
     /// How often the leader proposes a progress marker (`Archived`), which lets members purge their logs.
@@ -52,11 +55,25 @@ impl Default for Options {
             log_bytes_max: 1 << 30,
             retention: Duration::from_secs(168 * 3600),
             snapshot_age: Duration::from_secs(3600),
+            // A recovery fetches fewer objects for these than for an hour of steady writes.
+            few_entries: 1000,
             // A recovery replays this much in a few seconds.
             snapshot_bytes: 512 << 20,
             tell: Duration::from_secs(10),
             // This costs one object each time a group becomes idle.
             quiet: Duration::from_secs(600),
+        }
+    }
+}
+
+impl Options {
+    /// The age at which a snapshot with `entries` after it is followed by another. A snapshot and its
+    /// maintenance cost about seven requests, which is more than half an hour of a quiet group's log costs.
+    /// The archive is only cut at snapshots, so a short retention limits the wait.
+    pub fn snapshot_age_of(&self, entries: u64) -> Duration {
+        match entries < self.few_entries {
+            true => (self.retention / 24).clamp(self.snapshot_age, self.snapshot_age.saturating_mul(6)),
+            false => self.snapshot_age,
         }
     }
 }
@@ -177,9 +194,17 @@ struct Lead {
     /// When the newest snapshot was taken or requested, in Unix milliseconds. Looked up after the first
     /// object.
     snapshot_at_ms: Option<u64>,
+    /// The approximate log index of that snapshot.
+    snapshot_index: u64,
     /// The bytes archived since that snapshot.
     bytes: u64,
     told: (u64, Instant),
+}
+
+impl Lead {
+    fn note_snapshot(&mut self) {
+        (self.snapshot_at_ms, self.snapshot_index, self.bytes) = (Some(now_ms()), self.next, 0);
+    }
 }
 
 impl Archiver {
@@ -447,6 +472,7 @@ impl Archiver {
             complete: now,
             checks: AppliedHistory::default(),
             snapshot_at_ms: None,
+            snapshot_index: 0,
             bytes: 0,
             told: (known, now),
         })
@@ -515,7 +541,7 @@ impl Archiver {
             if let Some(found) = self.chain.get(end).await? {
                 self.behind(end, &found).await?;
             }
-            (lead.snapshot_at_ms, lead.bytes) = (Some(now_ms()), 0);
+            lead.note_snapshot();
             return Ok(true);
         }
         let last = entries.last().map_or(lead.next, RaftEntry::index);
@@ -605,18 +631,20 @@ impl Archiver {
                         .map(|database| database.created_at_ms)
                         .min()
                 };
+                lead.snapshot_index = all.last().map_or(0, |newest| newest.index);
                 let newest = all.last().map(|newest| newest.taken_at_ms);
                 newest.or_else(made).unwrap_or_else(now_ms)
             }
         };
         lead.snapshot_at_ms = Some(newest);
         let age = now_ms().saturating_sub(newest);
-        let is_old = u128::from(age) >= self.options.snapshot_age.as_millis();
+        let entries = lead.next.saturating_sub(lead.snapshot_index);
+        let is_old = u128::from(age) >= self.options.snapshot_age_of(entries).as_millis();
         if !is_old && lead.bytes < self.options.snapshot_bytes {
             return Ok(());
         }
         self.snapshotter.order();
-        (lead.snapshot_at_ms, lead.bytes) = (Some(now_ms()), 0);
+        lead.note_snapshot();
         Ok(())
     }
 

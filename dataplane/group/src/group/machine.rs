@@ -396,9 +396,16 @@ impl Machine {
         let before = database.published.load_full();
         let (epoch, version) = (Epoch(materialized.epoch), Version(materialized.version));
         let base = materialized.base.map(Epoch);
-        match base {
-            None => rules::materialized(&Position::of(&before), epoch, version)?,
-            Some(_) => rules::rebuilt(&Position::of(&before), epoch, version)?,
+        match (base, &materialized.replaces) {
+            (None, None) => rules::materialized(&Position::of(&before), epoch, version)?,
+            _ => rules::rebuilt(&Position::of(&before), epoch, version)?,
+        }
+        if let Some(replaced) = &materialized.replaces {
+            // A move may already have chosen the current checkpoint of a fenced database for its offer.
+            self.active(&materialized.database)?;
+            if (before.checkpoint.as_ref()).is_none_or(|at| at.id.as_bytes()[..] != replaced[..]) {
+                return Err(Refused::Version);
+            }
         }
         let id = materialized
             .checkpoint

@@ -56,6 +56,7 @@ pub(crate) fn materialized(at: &Position, epoch: Epoch, version: Version) -> Res
 }
 
 /// INVARIANT: a rebuilt base has exactly the version of the base that it replaces, so the overlay fits both.
+/// The same holds for a checkpoint that replaces another after a merge.
 pub(crate) fn rebuilt(at: &Position, epoch: Epoch, version: Version) -> Result<(), Refused> {
     if epoch != at.epoch {
         return Err(Refused::Epoch);

@@ -1,5 +1,5 @@
 //! One materialization of one database: [`materialize`] runs the steps that the parent module lists, and
-//! [`tidy`] deletes outdated checkpoints.
+//! [`tidy`] removes the garbage of a base that is not being written.
 
 use super::{Error, orphans};
 use crate::group::{self, Group};
@@ -12,7 +12,7 @@ use orion_storage::base::{self, Checkpoint, Header, Tables, Writer};
 use orion_storage::overlay::{Pages, Snapshot};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The bytes of pages that are resolved at once. Bounds the memory that a large overlay needs.
 const BYTES_AT_ONCE: usize = 4 << 20;
@@ -23,9 +23,6 @@ const SMALL_BYTES: u64 = 1 << 20;
 /// How many checkpoints one materialization deletes. It is more than the one that it adds, but bounded:
 /// hundreds may be outdated after an idle period, and the next materialization waits for the deletes.
 const GIVEN_UP_WHILE_WRITTEN: usize = 3;
-
-/// Up to this many leftover manifests do not justify another cleanup, which would also leave some.
-const MANIFESTS_LEFT_MAX: usize = 8;
 
 /// Freeing fewer pages than this does not justify the requests of a merge.
 const FREED_PAGES_MIN: u32 = 256;
@@ -51,8 +48,6 @@ impl OpenBase {
     }
 
     /// Returns the tables that are worth merging now, if any.
-    ///
-    /// LIMIT: the newest checkpoint pins the tables from before a merge until the database is written again.
     pub fn take_merge(&mut self) -> Option<Tables> {
         match std::mem::take(&mut self.has_shrunk) {
             true => Some(Tables::All),
@@ -68,7 +63,7 @@ pub async fn materialize(
     open: &mut Option<OpenBase>,
 ) -> Result<Version, Error> {
     let _one = database.writing_base.lock().await;
-    let result = attempt(group, database, open).await;
+    let result = attempt(group, database, open, Unchanged::Skip).await;
     if result.is_err() {
         // Fenced, or of unknown state: begin again with the open.
         *open = None;
@@ -77,10 +72,20 @@ pub async fn materialize(
     result
 }
 
+/// What a materialization does if the base already has the newest version.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Unchanged {
+    Skip,
+    /// Replaces the checkpoint with one that uses the newest tables. These have the same pages: no later
+    /// version exists after the barrier, so no earlier attempt can have written one.
+    Replace,
+}
+
 async fn attempt(
     group: &Arc<Group>,
     database: &Arc<group::Database>,
     open: &mut Option<OpenBase>,
+    unchanged: Unchanged,
 ) -> Result<Version, Error> {
     // INVARIANT: with an unreadable page, retries do not fill the object store with the pages before it.
     // Tested by `attempts_with_a_page_that_cannot_be_read_write_nothing`.
@@ -107,7 +112,8 @@ async fn attempt(
         .checkpoint
         .as_ref()
         .map_or(Version(0), |checkpoint| checkpoint.version);
-    if snapshot.version <= done || !database.is_owned() {
+    let is_unchanged = snapshot.version <= done;
+    if (is_unchanged && unchanged == Unchanged::Skip) || !database.is_owned() {
         return Ok(done);
     }
     must_have_checkpoint(&snapshot, &base.writer)?;
@@ -120,6 +126,7 @@ async fn attempt(
     let now_ms = now_ms();
     let checkpoint = store(&group.pages, &snapshot, &mut base.writer, now_ms).await?;
     fail::fail_point!("materialize::before_propose");
+    let replaced = snapshot.checkpoint.as_ref().filter(|_| is_unchanged);
     let materialized = entry::Materialized {
         database: Bytes::copy_from_slice(database.id.as_bytes()),
         epoch: snapshot.epoch.0,
@@ -128,6 +135,7 @@ async fn attempt(
         page_count: snapshot.extent.page_count,
         records_expired_ms: now_ms,
         base: None,
+        replaces: replaced.map(|at| Bytes::copy_from_slice(at.id.as_bytes())),
     };
     group.write(Kind::Materialized(materialized)).await?;
     base.used = Instant::now();
@@ -141,7 +149,8 @@ async fn attempt(
 
 /// Whether the database has shrunk to half of its peak page count. The peak is reset when it has.
 ///
-/// LIMIT: the peak covers only the materializations by this node since it started.
+/// LIMIT: the peak covers only the materializations by this node since it started. A cleanup finds the
+/// other cases once the database is idle.
 fn has_halved(database: &group::Database, snapshot: &Snapshot) -> bool {
     let pages = snapshot.extent.page_count;
     let most = database
@@ -309,14 +318,17 @@ async fn write_records(snapshot: &Snapshot, writer: &mut Writer, now_ms: u64) ->
 pub enum Left {
     /// Nothing that justifies another cleanup.
     Little,
-    /// A checkpoint that is being copied, or many manifests of deleted checkpoints that are too new to
-    /// collect.
+    /// A replaced checkpoint that may still be read, or garbage that may have been too young to collect.
     More,
-    /// Restore points, which have all expired after the retention period.
-    RestorePoints,
+    /// Garbage that only a merge of all tables releases. The tables have this many bytes.
+    Unmerged(u64),
+    /// Restore points, of which one has expired after this time.
+    RestorePoints(Duration),
 }
 
-/// Deletes the outdated checkpoints of an idle database, and the objects that only they referenced.
+/// Runs one round of the cleanup of a base: deletes outdated checkpoints, and applies the remedies that a
+/// [survey](base::Survey) recommends. A merge is left to the caller, because it must not delay
+/// materializations.
 pub async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<Left, Error> {
     let _one = database.writing_base.lock().await;
     if !database.is_owned() {
@@ -328,22 +340,60 @@ pub async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result
 }
 
 async fn tidy_base(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<Left, Error> {
+    group.check_is_confirmed().await?;
+    let (bases, snapshot) = (&group.pages.bases, database.published.load_full());
+    let Some(current) = snapshot.checkpoint.as_deref().copied() else {
+        return Ok(Left::Little);
+    };
+    let mut survey = bases.survey(current).await?;
+    let has_outdated = survey.outdated().iter().any(|at| !group.pages.walked.has(at));
+    if has_outdated {
+        delete_outdated(group, database).await?;
+        survey = bases.survey(current).await?;
+    }
+    let remedies = survey.remedies(snapshot.extent.bytes()).await?;
+    if remedies.collection && !has_outdated {
+        bases.collect_garbage(current.database, current.epoch).await?;
+    }
+    // Without a new checkpoint after it, a merge would only add a copy.
+    if group.catalog.format_level() >= entry::REPLACE_CHECKPOINT_FORMAT && database.is_active() {
+        let has_records = snapshot.expiries.earliest().is_some();
+        // A new checkpoint also deletes the expired records, which a merge would otherwise keep.
+        if remedies.checkpoint || (remedies.merge && has_records && snapshot.expiries.live(now_ms()) == 0) {
+            replace_checkpoint(group, database).await?;
+        }
+        // The size of records is unknown, so they may be all that makes the base larger than its database.
+        if remedies.merge && (!has_records || survey.has_grown()) {
+            return Ok(Left::Unmerged(survey.newest_bytes()));
+        }
+    }
+    Ok(
+        match remedies != base::Remedies::default() || survey.has_replaced() {
+            true => Left::More,
+            false => survey.next_expiry().map_or(Left::Little, Left::RestorePoints),
+        },
+    )
+}
+
+/// Deletes the outdated checkpoints, and the objects that only they referenced.
+async fn delete_outdated(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<(), Error> {
     let mut writer = writer(group, database).await?;
     group.barrier().await?;
-    let outdated = writer.outdated();
-    let is_held = outdated.iter().any(|at| group.pages.walked.has(at));
     let current = database.published.load().checkpoint.clone();
     if let Some(current) = current.filter(|_| database.is_owned()) {
         give_up_outdated(group, database, &mut writer, &current).await?;
         writer.collect_garbage().await?;
     }
-    let has_restore_points = group.pages.bases.retention().is_some() && writer.checkpoints().len() > 1;
-    writer.close().await?;
-    Ok(match is_held || outdated.len() > MANIFESTS_LEFT_MAX {
-        true => Left::More,
-        false if has_restore_points => Left::RestorePoints,
-        false => Left::Little,
-    })
+    Ok(writer.close().await?)
+}
+
+async fn replace_checkpoint(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<(), Error> {
+    let mut open = None;
+    attempt(group, database, &mut open, Unchanged::Replace).await?;
+    if let Some(base) = open {
+        base.writer.close().await?;
+    }
+    Ok(())
 }
 
 /// Deletes checkpoints that have been outdated for so long that no reader can still use them.
@@ -357,9 +407,14 @@ async fn give_up_outdated(
     writer: &mut Writer,
     current: &Checkpoint,
 ) -> Result<(), Error> {
-    let mut given_up = 0;
+    let (mut given_up, version) = (0, database.published.load().version);
+    // A small overlay that does not grow may wait for hours, and must not hold up the deletes for that long.
+    let is_written = || {
+        let snapshot = database.published.load();
+        snapshot.version > version || !is_small(&snapshot) || !database.is_active()
+    };
     for checkpoint in writer.outdated() {
-        if given_up >= GIVEN_UP_WHILE_WRITTEN && database.published.load().changed_since.is_some() {
+        if given_up >= GIVEN_UP_WHILE_WRITTEN && is_written() {
             break;
         }
         if checkpoint.id == current.id || group.pages.walked.has(&checkpoint) {

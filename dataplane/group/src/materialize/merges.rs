@@ -6,7 +6,7 @@ use super::orphans;
 use crate::group::{Database, Group};
 use orion_api::DatabaseId;
 use orion_core::error_chain;
-use orion_storage::base::{self, Tables, Writer};
+use orion_storage::base::{self, Tables};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -83,14 +83,20 @@ impl Merges {
         }
     }
 
-    /// Queues a merge of the tables of this base.
-    pub(super) fn want(&mut self, base: &Writer, tables: Tables) {
+    /// Queues a merge of the tables of a base that has about `bytes`.
+    pub(super) fn want(&mut self, database: DatabaseId, bytes: u64, tables: Tables) {
         self.line.join(Merge {
-            database: base.database(),
+            database,
             tables,
-            is_small: base.bytes() <= SMALL_BYTES,
+            is_small: bytes <= SMALL_BYTES,
         });
         self.begin();
+    }
+
+    /// Whether a merge of this database is queued or running.
+    pub(super) fn has(&self, database: DatabaseId) -> bool {
+        let mut all = self.line.in_progress.iter().chain(&self.line.waiting);
+        all.any(|merge| merge.database == database)
     }
 
     /// Drops the queued merges, which are now the new leader's job.
@@ -142,7 +148,7 @@ impl Merges {
                 }
                 if let Err(error) = merge(&group, &database, tables).await {
                     let error = error_chain::text(&error);
-                    tracing::warn!(database = %id, error, "merging a base's tables failed; it resumes after the next materialization");
+                    tracing::warn!(database = %id, error, "merging a base's tables failed; it resumes after the next materialization or cleanup");
                 }
                 (next, false)
             });

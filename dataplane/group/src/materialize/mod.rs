@@ -14,6 +14,9 @@
 //! 6. Propose `Materialized`. The state machine refuses it unless it has the current epoch and a newer
 //!    version.
 //!
+//! A cleanup ([`cleanups`]) runs the same steps for an unchanged database, to release the tables that a merge
+//! has replaced. Its entry has the same version, and names the checkpoint that it replaces.
+//!
 //! INVARIANT: readers never use the head of a base, only checkpoints that a `Materialized` entry names. So
 //! the writes of a stale leader between its barrier and its flush are never read: either the next leader's
 //! open fences its writer, or its checkpoint is never named. Tested by
@@ -21,7 +24,9 @@
 //! CRASH: after a crash at any step, the next materialization starts again at step 1. A later materialization
 //! deletes any checkpoint that no entry named.
 
+mod cleanups;
 mod concurrency;
+mod flush_age;
 mod job;
 mod merges;
 mod orphans;

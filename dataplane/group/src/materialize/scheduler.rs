@@ -2,20 +2,24 @@
 //!
 //! It is lazy, because each flush costs requests. A database is flushed when its overlay reaches a size or an
 //! age, or at once if its writes are waiting. When all overlays together approach the node's limit, the
-//! largest are flushed first. An unchanged database costs nothing.
+//! largest are flushed first. Small overlays may wait longer ([`FlushAge`]). An unchanged database costs
+//! nothing once its garbage is collected ([`Cleanups`]).
 //!
 //! At the node's limit, the largest overlays are chosen rather than those of the waiting writers, which may
 //! be thousands of tiny ones.
 
 use super::Error;
+use super::cleanups::Cleanups;
 use super::concurrency::ConcurrencyLimit;
+use super::flush_age::{FlushAge, Overlay};
 use super::job::{Left, OpenBase, is_small, materialize, tidy};
 use super::merges::Merges;
 use super::outage::Outage;
+use crate::archive;
 use crate::group::{self, Group, Groups};
 use orion_api::{DatabaseId, Epoch};
 use orion_core::error_chain;
-use orion_storage::base::Retention;
+use orion_storage::base::Tables;
 use orion_storage::store;
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -32,6 +36,8 @@ pub struct Options {
     pub flush_bytes: u64,
     /// The age of the oldest change at which a database is flushed.
     pub flush_age: Duration,
+    /// The age up to which a small overlay may wait instead. It has no effect unless it exceeds `flush_age`.
+    pub flush_age_max: Duration,
     /// The total overlay size at which writes wait. From three quarters of it, the largest overlays are
     /// flushed.
     pub node_bytes: u64,
@@ -56,6 +62,7 @@ impl Options {
             // A flush costs about four requests whatever its size: 8 MiB make a good object.
             flush_bytes: 8 << 20,
             flush_age: Duration::from_secs(300),
+            flush_age_max: Duration::from_secs(6 * 3600),
             node_bytes: 256 << 20,
             // A small materialization is about seventeen sequential requests. On a remote store that is a
             // second of waiting. On a local store the requests sync the disk that also holds the log.
@@ -66,6 +73,14 @@ impl Options {
             idle: Duration::from_secs(120),
             open_max: 64,
         }
+    }
+
+    /// The age at which an overlay of `bytes` is flushed while the archive protects it. Half the size waits
+    /// twice as long, so each flush saves the same product of memory and time.
+    pub fn flush_age_of(&self, bytes: u64) -> Duration {
+        let factor = u32::try_from(self.flush_bytes / bytes.max(1)).unwrap_or(u32::MAX);
+        let grown = self.flush_age.saturating_mul(factor);
+        grown.min(self.flush_age_max).max(self.flush_age)
     }
 }
 
@@ -79,11 +94,8 @@ pub struct Scheduler {
     /// epochs, so a writer is never used in a later one.
     open: HashMap<DatabaseId, (Epoch, OpenBase)>,
     retry_after: HashMap<DatabaseId, Instant>,
-    /// Bases that were closed with outdated checkpoints, and when to delete those unless a write comes first.
-    ///
-    /// LIMIT: the next leader does not know this list. The outdated checkpoints of a database that is never
-    /// written again then stay.
-    untidy: HashMap<DatabaseId, Instant>,
+    flush_age: FlushAge,
+    cleanups: Cleanups,
     /// The databases whose materialization found damage, with their last retry delay.
     corrupt: HashMap<DatabaseId, Duration>,
     /// The databases that are due: large ones and then small ones, each with the most urgent first.
@@ -119,7 +131,14 @@ const CORRUPT_RETRY_MAX: Duration = Duration::from_secs(60);
 
 impl Scheduler {
     /// Creates the scheduler of `group`. `groups` are all groups of the node, which share its memory limit.
-    pub fn new(group: Arc<Group>, groups: Arc<Groups>, options: Options) -> Scheduler {
+    /// `archive` has the counters of the group's archiver.
+    pub fn new(
+        group: Arc<Group>,
+        groups: Arc<Groups>,
+        options: Options,
+        archive: Arc<archive::Counters>,
+    ) -> Scheduler {
+        let cleanups = Cleanups::new(options.idle.saturating_add(group.pages.bases.outdated_for()));
         let merges = Merges::new(Arc::clone(&group), options.merges_at_once);
         let places = ConcurrencyLimit::new(&options);
         Scheduler {
@@ -128,7 +147,8 @@ impl Scheduler {
             options,
             open: HashMap::new(),
             retry_after: HashMap::new(),
-            untidy: HashMap::new(),
+            flush_age: FlushAge::new(archive),
+            cleanups,
             corrupt: HashMap::new(),
             due: VecDeque::new(),
             urgent: HashSet::new(),
@@ -175,7 +195,8 @@ impl Scheduler {
             } else {
                 // The new leader has fenced these writers, or will.
                 self.open.clear();
-                self.untidy.clear();
+                self.flush_age.reset();
+                self.cleanups.clear();
                 self.merges.clear();
                 self.outage = Outage::default();
             }
@@ -201,7 +222,6 @@ impl Scheduler {
         {
             let is_small = is_small(&database.published.load());
             self.urgent.remove(&database.id);
-            self.untidy.remove(&database.id);
             let (id, group) = (database.id, Arc::clone(&self.group));
             let open = self
                 .open
@@ -240,32 +260,27 @@ impl Scheduler {
         self.due.remove(position)
     }
 
-    fn tidy_later(&mut self, id: DatabaseId) {
-        let at = Instant::now() + self.group.pages.bases.outdated_for();
-        self.untidy.insert(id, at);
-    }
-
-    /// Starts cleanups while few other tasks are running, because each reads all manifests of its base.
+    /// Starts a cleanup while few other tasks are running, because it may read all manifests of its base.
     fn begin_to_tidy(&mut self) {
-        let now = Instant::now();
-        let free = self.options.large_at_once.saturating_sub(self.tasks.len());
-        let is_time = |(id, at): (&DatabaseId, &Instant)| (*at <= now).then_some(*id);
-        let ids: Vec<DatabaseId> = self.untidy.iter().filter_map(is_time).take(free).collect();
-        for id in ids {
-            self.untidy.remove(&id);
-            let Some(database) = self.group.catalog.get(id) else {
-                continue;
-            };
-            let group = Arc::clone(&self.group);
-            let task = self.tasks.spawn(async move {
-                Ended::Tidying(tidy(&group, &database).await.unwrap_or_else(|error| {
-                    let error = error_chain::text(&error);
-                    tracing::warn!(database = %id, error, "could not delete outdated pages from the object store");
-                    Left::More
-                }))
-            });
-            self.busy.insert(task.id(), id);
+        if self.tasks.len() >= self.options.large_at_once {
+            return;
         }
+        let is_in_use = |id| {
+            self.open.contains_key(&id) || self.merges.has(id) || self.busy.values().any(|busy| *busy == id)
+        };
+        let Some(database) = self.cleanups.next(&self.group.catalog, is_in_use, Instant::now()) else {
+            return;
+        };
+        let (id, group) = (database.id, Arc::clone(&self.group));
+        self.due.retain(|due| due.id != id);
+        let task = self.tasks.spawn(async move {
+            Ended::Tidying(tidy(&group, &database).await.unwrap_or_else(|error| {
+                let error = error_chain::text(&error);
+                tracing::warn!(database = %id, error, "could not delete outdated pages from the object store");
+                Left::More
+            }))
+        });
+        self.busy.insert(task.id(), id);
     }
 
     /// Handles a finished task, and returns its database.
@@ -277,21 +292,18 @@ impl Scheduler {
         let (mut pause, mut is_news) = (RETRY_AFTER, true);
         let failure = match ended {
             Ok((_, Ended::Tidying(left))) => {
-                let longest = self.group.pages.bases.retention().map(Retention::longest);
-                match left {
-                    Left::More => self.tidy_later(id),
-                    Left::RestorePoints => {
-                        let at = longest.and_then(|longest| Instant::now().checked_add(longest));
-                        self.untidy.extend(at.map(|at| (id, at)));
-                    }
-                    Left::Little => {}
+                self.cleanups.ended(id, left, Instant::now());
+                if let Left::Unmerged(bytes) = left
+                    && self.cleanups.admit_merge(id)
+                {
+                    self.merges.want(id, bytes, Tables::All);
                 }
                 None
             }
             Ok((_, Ended::Materialization(open, result))) => {
                 if let Some(mut open) = open {
                     if let Some(tables) = open.1.take_merge() {
-                        self.merges.want(&open.1.writer, tables);
+                        self.merges.want(id, open.1.writer.bytes(), tables);
                     }
                     self.open.insert(id, *open);
                 }
@@ -385,12 +397,18 @@ impl Scheduler {
                 dirty.push((bytes, database));
             }
         }
+        let overlays = dirty.iter().filter_map(|(bytes, database)| {
+            Some(Overlay {
+                database: database.id,
+                bytes: *bytes,
+                changed_since: database.published.load().changed_since?,
+            })
+        });
+        let groups = self.groups.all().len();
+        let old = self.flush_age.due(overlays.collect(), options, groups, now);
         dirty.sort_by_key(|(bytes, database)| Reverse((urgent.contains(&database.id), *bytes)));
         dirty.retain(|(bytes, database)| {
-            let snapshot = database.published.load();
-            let is_old = snapshot
-                .changed_since
-                .is_some_and(|since| since.elapsed() >= options.flush_age);
+            let is_old = old.contains(&database.id);
             let is_over = node_bytes > options.node_bytes / 4 * 3;
             let is_due = is_old || is_over || *bytes >= options.flush_bytes || urgent.contains(&database.id);
             if is_due {
@@ -425,9 +443,6 @@ impl Scheduler {
             let Some((_, base)) = self.open.remove(&id) else {
                 continue;
             };
-            if base.writer.checkpoints().len() > 1 {
-                self.tidy_later(id);
-            }
             closing.push(async move {
                 if let Err(error) = base.writer.close().await {
                     tracing::debug!(database = %id, error = error_chain::text(&error), "a base did not close cleanly");

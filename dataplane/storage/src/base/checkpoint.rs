@@ -1,8 +1,11 @@
 //! A [`Checkpoint`] identifies one version of a database whose pages stay readable in the base.
 
+use super::Retention;
 use orion_api::{DatabaseId, Epoch, Version};
+use orion_core::clock::now_ms;
 use serde::{Deserialize, Serialize};
 use slatedb::VersionedManifest;
+use std::time::Duration;
 use uuid::Uuid;
 
 /// Identifies the pages of `database` as of (`epoch`, `version`). A SlateDB checkpoint without expiry holds
@@ -52,6 +55,21 @@ pub(super) fn all_in(manifest: &VersionedManifest, database: DatabaseId, epoch: 
         })
     });
     ours.collect()
+}
+
+/// Returns the checkpoints that have had a successor for `age` and are no restore points. With an age of
+/// zero, a successor counts even if the clock of its creator was ahead.
+pub(super) fn replaced_for(all: &[Kept], age: Duration, retention: Option<Retention>) -> Vec<Checkpoint> {
+    let now_ms = now_ms();
+    let made_ms = Vec::from_iter(all.iter().map(|kept| kept.made_ms));
+    let points = retention.map(|it| it.restore_points(&made_ms, now_ms));
+    let is_point = |index: usize| points.as_ref().is_some_and(|points| points[index]);
+    let and_next = all.iter().zip(all.iter().skip(1));
+    let replaced = (and_next.enumerate()).filter(|(index, (kept, next))| {
+        let replaced_ms = next.made_ms.max(kept.replaced_ms);
+        Duration::from_millis(now_ms.saturating_sub(replaced_ms)) >= age && !is_point(*index)
+    });
+    replaced.map(|(_, (kept, _))| kept.checkpoint).collect()
 }
 
 /// The version in a name that [`name`] made for this epoch.

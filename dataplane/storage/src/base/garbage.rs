@@ -3,9 +3,9 @@
 use super::bases::{Bases, bounded};
 use super::{Checkpoint, Error, checkpoint};
 use orion_api::{DatabaseId, Epoch};
-use slatedb::VersionedCompactions;
 use slatedb::admin::{Admin, AdminBuilder};
 use slatedb::config::{GarbageCollectorDirectoryOptions, GarbageCollectorOptions};
+use slatedb::{VersionedCompactions, VersionedManifest};
 
 pub(super) async fn delete_checkpoint(bases: &Bases, at: &Checkpoint) -> Result<(), Error> {
     let admin = admin(bases, at.database, at.epoch);
@@ -75,16 +75,15 @@ pub(super) async fn collect(bases: &Bases, database: DatabaseId, epoch: Epoch) -
     .await
 }
 
-/// Whether the manifest of this number is there. One request.
-pub(super) async fn manifest_exists(
+/// Reads the manifest of this number, if it exists. One request.
+pub(super) async fn manifest(
     bases: &Bases,
     base: (DatabaseId, Epoch),
     number: u64,
-) -> Result<bool, Error> {
+) -> Result<Option<VersionedManifest>, Error> {
     let admin = admin(bases, base.0, base.1);
     let read = admin.read_manifest(Some(number));
-    let found = bounded(base, "reading a manifest", bases.0.options.read_timeout, read).await?;
-    Ok(found.is_some())
+    bounded(base, "reading a manifest", bases.0.options.read_timeout, read).await
 }
 
 /// Reads the newest compaction state, if the base was ever compacted.

@@ -47,6 +47,7 @@ mod purge;
 mod reader;
 mod retention;
 mod sealed;
+mod survey;
 mod writer;
 
 pub(crate) use bases::READ_AHEAD_MAX;
@@ -58,6 +59,7 @@ pub use format::{Header, StoredPage};
 #[cfg(any(test, feature = "testing"))]
 pub use garbage::tables;
 pub use retention::Retention;
+pub use survey::{Remedies, Survey};
 pub use writer::Writer;
 
 #[cfg(test)]

@@ -17,6 +17,9 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 /// The longest time between the timestamp of an archive snapshot and the capture of its state.
 const CAPTURE_MS: u64 = 300_000;
 
+/// [`Retention::next_expiry`] looks this many grid steps ahead, and returns no longer wait.
+const STEPS_AHEAD: u64 = 32;
+
 /// How far back a database can be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention(pub Duration);
@@ -37,11 +40,6 @@ impl Retention {
         CAPTURE_MS.min(self.period_ms() / 12)
     }
 
-    /// How long a checkpoint can stay a restore point after it was replaced.
-    pub fn longest(self) -> Duration {
-        Duration::from_millis(self.period_ms().saturating_add(self.widest_step_ms()))
-    }
-
     /// Returns for each checkpoint of a database whether it is a restore point. `made_ms` has their creation
     /// times, oldest first.
     ///
@@ -59,6 +57,21 @@ impl Retention {
             None => true,
         };
         made_ms.iter().enumerate().map(is_kept).collect()
+    }
+
+    /// How long to wait until one of these checkpoints is no longer a restore point, or `None` if only the
+    /// newest is kept. The wait is a multiple of the grid's widest step, so that one cleanup deletes the
+    /// hourly points of a whole day.
+    pub fn next_expiry(self, made_ms: &[u64], now_ms: u64) -> Option<Duration> {
+        let kept_after = |steps: u64| {
+            let points = self.restore_points(made_ms, now_ms + steps * self.widest_step_ms());
+            points.into_iter().filter(|is_kept| *is_kept).count()
+        };
+        let kept = Some(kept_after(0)).filter(|kept| *kept > 1)?;
+        let steps = (1..STEPS_AHEAD).find(|steps| kept_after(*steps) < kept);
+        Some(Duration::from_millis(
+            steps.unwrap_or(STEPS_AHEAD) * self.widest_step_ms(),
+        ))
     }
 
     fn period_ms(self) -> u64 {

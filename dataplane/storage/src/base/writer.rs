@@ -297,9 +297,9 @@ impl Writer {
         let Some(number) = self.anchor else {
             return Ok(());
         };
-        match super::garbage::manifest_exists(&self.bases, self.base(), number).await {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(Error::Corrupt {
+        match super::garbage::manifest(&self.bases, self.base(), number).await {
+            Ok(Some(_)) => Ok(()),
+            Ok(None) => Err(Error::Corrupt {
                 database: self.database,
                 epoch: self.epoch,
                 what: format!("manifest {number} is gone: the base was deleted while it was in use"),
@@ -328,16 +328,11 @@ impl Writer {
     /// Returns the checkpoints that have had a successor for [`Options::outdated_for`](super::Options) and are
     /// no restore points, whichever node created them.
     pub fn outdated(&self) -> Vec<Checkpoint> {
-        let (options, now_ms) = (&self.bases.0.options, now_ms());
-        let before = now_ms.saturating_sub(options.outdated_for.as_millis() as u64);
-        let made_ms = Vec::from_iter(self.checkpoints.iter().map(|kept| kept.made_ms));
-        let points = options.retention.map(|it| it.restore_points(&made_ms, now_ms));
-        let is_point = |index: usize| points.as_ref().is_some_and(|points| points[index]);
-        let and_next = self.checkpoints.iter().zip(self.checkpoints.iter().skip(1));
-        let outdated = (and_next.enumerate()).filter(|(index, (kept, next))| {
-            next.made_ms.max(kept.replaced_ms) <= before && !is_point(*index)
-        });
-        outdated.map(|(_, (kept, _))| kept.checkpoint).collect()
+        checkpoint::replaced_for(
+            &self.checkpoints,
+            self.bases.outdated_for(),
+            self.bases.retention(),
+        )
     }
 
     /// Deletes a checkpoint of this base; see [`Bases::delete_checkpoint`].

@@ -93,6 +93,7 @@ impl Hosted {
             page_count: header.extent.page_count,
             records_expired_ms: 0,
             base: Some(header.epoch.0),
+            replaces: None,
         };
         let written = self.group.write(Kind::Materialized(materialized)).await;
         Ok(written.map(drop).map_err(LifecycleError::from)?)

@@ -14,7 +14,7 @@ pub(super) async fn stored(node: &Node) -> Checkpoint {
     stored_as(node, "app").await
 }
 
-async fn stored_as(node: &Node, name: &str) -> Checkpoint {
+pub(super) async fn stored_as(node: &Node, name: &str) -> Checkpoint {
     let group = &node.home.group;
     let database = group.catalog.find(name).expect("there");
     let written = database.published.load().version;
@@ -26,7 +26,7 @@ async fn stored_as(node: &Node, name: &str) -> Checkpoint {
 }
 
 /// Of all bases.
-async fn objects(node: &Node) -> Vec<ObjectMeta> {
+pub(super) async fn objects(node: &Node) -> Vec<ObjectMeta> {
     let all = node.store().objects().list(Some(&"db".into()));
     futures::TryStreamExt::try_collect(all).await.expect("listed")
 }

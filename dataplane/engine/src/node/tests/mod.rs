@@ -2,6 +2,7 @@
 
 mod archive_maintenance;
 mod archived;
+mod cost;
 mod groups;
 mod maintenance;
 mod policies;

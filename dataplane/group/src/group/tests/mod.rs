@@ -216,6 +216,7 @@ impl Member {
             checkpoint: Bytes::copy_from_slice(uuid::Uuid::new_v4().as_bytes()),
             page_count: 3,
             base: None,
+            replaces: None,
         }
     }
 
@@ -366,6 +367,38 @@ async fn a_name_finds_all_that_had_it_and_no_other() {
     let ids = Vec::from_iter(named.iter().map(|database| database.id));
     assert_eq!(ids, [first.min(second), first.max(second)]);
     assert!(member.catalog.named("a").is_empty());
+}
+
+#[tokio::test]
+async fn a_checkpoint_of_the_same_version_replaces_only_the_one_that_it_names() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut member = Member::with_database(dir.path());
+    for byte in 1..4 {
+        let body = member.body(byte);
+        member.commit(&body);
+    }
+    let first = member.materialized(2);
+    let [older, newer, same, late] = [1, 3, 2, 2].map(|version| {
+        Kind::Materialized(Materialized {
+            replaces: Some(first.checkpoint.clone()),
+            ..member.materialized(version)
+        })
+    });
+    member.apply(Kind::Materialized(first));
+    let before = member.snapshot();
+    assert_eq!(member.refused(older), Refused::Version);
+    assert_eq!(member.refused(newer), Refused::Version);
+    assert_eq!(member.apply(same), Applied::Done(None));
+    assert_eq!(member.refused(late), Refused::Version);
+    let after = member.snapshot();
+    assert_ne!(after.checkpoint, before.checkpoint);
+    assert_eq!(after.overlay_bytes, before.overlay_bytes);
+    // A recovery accepts the replacement if the archive still names the first checkpoint.
+    let [named, there] = [&before, &after].map(|it| it.checkpoint.as_deref().copied());
+    assert_eq!(
+        crate::archive::starting_point(after.version, named, there.as_slice()),
+        Ok(there)
+    );
 }
 
 #[tokio::test]

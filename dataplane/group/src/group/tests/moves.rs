@@ -75,6 +75,7 @@ impl Member {
             page_count: 3,
             records_expired_ms: 0,
             base: None,
+            replaces: None,
         };
         assert_eq!(self.apply(Kind::Materialized(materialized)), DONE);
     }
