@@ -170,6 +170,56 @@ async fn a_group_at_format_level_4_keeps_the_checkpoint_of_an_unchanged_database
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_checkpoint_is_recovered_and_a_store_without_it_is_refused() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = started(options(dir.path())).await;
+    with_table(&node, "app").await;
+    execute(&node, "INSERT INTO t (v) VALUES (randomblob(1000000))").await;
+    let first = stored(&node).await;
+    let bases = &node.home.group.pages.bases;
+    bases
+        .merge(first.database, first.epoch, Tables::All)
+        .await
+        .expect("merged");
+    node.stop().await;
+    drop(node);
+    let copy = tempfile::tempdir().expect("a folder");
+    let mut cp = std::process::Command::new("cp");
+    let copied = cp
+        .arg("-R")
+        .arg(dir.path().join("objects"))
+        .arg(copy.path())
+        .status();
+    assert!(copied.expect("it runs").success());
+    let node = started(options(dir.path())).await;
+    let (group, database) = node.groups.find("app").expect("there");
+    tidy(&group, &database).await.expect("tidied");
+    let second = stored(&node).await;
+    assert!(second.version == first.version && second.id != first.id);
+    insert(&node, "app", 1).await;
+    node.stop().await;
+    let store = node.store().clone();
+    drop((node, group, database));
+
+    let mut on_copy = options(dir.path());
+    on_copy.store = options(copy.path()).store;
+    let refused = Node::start(on_copy).await.err();
+    assert!(
+        matches!(refused, Some(crate::node::Error::OlderStore(_))),
+        "{refused:?}"
+    );
+
+    super::recovery(&store, dir.path())
+        .run()
+        .await
+        .expect("recovered");
+    std::fs::remove_dir_all(dir.path().join("data")).expect("lost");
+    let node = started(options(dir.path())).await;
+    assert_eq!(count(&node, "app").await, 2);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn restore_points_of_an_idle_database_expire_after_a_restart() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(dir.path());
