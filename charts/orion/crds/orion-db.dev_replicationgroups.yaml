@@ -171,7 +171,7 @@ spec:
                   diskBytes:
                     description: |-
                       The page cache on the member's disk, used while 3Gi of the disk stay free. Defaults to 4Gi; 0 disables
-                      it. Twice the working set is a good size. It needs 1% of its size in memory.
+                      it. Twice the working set is a good size. It needs 2% of its size in memory.
                     maxLength: 32
                     pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true
@@ -180,8 +180,8 @@ spec:
                       rule: isQuantity(string(self))
                   pageBytes:
                     description: |-
-                      The in-memory page cache for all databases. Defaults to 128Mi. The pods' memory limit must allow for
-                      it.
+                      The in-memory page cache for all databases. Defaults to an eighth of the pod's memory limit, or else
+                      of its request or the machine's memory, and to at most 8Gi.
                     maxLength: 32
                     pattern: "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$"
                     x-kubernetes-int-or-string: true

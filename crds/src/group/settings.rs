@@ -436,8 +436,8 @@ fn of_a_node() -> Quantity {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = CACHE_RULES))]
 pub struct Cache {
-    /// The in-memory page cache for all databases. Defaults to an eighth of the pod's memory limit, or of the
-    /// machine's memory without a limit, between 32Mi and 8Gi.
+    /// The in-memory page cache for all databases. Defaults to an eighth of the pod's memory limit, or else
+    /// of its request or the machine's memory, and to at most 8Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_bytes: Option<Quantity>,
     /// The page cache on the member's disk, used while 3Gi of the disk stay free. Defaults to 4Gi; 0 disables

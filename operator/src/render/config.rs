@@ -39,6 +39,12 @@ pub fn config_text(context: &Context<'_>, node: NodeConfig<'_>, peers: &[MemberN
     if let Some(most) = databases(context) {
         config["limits"]["databases"] = json!(most);
     }
+    // This default is not in the restart hash, because a change of the resources restarts the pod anyway.
+    if config.get("page_cache_bytes").is_none()
+        && let Some(bytes) = page_cache_without_limit(context, node.member)
+    {
+        config["page_cache_bytes"] = json!(bytes);
+    }
     yaml::to_text(&config)
 }
 
@@ -62,6 +68,15 @@ pub fn restart_hash(context: &Context<'_>, node: NodeConfig<'_>) -> String {
         ..context.clone()
     };
     super::statefulset::hash_of(&lasting(&keyless, node))
+}
+
+/// The page cache of a member that has a memory request and no limit. The node would size its cache by the
+/// machine's memory, and risk eviction for exceeding its request.
+fn page_cache_without_limit(context: &Context<'_>, member: &MemberName) -> Option<u64> {
+    let mut sets = context.group.spec.member_sets.iter();
+    let resources = sets.find(|set| set.name == member.set)?.resources.as_ref()?;
+    let request = resources.requests.get("memory")?.units()?;
+    (!resources.limits.contains_key("memory")).then(|| (request / 8).clamp(128 << 20, 8 << 30))
 }
 
 fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {

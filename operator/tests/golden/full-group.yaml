@@ -26,6 +26,7 @@ data:
       endpoint: "http://minio:9000"
       path_style: true
       url: "s3://bucket"
+    page_cache_bytes: 134217728
     upgrade:
       finalize: manual
   main-a-1.yaml: |
@@ -54,6 +55,7 @@ data:
       endpoint: "http://minio:9000"
       path_style: true
       url: "s3://bucket"
+    page_cache_bytes: 134217728
     upgrade:
       finalize: manual
 kind: ConfigMap

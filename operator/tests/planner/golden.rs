@@ -214,6 +214,25 @@ fn archive_settings_reach_the_nodes_and_defaults_change_nothing() {
 }
 
 #[test]
+fn the_page_cache_of_a_pod_without_a_memory_limit_follows_its_request() {
+    let mut group = small();
+    let member = member(&group.spec.member_sets[0].name, 0);
+    let node = NodeConfig {
+        member: &member,
+        joins_as_voter: true,
+    };
+    for (limits, expected) in [(json!({}), Some("536870912")), (json!({"memory": "8Gi"}), None)] {
+        let resources = json!({"requests": {"memory": "4Gi"}, "limits": limits});
+        group.spec.member_sets[0].resources = serde_json::from_value(resources).expect("valid resources");
+        let text = config_text(&context(&group), node, &[]);
+        let size = text
+            .lines()
+            .find_map(|line| line.strip_prefix("page_cache_bytes: "));
+        assert_eq!(size, expected);
+    }
+}
+
+#[test]
 fn cache_and_peer_settings_reach_the_nodes_by_a_restart() {
     let member = member("a", 0);
     let node = NodeConfig {
