@@ -284,6 +284,8 @@ async fn store_lags_catalog(group: &Group, chains: &Chains, database: &Database)
         .checkpoints(database.id, database.base_epoch())
         .await;
     match there.map_err(|error| error.kind()) {
+        // Without an archive, a checkpoint of the same version may be a replacement that this member missed.
+        Ok(there) if !group.has_archive() => Ok(there.iter().all(|at| at.version < named.version)),
         // Another checkpoint of the same version is the one that `named` has replaced. A store that had seen
         // a later replacement would not lack this member's entries in its archive.
         Ok(there) => Ok(!there.contains(&named) && there.iter().all(|at| at.version <= named.version)),

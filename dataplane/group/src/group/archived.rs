@@ -70,6 +70,11 @@ impl Group {
         Ok((file, meta.last_log_id.map_or(0, |id| id.index)))
     }
 
+    /// Whether this member is configured to archive the log.
+    pub fn has_archive(&self) -> bool {
+        self.options.archive_log_bytes_max.is_some()
+    }
+
     /// True if there can be other members.
     pub fn has_peers(&self) -> bool {
         self.peers.is_some()

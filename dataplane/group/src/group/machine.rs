@@ -389,7 +389,8 @@ impl Machine {
         Ok(())
     }
 
-    /// INVARIANT: refused unless it is of the database's epoch and newer than what is materialized.
+    /// INVARIANT: refused unless it is of the database's epoch, and is newer than the current checkpoint
+    /// or explicitly replaces it.
     fn materialized(&self, materialized: &entry::Materialized) -> Result<(), Refused> {
         fail::fail_point!("machine::materialized");
         let database = self.owned(&materialized.database)?;
