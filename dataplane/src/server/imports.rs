@@ -111,11 +111,11 @@ impl Imports {
             .iter()
             .filter(|state| state.phase == ImportPhase::Uploading);
         let promised: u64 = uploading.map(|state| state.file_bytes - state.done_bytes).sum();
-        let folder = self.folder.clone();
+        let (folder, reclaimable) = (self.folder.clone(), self.node.reclaimable_disk_bytes());
         let created = durable::run_blocking(move || {
             std::fs::create_dir_all(&folder)?;
             let disk = rustix::fs::statvfs(&folder)?;
-            let free = (disk.f_bavail * disk.f_frsize).saturating_sub(promised);
+            let free = (disk.f_bavail * disk.f_frsize + reclaimable).saturating_sub(promised);
             match free >= bytes.saturating_add(bytes.min(RESERVE_BYTES)) {
                 true => Ok(tempfile::NamedTempFile::new_in(&folder)?.into_parts()),
                 false => Err(io::ErrorKind::StorageFull.into()),

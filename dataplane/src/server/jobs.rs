@@ -186,11 +186,11 @@ impl Jobs {
 
     /// Creates a scratch directory, if the disk has space for a database of `bytes`.
     pub(super) async fn scratch(&self, bytes: u64) -> Result<Scratch, Error> {
-        let folder = self.folder.clone();
+        let (folder, reclaimable) = (self.folder.clone(), self.node.reclaimable_disk_bytes());
         let created = durable::run_blocking(move || {
             std::fs::create_dir_all(&folder)?;
             let disk = rustix::fs::statvfs(&folder)?;
-            if disk.f_bavail * disk.f_frsize < bytes.saturating_add(bytes.min(RESERVE_BYTES)) {
+            if disk.f_bavail * disk.f_frsize + reclaimable < bytes.saturating_add(bytes.min(RESERVE_BYTES)) {
                 return Err(io::ErrorKind::StorageFull.into());
             }
             let dir = TempDir::new_in(&folder)?;

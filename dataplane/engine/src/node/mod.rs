@@ -257,6 +257,11 @@ impl Node {
         &self.shared.pages
     }
 
+    /// The disk space that the page store gives up if other files need it.
+    pub fn reclaimable_disk_bytes(&self) -> u64 {
+        self.pages().cache.disk().map_or(0, |store| store.counts().bytes)
+    }
+
     /// The disk that holds the logs of all groups.
     pub fn disk(&self) -> &Disk {
         &self.shared.disk
