@@ -21,7 +21,9 @@ fn damage(table: &PathBuf) {
 
 /// Starts a server with a database that was flushed twice, and damages what the second flush wrote.
 async fn damaged(root: &Root) -> Site {
-    let site = root.site_with("us", 1, EAGER, None).await;
+    // The disk cache would hide the damage from queries.
+    let settings = format!("{EAGER}disk_cache_bytes: 0\n");
+    let site = root.site_with("us", 1, &settings, None).await;
     site.create("app", 300).await;
     site.materialized().await;
     let sound = tables(root, &site).await;

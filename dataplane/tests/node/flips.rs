@@ -38,6 +38,8 @@ async fn a_flipped_bit_is_never_wrong_data_and_never_a_silent_loss() {
         // A node that did not start may still make a file or two: each has a folder of its own.
         let copy = dir.path().join(format!("copy-{round}"));
         copy_folder(&template.dir, &copy);
+        // The disk cache would hide damage to the bases. It has its own tests for damage.
+        std::fs::remove_dir_all(copy.join("data/pages")).expect("the disk cache is deleted");
         let flip = Flip::somewhere(&copy, &mut random);
         flip.apply();
         let what = format!("round {round}: {flip}");

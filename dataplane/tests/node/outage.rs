@@ -251,6 +251,7 @@ async fn a_node_starts_and_writes_while_the_object_store_is_away() {
         ..FaultRates::default()
     });
     node.stop().await;
+    std::fs::remove_dir_all(dir.path().join("data/pages")).expect("the disk cache is deleted");
     let node = Running::start(on_s3(dir.path(), &server, SETTINGS))
         .await
         .expect("starts without it");
