@@ -27,8 +27,8 @@ pub(super) const DISK_CACHE_BYTES: u64 = 4 << 30;
 /// For each five seconds. That is a tenth of a 1 Gbit/s link.
 pub(super) const PREFETCH_BYTES: u32 = 64 << 20;
 
-/// An eighth of the `memory`, which leaves enough for the other pools. The upper bound protects a large machine
-/// from a pod that has no memory limit.
+/// An eighth of the `memory`, which leaves enough for the other pools. The upper bound protects a large
+/// machine from a pod that has no memory limit.
 pub(super) fn page_cache_bytes(memory: Option<u64>) -> u64 {
     memory.map_or_else(
         || node().page_cache_bytes,

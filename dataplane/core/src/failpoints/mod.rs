@@ -50,7 +50,8 @@ pub fn format_level() -> Option<u32> {
     std::env::var("ORION_FORMAT_LEVEL").ok()?.parse().ok()
 }
 
-/// `ORION_DISK_RESERVE=<bytes>` overrides the space that the page store leaves free, for tests on small disks.
+/// `ORION_DISK_RESERVE=<bytes>` overrides the space that the page store leaves free, for tests on small
+/// disks.
 pub fn disk_reserve() -> Option<u64> {
     std::env::var("ORION_DISK_RESERVE").ok()?.parse().ok()
 }

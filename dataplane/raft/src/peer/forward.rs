@@ -1,8 +1,8 @@
 //! Forwards a client's HTTP request to the node that can serve it.
 //!
 //! [`forward_request`] sends a small request in a batch (`batch`), and any other as a call on the bulk
-//! connection. The receiver runs it through its normal routes. There is at most one hop: a forwarded request is
-//! never forwarded again.
+//! connection. The receiver runs it through its normal routes. There is at most one hop: a forwarded request
+//! is never forwarded again.
 
 use super::Link;
 use super::wire::{BodyTicket, Chunk, Header, Part, ReplyHead, RequestHead, part};

@@ -1,8 +1,9 @@
-//! The [`Index`] finds a page of a checkpoint. It lives in memory, and is rebuilt from the records at startup.
+//! The [`Index`] finds a page of a checkpoint. It lives in memory, and is rebuilt from the records at
+//! startup.
 //!
 //! Checkpoints that [`Advance`] records connect form a *series*, in which each has a step number. The index
-//! holds the pages of the newest checkpoint of each series. A page also serves the earlier checkpoints back to
-//! the step at which it was stored. If a record is missing, the next checkpoint starts an empty series.
+//! holds the pages of the newest checkpoint of each series. A page also serves the earlier checkpoints back
+//! to the step at which it was stored. If a record is missing, the next checkpoint starts an empty series.
 //!
 //! LIMIT: the index takes about 60 bytes for each page.
 

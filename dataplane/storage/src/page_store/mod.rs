@@ -18,7 +18,8 @@
 //! without opening a checkpoint, even during an outage.
 //!
 //! INVARIANT: a page is served only for a checkpoint that contains it. Tested by
-//! `every_page_of_every_pinned_version_is_as_committed` and `a_store_of_another_history_serves_no_wrong_page`.
+//! `every_page_of_every_pinned_version_is_as_committed` and
+//! `a_store_of_another_history_serves_no_wrong_page`.
 //!
 //! INVARIANT: every page that is read back is verified, so a failing disk only costs requests. Tested by
 //! `damage_to_any_file_serves_no_wrong_page`.
@@ -193,7 +194,8 @@ impl PageStore {
         }
     }
 
-    /// Records that the first `page_count` pages of `to` equal those of `from`, except for the `changed` ones.
+    /// Records that the first `page_count` pages of `to` equal those of `from`, except for the `changed`
+    /// ones.
     pub(crate) fn advance(&self, from: &Checkpoint, to: &Checkpoint, page_count: u32, changed: Vec<u32>) {
         self.record(Advance {
             from: CheckpointId::of(from),

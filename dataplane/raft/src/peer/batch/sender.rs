@@ -81,7 +81,8 @@ impl Batcher {
         }
     }
 
-    /// Forwards a request over the stream. Returns `None`, and leaves the body, if it needs a call of its own.
+    /// Forwards a request over the stream. Returns `None`, and leaves the body, if it needs a call of its
+    /// own.
     pub(in crate::peer) async fn forward(
         &self,
         link: &Link,
