@@ -54,6 +54,27 @@ impl Sealed {
         self.is_closed.load(Ordering::Relaxed)
     }
 
+    /// Returns the content of a sealed object, given the bytes of a first read.
+    ///
+    /// INVARIANT: an object counts as damaged only if a second read returns the same bytes. Otherwise one
+    /// corrupted response would mark an intact database as corrupt, and stop its writes. Tested by
+    /// `only_damage_that_repeats_is_corruption`.
+    async fn verified(&self, path: &Path, first: Bytes) -> Result<Bytes> {
+        if let Ok(content) = unseal(path, first.clone()) {
+            return Ok(content);
+        }
+        let second = self.objects.get_opts(path, GetOptions::default()).await?;
+        let second = second.bytes().await?;
+        let is_repeated = second == first;
+        unseal(path, second).map_err(|damage| match is_repeated {
+            true => damage.into_object_store(),
+            false => object_store::Error::Generic {
+                store: "object store",
+                source: format!("{path} was corrupted in transit; check the network and any proxies").into(),
+            },
+        })
+    }
+
     /// INVARIANT: a closed writer uploads no table. Without a WAL, SlateDB retries a failed upload forever
     /// and keeps its memtables, unless the error is of this kind. Tested by
     /// `a_writer_that_was_given_up_stops_uploading`.
@@ -152,7 +173,7 @@ impl ObjectStore for Sealed {
         }
         let mut meta = found.meta.clone();
         let (attributes, extensions) = (found.attributes.clone(), found.extensions.clone());
-        let content = unseal(path, found.bytes().await?).map_err(Corruption::into_object_store)?;
+        let content = self.verified(path, found.bytes().await?).await?;
         meta.size = content.len() as u64;
         Ok(GetResult {
             range: 0..meta.size,
@@ -212,6 +233,24 @@ mod tests {
             let mut damaged = sealed.to_vec();
             damaged[bit / 8] ^= 1 << (bit % 8);
             assert!(unseal(&path(1), damaged.into()).is_err(), "bit {bit}");
+        }
+    }
+
+    #[tokio::test]
+    async fn only_damage_that_repeats_is_corruption() {
+        use object_store::ObjectStoreExt;
+        let objects = Arc::new(object_store::memory::InMemory::new());
+        let (sealed, path) = (Sealed::new(objects.clone()), path(1));
+        sealed.put(&path, "content".into()).await.expect("written");
+        let second_read = sealed.verified(&path, "garbled".into()).await;
+        assert_eq!(second_read.expect("intact"), "content");
+        objects.put(&path, "damaged".into()).await.expect("written");
+        for (first, is_corrupt) in [("garbled", false), ("damaged", true)] {
+            let error = sealed
+                .verified(&path, first.into())
+                .await
+                .expect_err("no valid copy");
+            assert_eq!(Corruption::find(&error).is_some(), is_corrupt, "{error}");
         }
     }
 
