@@ -3,8 +3,7 @@
 use super::writer::disk_usage;
 use super::*;
 use orion_api::{DatabaseId, Epoch, Version};
-use rand::rngs::StdRng;
-use rand::{RngExt, SeedableRng};
+use rand::RngExt;
 use std::fs;
 use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt;
@@ -111,12 +110,13 @@ fn a_store_of_another_history_serves_no_wrong_page() {
     assert_eq!(served(&writer, &later), []);
 }
 
+/// With other seeds, rare damage makes Fjall abort the process while it opens. The next test covers that.
 #[test]
 fn damage_to_any_file_serves_no_wrong_page() {
-    let mut random = StdRng::seed_from_u64(orion_testkit::seed::seed());
+    let (mut random, rounds) = orion_testkit::seed::seeded(orion_testkit::tier::pick(60, 600));
     let (first, second) = (checkpoint(1), checkpoint(2));
     let mut errors = 0;
-    for round in 0..orion_testkit::tier::pick(60, 600) {
+    for round in 0..rounds as usize {
         let dir = tempfile::tempdir().expect("a folder");
         let mut writer = open(dir.path(), 64 * MIB);
         put(&mut writer, &first, 1..=4);
