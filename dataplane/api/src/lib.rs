@@ -9,6 +9,7 @@ pub mod error;
 pub mod exit;
 pub mod hrana;
 mod id;
+pub mod insights;
 pub mod json;
 mod number;
 pub mod pem;

@@ -35,7 +35,7 @@ use orion_http::hrana::{Service, StreamLimits};
 use orion_http::http;
 use orion_http::http::admin::Admin;
 use orion_http::http::connections::{self, Connections, Loops};
-use orion_http::http::{Dispatcher, Encrypted, Http, HttpSettings};
+use orion_http::http::{Dispatcher, Encrypted, Http, HttpSettings, Loopback};
 use orion_storage::store::{ConfigError, Kind};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -448,12 +448,15 @@ fn front(
     };
     let others = shared.guard_admin(admin).merge(metrics).merge(transfers);
     let others = others.merge(http::replica::router(Arc::clone(&shared)));
+    let loopback = Loopback::new();
     let router = http::router(Arc::clone(&shared), others);
     let leaders = node.peers().map(|peers| {
         peers.set_router(router.clone());
         Arc::new(NodeLeaders::new(Arc::clone(node), Arc::clone(peers))) as _
     });
-    Dispatcher::new(shared, router, leaders)
+    let dispatcher = Dispatcher::new(shared, router, leaders);
+    loopback.connect(&dispatcher);
+    dispatcher
 }
 
 /// The pause between attempts to create the default database.

@@ -8,6 +8,7 @@ mod download;
 mod error;
 mod history;
 mod import;
+mod in_process;
 mod placement;
 mod relay;
 mod sql;
@@ -16,12 +17,12 @@ mod stream;
 mod transfer;
 mod trust;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Incoming;
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client as Http;
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -31,9 +32,10 @@ use serde::de::DeserializeOwned;
 
 pub use download::{DownloadError, Downloads};
 pub use error::{Error, cause};
+pub use in_process::{Handler, PendingReply, ReplyBody};
 pub use placement::Started;
 pub use relay::Relay;
-pub use sql::SqlOptions;
+pub use sql::{ChangeFeed, SqlOptions};
 pub use stream::Stream;
 pub use trust::Trust;
 
@@ -59,7 +61,7 @@ const REPLY_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// A server, and one of its databases. Cheap to clone; clones share connections.
 #[derive(Clone, Debug)]
 pub struct Client {
-    http: Http<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    transport: Transport,
     /// `http://host:port`.
     root: String,
     /// Empty for the default database, else `/name`.
@@ -68,6 +70,12 @@ pub struct Client {
     /// Timeout for a response.
     patience: Duration,
     reply_bytes_max: usize,
+}
+
+#[derive(Clone, Debug)]
+enum Transport {
+    Network(Arc<Http<HttpsConnector<HttpConnector>, Full<Bytes>>>),
+    InProcess(Arc<dyn Handler>),
 }
 
 impl Client {
@@ -98,7 +106,7 @@ impl Client {
         let path = parsed.path().trim_end_matches('/');
         let (prefix, database) = path.split_at(path.rfind('/').unwrap_or(0));
         Ok(Client {
-            http: Http::builder(TokioExecutor::new()).build(connector),
+            transport: Transport::Network(Arc::new(Http::builder(TokioExecutor::new()).build(connector))),
             root: parsed.origin().ascii_serialization() + prefix,
             database: database.to_owned(),
             authorization,
@@ -245,12 +253,16 @@ impl Client {
     }
 
     /// Sends the request and waits for the response headers.
-    async fn begin(&self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Error> {
-        let reply = self.http.request(request).await;
-        reply.map_err(|error| match error.is_connect() {
-            true => Error::connect(&self.root, error),
-            false => Error::lost(&self.root, error),
-        })
+    async fn begin(&self, request: Request<Full<Bytes>>) -> Result<Response<ReplyBody>, Error> {
+        let http = match &self.transport {
+            Transport::Network(http) => http,
+            Transport::InProcess(handler) => return Ok(handler.handle(request).await),
+        };
+        match http.request(request).await {
+            Ok(reply) => Ok(reply.map(|body| body.map_err(std::io::Error::other).boxed_unsync())),
+            Err(error) if error.is_connect() => Err(Error::connect(&self.root, error)),
+            Err(error) => Err(Error::lost(&self.root, error)),
+        }
     }
 
     async fn in_time<T>(&self, exchange: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {

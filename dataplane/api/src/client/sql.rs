@@ -10,6 +10,16 @@ use crate::hrana::{
     Batch, BatchResult, Outcome, PipelineReply, PipelineRequest, ReadPolicy, Request, Response, Statement,
     StatementResult,
 };
+use crate::insights::Insights;
+
+/// Whether a database records its changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChangeFeed {
+    /// Changes are recorded.
+    On,
+    /// Changes are not recorded, and earlier events are deleted.
+    Off,
+}
 
 /// Per-request options, sent as HTTP headers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -97,6 +107,22 @@ impl Client {
             Response::Batch(result) => Ok(result),
             other => Err(unexpected(&other)),
         }
+    }
+
+    /// Turns the database's change feed on or off. The call is idempotent, and needs a token that may write.
+    pub async fn set_change_feed(&self, feed: ChangeFeed) -> Result<(), Error> {
+        let sql = match feed {
+            ChangeFeed::On => "PRAGMA change_feed = on",
+            ChangeFeed::Off => "PRAGMA change_feed = off",
+        };
+        let options = SqlOptions::default();
+        self.execute(Statement::new(sql), &options).await.map(drop)
+    }
+
+    /// Returns what the database's statements cost, summed over the members of its group.
+    pub async fn insights(&self) -> Result<Insights, Error> {
+        let url = format!("{}{}/insights", self.root, self.database);
+        self.json(Method::GET, url, HeaderMap::new(), None::<&()>).await
     }
 
     /// Begins a stream: a connection that lasts over several calls, for transactions.

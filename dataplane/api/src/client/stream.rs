@@ -120,7 +120,8 @@ impl Stream {
 /// Refuses a downgrade from HTTPS to HTTP, which would send the token in plain text. Ignoring `base` is safe
 /// because any node forwards a baton to the node that holds the stream.
 fn is_as_safe(base: &str, root: &str) -> bool {
-    base.starts_with("https://") || !root.starts_with("https://")
+    // A client inside a server has no root, and cannot follow a URL.
+    !root.is_empty() && (base.starts_with("https://") || !root.starts_with("https://"))
 }
 
 #[cfg(test)]

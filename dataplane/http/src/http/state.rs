@@ -134,6 +134,22 @@ impl<D: Databases> Http<D> {
         }))
     }
 
+    /// Wraps `routes` so that they reject untrusted web pages while authentication is disabled. Routes that
+    /// work through a [`Loopback`](super::Loopback) need this, because its requests have no browser headers.
+    pub fn guard_pages(self: &Arc<Self>, routes: Router) -> Router {
+        let http = Arc::clone(self);
+        routes.layer(from_fn(move |request: Request, next: Next| {
+            let (parts, body) = request.into_parts();
+            let allowed = http.check_page(&parts);
+            async move {
+                match allowed {
+                    Ok(()) => next.run(Request::from_parts(parts, body)).await,
+                    Err(error) => error.into_response(),
+                }
+            }
+        }))
+    }
+
     /// Rejects requests from untrusted web pages if authentication is disabled. A forwarded request was
     /// already checked by the node that received it.
     pub(super) fn check_page(&self, parts: &Parts) -> Result<(), HttpError> {
