@@ -85,6 +85,10 @@ pub struct Config {
     pub cluster: Option<Cluster>,
     /// Whether the format level is raised as soon as all members can read it, instead of on request.
     pub raise_format: bool,
+    /// The fraction of statements that query insights record, from 0 (off) to 1.
+    pub insights_sample_rate: f64,
+    /// Whether `/{database}/mcp` offers a tool that writes, to tokens that may write.
+    pub mcp_allow_writes: bool,
     /// The logging settings.
     pub log: Log,
 }

@@ -53,6 +53,8 @@ pub(super) struct Config {
     auth: super::auth::RawAuth,
     cluster: super::cluster::RawCluster,
     upgrade: RawUpgrade,
+    insights: RawInsights,
+    mcp: RawMcp,
     log: RawLog,
 }
 
@@ -164,6 +166,18 @@ struct RawMaterialize {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+struct RawInsights {
+    sample_rate: f64,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct RawMcp {
+    allow_writes: bool,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
 struct RawLog {
     filter: Option<String>,
     format: Option<LogFormat>,
@@ -253,6 +267,8 @@ impl Config {
             auth: self.auth.check()?,
             cluster: self.cluster.check()?,
             raise_format: self.upgrade.finalize == Finalize::Automatic,
+            insights_sample_rate: fraction("insights.sample_rate", self.insights.sample_rate)?,
+            mcp_allow_writes: self.mcp.allow_writes,
             log: self.log.check(),
             data_dir,
         })
@@ -511,6 +527,13 @@ pub(super) fn at_least(key: &'static str, value: u64, least: u64) -> Result<u64,
             key,
             format!("{value} is less than the minimum of {least}"),
         )),
+    }
+}
+
+pub(super) fn fraction(key: &'static str, value: f64) -> Result<f64, Error> {
+    match (0.0..=1.0).contains(&value) {
+        true => Ok(value),
+        false => Err(Error::value(key, format!("{value} is not between 0 and 1"))),
     }
 }
 

@@ -286,6 +286,16 @@ upgrade:
   # You can go back to the older release only before the switch.
   finalize: automatic
 
+# Query insights, which are statistics about the statements of each database.
+insights:
+  # The fraction of statements that query insights record, from 0 to 1. Use 0 to disable them.
+  sample_rate: 0
+
+# The Model Context Protocol endpoint of each database, for AI assistants.
+mcp:
+  # Whether /{{database}}/mcp offers a tool that writes, to tokens that may write.
+  allow_writes: false
+
 # The server's log messages, which go to standard error.
 log:
   # Which messages are logged, in the syntax of RUST_LOG.

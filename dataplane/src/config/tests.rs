@@ -66,6 +66,18 @@ fn the_page_cache_follows_the_memory_unless_it_is_configured() {
 }
 
 #[test]
+fn insights_and_writes_through_mcp_are_off_unless_configured() {
+    let parsed = |text| Config::parse(text).map(|it| (it.insights_sample_rate, it.mcp_allow_writes));
+    assert_eq!(parsed("").expect("valid"), (0.0, false));
+    assert_eq!(parsed("insights: {sample_rate: 1}").expect("valid"), (1.0, false));
+    assert_eq!(parsed("mcp: {allow_writes: true}").expect("valid"), (0.0, true));
+    for text in ["insights: {sample_rate: 1.5}", "insights: {sample_rate: -0.1}"] {
+        let error = parsed(text).expect_err("out of range").to_string();
+        assert!(error.contains("insights.sample_rate"), "{error}");
+    }
+}
+
+#[test]
 fn sizes_may_have_units() {
     let parsed = |size: &str| {
         Config::parse(&format!("materialize: {{flush_bytes: {size}}}")).map(|it| format!("{it:?}"))
