@@ -39,6 +39,11 @@ pub trait Backend: Send + Sync {
     /// Reports that statements are still running, so that the backend can throttle them. It is called
     /// periodically within and between statements, on their thread, and never during another backend call.
     fn goes_on(&self) {}
+
+    /// Whether every node that may become the database's leader records the change feed.
+    fn allows_change_feed(&self) -> bool {
+        true
+    }
 }
 
 /// All pages that one SQLite transaction changed, as `COMMIT_ATOMIC_WRITE` hands them over.

@@ -11,6 +11,8 @@
 
 pub mod authority;
 pub mod away;
+pub mod event_stream;
+pub mod feed_copy;
 pub mod garbled;
 pub mod lists;
 pub mod reference;

@@ -17,6 +17,7 @@ mod argument;
 mod counted;
 mod cursor;
 mod envelope;
+mod plain;
 mod request;
 mod response;
 mod value;
@@ -25,6 +26,7 @@ mod write;
 pub use counted::{ARGUMENTS_MAX, REQUESTS_MAX, within_limits};
 pub use cursor::{CursorEntry, CursorReply, CursorRequest};
 pub use envelope::{Envelope, Freshness, Idempotency, IdempotencyStatus, ReadPolicy};
+pub use plain::Plain;
 pub use request::{Batch, Condition, NamedArg, PipelineRequest, Request, Statement, Step};
 pub use response::{
     BatchResult, Column, DescribeResult, Error, Outcome, Parameter, PipelineReply, Response, StatementResult,

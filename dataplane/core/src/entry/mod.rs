@@ -34,8 +34,8 @@ use crate::page::{Image, PageNo};
 /// The newest format level that this release proposes. It reads all earlier ones too.
 ///
 /// Level 2 added token keys of databases, level 3 their policies and the end of groups, level 4 the removal
-/// of old tombstones, and level 5 imports, moves between groups, failover, the times of commits and embedded
-/// replicas.
+/// of old tombstones, and level 5 imports, moves between groups, failover, the times of commits, embedded
+/// replicas and the change feed.
 pub const FORMAT_LEVEL: u32 = orion_api::admin::MOVE_FORMAT;
 
 /// The level since which tombstones leave the catalog.
@@ -46,6 +46,9 @@ pub const COMMIT_TIME_FORMAT: u32 = 5;
 
 /// The level since which a checkpoint can replace one of the same version.
 pub const REPLACE_CHECKPOINT_FORMAT: u32 = 5;
+
+/// The level since which leaders record the change feed.
+pub const CHANGE_FEED_FORMAT: u32 = 5;
 
 /// A command that is proposed to Raft or read from its log.
 #[derive(Clone)]

@@ -142,6 +142,12 @@ impl ConnectionBackend {
     /// Opens the connection. This must run on an SQL thread, because reading the schema can take long.
     pub(super) fn open(self: &Arc<Self>, mut options: sql::Options) -> Result<Connection, Error> {
         options.observer = Some(self.queue.observer());
+        options.insights = self
+            .queue
+            .options
+            .insights
+            .clone()
+            .zip(Some(self.queue.database.id));
         let opened = self.spend(|| Connection::open(Arc::clone(self) as _, options));
         opened.map_err(|error| Error::sql(&error))
     }
@@ -249,6 +255,10 @@ impl Backend for ConnectionBackend {
     }
 
     fn release(&self) {}
+
+    fn allows_change_feed(&self) -> bool {
+        self.queue.group.catalog.format_level() >= orion_core::entry::CHANGE_FEED_FORMAT
+    }
 
     fn goes_on(&self) {
         if self.holds_write_lock() {

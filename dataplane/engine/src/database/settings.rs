@@ -65,6 +65,8 @@ pub struct Options {
     pub temp_files: Arc<Quota>,
     /// Bytes of SQLite's heap of the node.
     pub heap_quota: Arc<Quota>,
+    /// The query insights of the node, if they are on.
+    pub insights: Option<Arc<sql::Insights>>,
 }
 
 /// The limits for all connections to one database. They are half of the node's, so that no database takes
@@ -123,6 +125,7 @@ impl Options {
             temp_files: Quota::new(2048, None),
             // A database's half fits the largest transaction and some concurrent readers.
             heap_quota: Quota::new(2048 * MIB, None),
+            insights: None,
         }
     }
 
@@ -146,6 +149,7 @@ impl Options {
             },
             heap: Some(Arc::clone(&quotas.heap)),
             observer: None,
+            insights: None,
         }
     }
 

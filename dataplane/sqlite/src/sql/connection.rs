@@ -6,10 +6,12 @@
 
 use super::arguments::{self, Args};
 use super::budget::{Budget, Watch};
+use super::change_feed::Feed;
 use super::dialect::{self, Translation, tokens};
 use super::error::Circumstances;
 use super::expected_panics::hush_expected_panics;
 use super::facts::{Classification, Facts, Instead};
+use super::insights::Fingerprints;
 use super::options::{Access, Options, Role};
 use super::policy::Policy;
 use super::prepare::For;
@@ -17,7 +19,7 @@ use super::rebuild::Rebuild;
 use super::result::{Description, Parameter, StatementResult};
 use super::savepoints::Savepoints;
 use super::schema_change::SchemaChange;
-use super::statement::{Wanted, column_bytes, columns, too_large};
+use super::statement::{Source, Wanted, column_bytes, columns, too_large};
 use super::system_views::Views;
 use super::write_lock::Opening;
 use super::{Code, Error, Kind, Limits, Loss, functions, schema};
@@ -37,6 +39,8 @@ const OPERATIONS_BETWEEN_CHECKS: i32 = 1000;
 
 /// A connection. Used by one thread at a time.
 pub struct Connection {
+    /// It has prepared statements, so it must be dropped before `inner`.
+    pub(super) feed: Feed,
     pub(super) inner: rusqlite::Connection,
     pub(super) link: Arc<Link>,
     pub(super) policy: Arc<Policy>,
@@ -65,7 +69,8 @@ pub struct Connection {
     pub(super) opening: RefCell<Opening>,
     pub(super) views: Views,
     in_doubt: RefCell<Option<Error>>,
-    counters: Counters,
+    pub(super) counters: Counters,
+    pub(super) fingerprints: Fingerprints,
 }
 
 /// Cancels what runs on a connection, from any thread.
@@ -102,6 +107,7 @@ impl Connection {
         let counters = Counters::install(&opened).map_err(|error| failure(error, &link))?;
         let policy = Policy::new(Arc::clone(&link));
         let mut connection = Connection {
+            feed: Feed::default(),
             inner: opened,
             policy,
             watch: Watch::new(),
@@ -122,6 +128,7 @@ impl Connection {
             views: Views::default(),
             in_doubt: RefCell::default(),
             counters,
+            fingerprints: Fingerprints::default(),
             link: Arc::clone(&link),
         };
         let prepared = link.run(|| connection.guard());
@@ -230,7 +237,12 @@ impl Connection {
         facts.compares_polygons |= more.compares_polygons;
         arguments::bind(&mut prepared, args, |error| self.failed(error))?;
         let change = prepared.change.take();
-        let result = self.run_prepared(&mut prepared, facts, change.as_deref(), wanted, budget, began);
+        let source = Source {
+            sql,
+            facts,
+            change: change.as_deref(),
+        };
+        let result = self.run_prepared(&mut prepared, source, wanted, budget, began);
         if result.is_err() && self.policy.is_outgrown() {
             prepared.forget();
         }
@@ -244,12 +256,15 @@ impl Connection {
     /// Reports a finished statement to the observer, unless it will be retried with the write lock or on a
     /// blocking thread.
     pub fn ended(&self, sql: &str, took: Duration, outcome: Result<u64, &Error>) {
-        let goes_on = |error: &Error| error.kind() == Kind::NeedsTurn || self.link.needs_blocking();
         if let Some(observer) = &self.options.observer
-            && !outcome.is_err_and(goes_on)
+            && !outcome.is_err_and(|error| self.will_retry(error))
         {
             observer.ended(sql, took, outcome);
         }
+    }
+
+    pub(super) fn will_retry(&self, error: &Error) -> bool {
+        error.kind() == Kind::NeedsTurn || self.link.needs_blocking()
     }
 
     /// Runs all statements of a script, dropping their rows.
@@ -320,15 +335,13 @@ impl Connection {
                 if access == Access::Read && !statement.readonly() {
                     return Err(connection.failed_with(rusqlite::ffi::SQLITE_READONLY));
                 }
+                let source = Source {
+                    sql: &rest[..length],
+                    facts,
+                    change: change.as_deref(),
+                };
                 connection
-                    .run_prepared(
-                        &mut statement,
-                        facts,
-                        change.as_deref(),
-                        Wanted::Nothing,
-                        budget,
-                        began,
-                    )
+                    .run_prepared(&mut statement, source, Wanted::Nothing, budget, began)
                     .map_err(ends)?;
                 *ran += length;
             }
@@ -603,6 +616,7 @@ impl Connection {
         link.run(|| {
             self.policy.begin_internal();
             self.watch.disarm();
+            self.feed.forget();
             vfs::reset_cache(&self.inner)?;
             schema::forget(&self.inner)
         })

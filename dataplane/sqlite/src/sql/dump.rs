@@ -314,8 +314,10 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         let tables = format!(
             "SELECT l.name, s.sql FROM sqlite_schema s JOIN pragma_table_list l ON l.name = s.name
              WHERE l.schema = 'main' AND s.type = 'table' AND l.type = ? AND ({})
-               AND s.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY s.rowid",
-            self.chosen.as_deref().unwrap_or("1")
+               AND s.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND s.sql != '{}' ORDER BY s.rowid",
+            self.chosen.as_deref().unwrap_or("1"),
+            // The change feed is history, and holds rows that were deleted.
+            super::change_feed::DEFINITION
         );
         let tables = self.rows(&tables, &Args::positional(vec![Value::Text(kind.to_owned())]))?;
         let graphs = self.libsql_graphs()?;

@@ -1,7 +1,8 @@
 //! A connection's role and limits ([`Options`]), with all defaults of the SQL layer.
 
-use super::Observer;
+use super::{Insights, Observer};
 use crate::vfs::{Quota, TempSpace};
+use orion_api::DatabaseId;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,6 +44,8 @@ pub struct Options {
     pub heap: Option<Arc<Quota>>,
     /// Collects statistics about its statements.
     pub observer: Option<Observer>,
+    /// Where its statements are recorded for query insights, and under which database.
+    pub insights: Option<(Arc<Insights>, DatabaseId)>,
 }
 
 impl Options {
@@ -60,6 +63,7 @@ impl Options {
             temp,
             heap: None,
             observer: None,
+            insights: None,
         }
     }
 }
@@ -101,6 +105,8 @@ pub struct Limits {
     pub like_pattern_bytes: u32,
     /// Prepared statements kept.
     pub cached_statements: usize,
+    /// How long the change feed keeps an event.
+    pub change_retention: Duration,
 }
 
 impl Default for Limits {
@@ -136,6 +142,7 @@ impl Default for Limits {
             // can end, so a hostile statement becomes a stuck one (`database/overrun.rs`).
             like_pattern_bytes: 50_000,
             cached_statements: 128,
+            change_retention: Duration::from_secs(24 * 3600),
         }
     }
 }

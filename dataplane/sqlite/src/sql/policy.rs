@@ -5,6 +5,7 @@
 //! unnamed file during `Step`, which is allowed. A client's ATTACH is always denied in `Prepare`, so it never
 //! reaches `Step`.
 
+use super::change_feed::changes_the_log;
 use super::facts::{Facts, Instead, note, written_by};
 use super::functions::polygons;
 use super::pragmas::{self, Rule};
@@ -41,6 +42,8 @@ pub(super) struct Policy {
     state: Mutex<State>,
     /// A virtual table's module may have statements of its own on this connection that write.
     modules_write: AtomicBool,
+    /// The change feed was on at the last check.
+    protects_change_log: AtomicBool,
     tables: Mutex<Tables>,
 }
 
@@ -94,6 +97,7 @@ impl Policy {
         Arc::new(Policy {
             link,
             modules_write: AtomicBool::new(false),
+            protects_change_log: AtomicBool::new(false),
             tables: Mutex::default(),
             state: Mutex::new(State {
                 phase: Phase::Internal,
@@ -178,6 +182,11 @@ impl Policy {
         (prepared, *self.state.lock().targets.take().unwrap_or_default())
     }
 
+    /// Sets whether clients are kept from changing the change feed's table.
+    pub(super) fn protect_change_log(&self, is_on: bool) {
+        self.protects_change_log.store(is_on, Ordering::Relaxed);
+    }
+
     /// Takes the reason of the last denial.
     pub(super) fn take_denied(&self) -> Option<String> {
         self.state.lock().denied.take()
@@ -230,7 +239,7 @@ impl Policy {
             // VACUUM prepares the whole schema anew, and runs nothing of what it calls.
             self.state.lock().runs.compares_polygons = true;
         }
-        match self.objection(phase, &context.action) {
+        match self.objection(phase, context) {
             None if phase == Phase::Describe && acts_when_prepared(&context.action) => Authorization::Ignore,
             None => Authorization::Allow,
             Some(reason) => {
@@ -280,8 +289,11 @@ impl Policy {
         }
     }
 
-    fn objection(&self, phase: Phase, action: &AuthAction<'_>) -> Option<String> {
-        match *action {
+    fn objection(&self, phase: Phase, context: &AuthContext<'_>) -> Option<String> {
+        match context.action {
+            _ if self.protects_change_log.load(Ordering::Relaxed) && changes_the_log(context) => Some(
+                "the table _orion_changes holds the change feed and is read-only; PRAGMA change_feed = off removes it".to_owned(),
+            ),
             AuthAction::Attach { filename: "" } if phase == Phase::Step => self.vacuum_objection(),
             AuthAction::Attach { .. } if phase == Phase::Step => {
                 Some("VACUUM INTO is not allowed here".to_owned())

@@ -108,7 +108,7 @@ impl Connection {
     fn has_cascaded(&self, facts: Facts, written: u64) -> rusqlite::Result<bool> {
         Ok(!self.rebuild.has_spared.get()
             && self.drops_with_actions(facts)?
-            && written > self.inner.changes()
+            && written > self.counters.changes(&self.inner)
             && self.internally(|sqlite| sqlite.query_row(DANGLES, [], |row| row.get(0)))?)
     }
 }

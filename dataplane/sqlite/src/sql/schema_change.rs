@@ -8,6 +8,7 @@
 //! `an_alter_column_that_runs_out_of_time_changes_nothing`.
 
 use super::alter_column::AlterColumn;
+use super::change_feed::Switch;
 use super::connection::Connection;
 use super::error::refusal;
 use super::facts::Facts;
@@ -18,6 +19,7 @@ use super::vector::VectorIndex;
 pub(super) enum SchemaChange {
     AlterColumn(AlterColumn),
     CreateVectorIndex(VectorIndex),
+    SwitchFeed(Switch),
 }
 
 impl SchemaChange {
@@ -42,19 +44,32 @@ impl SchemaChange {
         match self {
             SchemaChange::AlterColumn(alter) => alter.apply(sqlite),
             SchemaChange::CreateVectorIndex(index) => index.create(sqlite),
+            SchemaChange::SwitchFeed(switch) => switch.apply(sqlite),
         }
     }
 }
 
 impl Connection {
     pub(super) fn change_schema(&self, change: &SchemaChange) -> rusqlite::Result<()> {
+        if let SchemaChange::SwitchFeed(switch) = change {
+            if *switch == Switch::On && !self.link.backend().allows_change_feed() {
+                return Err(refusal(
+                    "the change feed needs format level 5; upgrade all members of the group and finalize the upgrade",
+                ));
+            }
+            self.feed.switch();
+            self.policy.protect_change_log(false);
+        }
         let was_open = !self.is_autocommit();
         let changed = self.internally(|sqlite| {
             // The savepoint also makes full-text indexes flush their terms, before the schema is reloaded.
             sqlite.execute_batch("SAVEPOINT orion_schema_change")?;
-            let changed = change.apply(sqlite);
+            let changed = self.counters.hiding(sqlite, || change.apply(sqlite));
             let released = changed.and_then(|()| sqlite.execute_batch("RELEASE orion_schema_change"));
-            released.or_else(|error| self.watch.suspended(|| undo(sqlite, was_open)).and(Err(error)))
+            released.or_else(|error| {
+                self.undo_savepoint("orion_schema_change", was_open)
+                    .and(Err(error))
+            })
         });
         changed.map_err(|error| match error {
             // The position is in an internal statement, and would mislead the client.
@@ -62,18 +77,22 @@ impl Connection {
             other => other,
         })
     }
+
+    /// Undoes a savepoint of the service. If the savepoint alone cannot be undone, this rolls back the
+    /// client's transaction and returns the reason.
+    pub(super) fn undo_savepoint(&self, name: &str, keeps_transaction: bool) -> rusqlite::Result<()> {
+        self.internally(|sqlite| self.watch.suspended(|| undo(sqlite, name, keeps_transaction)))
+    }
 }
 
-/// Undoes a failed change. If the savepoint alone cannot be undone, this rolls back the client's transaction
-/// and returns the reason.
-fn undo(sqlite: &rusqlite::Connection, was_open: bool) -> rusqlite::Result<()> {
+fn undo(sqlite: &rusqlite::Connection, name: &str, keeps_transaction: bool) -> rusqlite::Result<()> {
     if sqlite.is_autocommit() {
         return Ok(());
     }
-    if !was_open {
+    if !keeps_transaction {
         return sqlite.execute_batch("ROLLBACK");
     }
-    let undone = sqlite.execute_batch("ROLLBACK TO orion_schema_change; RELEASE orion_schema_change");
+    let undone = sqlite.execute_batch(&format!("ROLLBACK TO {name}; RELEASE {name}"));
     if undone.is_err() && !sqlite.is_autocommit() {
         sqlite.execute_batch("ROLLBACK")?;
     }

@@ -40,19 +40,45 @@ pub(super) enum Wanted {
 /// The rows that were wanted, and how many the statement returned.
 type Rows = (Vec<Vec<Value>>, u64);
 
+/// What is known about a prepared statement.
+#[derive(Clone, Copy)]
+pub(super) struct Source<'a> {
+    /// The text as the client sent it.
+    pub(super) sql: &'a str,
+    pub(super) facts: Facts,
+    /// Runs in place of the statement.
+    pub(super) change: Option<&'a SchemaChange>,
+}
+
 impl Connection {
     pub(super) fn arm(&self, budget: &Budget, began: Instant) {
         let own = began + self.options.limits.statement_time;
         self.watch.arm(budget.deadline().min(own));
     }
 
-    /// Its time, for the limit and in the result, counts from `began`, before it was prepared. A `change`
-    /// runs in place of the statement.
+    /// Its time, for the limit and in the result, counts from `began`, before it was prepared.
     pub(super) fn run_prepared(
         &self,
         statement: &mut Statement<'_>,
-        facts: Facts,
-        change: Option<&SchemaChange>,
+        source: Source<'_>,
+        wanted: Wanted,
+        budget: &mut Budget,
+        began: Instant,
+    ) -> Result<StatementResult, Error> {
+        let sample = self.sample(source.sql)?;
+        let result = self.run_within_limits(statement, source, wanted, budget, began);
+        if let Some(sample) = sample
+            && !result.as_ref().is_err_and(|error| self.will_retry(error))
+        {
+            sample.finish(statement, &result, began);
+        }
+        result
+    }
+
+    fn run_within_limits(
+        &self,
+        statement: &mut Statement<'_>,
+        Source { sql, facts, change }: Source<'_>,
         wanted: Wanted,
         budget: &mut Budget,
         began: Instant,
@@ -113,11 +139,12 @@ impl Connection {
         if !was_open {
             self.has_analyzed.set(false);
             self.rebuild.reset();
+            self.feed.begin_transaction();
             self.is_to_write.set(false);
             self.savepoints.borrow_mut().begin(facts);
         }
         let may_commit = facts.transaction == Some(TransactionControl::Release) && self.is_writing();
-        let changes_before = self.inner.total_changes();
+        let changes_before = self.counters.total_changes(&self.inner);
         let value_bytes = self.options.limits.value_bytes;
         if facts.compares_polygons {
             self.set_value_bytes(polygons::BYTES_MAX.min(value_bytes));
@@ -128,9 +155,21 @@ impl Connection {
         let stepped = match is_late {
             true => Err(failure(rusqlite::ffi::SQLITE_INTERRUPT)),
             false => self.targets(statement, facts).and_then(|targets| {
-                let step = || match change {
+                let is_write =
+                    facts.may_write(writes) && facts.transaction.is_none() && statement.is_explain() == 0;
+                let mut step = || match change {
                     Some(change) => self.change_schema(change).map(|()| Some(Rows::default())),
-                    None => self.step_current(statement, wanted, budget),
+                    None => {
+                        let stepped = self.step_current(statement, wanted, budget);
+                        if facts.written != 0 && !facts.is_command {
+                            self.counters.note_own_write();
+                        }
+                        stepped
+                    }
+                };
+                let step = || match is_write {
+                    true => self.recording_changes(sql, step),
+                    false => step(),
                 };
                 let step = || self.sparing_references(facts, targets.dropped.as_deref(), step);
                 self.guarding_shadow_tables(&targets, step)
@@ -145,13 +184,15 @@ impl Connection {
             self.reclassify();
         }
         let result = match stepped {
-            Ok(Some(rows)) => self
-                .check_reads()
-                .and_then(|()| match statement.is_explain() {
-                    0 => self.follow_rebuild(facts, self.inner.total_changes() - changes_before),
-                    _ => Ok(()),
-                })
-                .map(|()| rows),
+            Ok(Some(rows)) => {
+                self.check_reads()
+                    .and_then(|()| match statement.is_explain() {
+                        0 => self
+                            .follow_rebuild(facts, self.counters.total_changes(&self.inner) - changes_before),
+                        _ => Ok(()),
+                    })
+                    .map(|()| rows)
+            }
             Ok(None) => Err(too_large()),
             Err(error) => Err(self.failed(error)),
         };
@@ -180,14 +221,18 @@ impl Connection {
             Some(cols) => cols?,
             None => Vec::new(),
         };
-        let written = self.inner.total_changes() - changes_before;
+        let written = self.counters.total_changes(&self.inner) - changes_before;
         // Otherwise `changes()` would count a module's internal writes.
         let has_changed_rows = written > 0 && writes && !facts.is_command;
-        let scanned = u64::try_from(statement.reset_status(StatementStatus::FullscanStep)).unwrap_or(0);
+        let scanned = u64::try_from(statement.get_status(StatementStatus::FullscanStep)).unwrap_or(0);
         Ok(StatementResult {
             cols,
             rows,
-            affected_row_count: if has_changed_rows { self.inner.changes() } else { 0 },
+            affected_row_count: if has_changed_rows {
+                self.counters.changes(&self.inner)
+            } else {
+                0
+            },
             last_insert_rowid: (facts.inserts && has_changed_rows).then(|| self.inner.last_insert_rowid()),
             rows_read: scanned.saturating_add(returned),
             rows_written: written,
@@ -381,7 +426,7 @@ impl Connection {
     }
 }
 
-fn failure(code: c_int) -> rusqlite::Error {
+pub(super) fn failure(code: c_int) -> rusqlite::Error {
     rusqlite::Error::SqliteFailure(rusqlite::ffi::Error::new(code), None)
 }
 

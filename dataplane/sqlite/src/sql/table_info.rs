@@ -1,7 +1,7 @@
 //! [`TableInfo`]: what SQLite's pragmas report about an ordinary table.
 
 use super::error::refusal;
-use super::quoted;
+use super::{change_feed, quoted};
 use rusqlite::Connection;
 
 /// An ordinary table. The connection's schema must be current when it is read.
@@ -35,7 +35,7 @@ pub(super) enum Generated {
 
 impl TableInfo {
     /// Resolves a table's name as SQLite does, with TEMP tables first. Fails for a view, a virtual table, a
-    /// shadow table and SQLite's own tables.
+    /// shadow table, SQLite's own tables and the change feed's.
     pub(super) fn find(sqlite: &Connection, schema: Option<&str>, name: &str) -> rusqlite::Result<TableInfo> {
         let mut found: Option<(String, String, String)> = None;
         // The list has `main` before `temp`.
@@ -44,7 +44,9 @@ impl TableInfo {
             Ok(())
         })?;
         match found {
-            Some((schema, name, kind)) if kind == "table" && !name.starts_with("sqlite_") => {
+            Some((schema, name, kind))
+                if kind == "table" && !name.starts_with("sqlite_") && name != change_feed::TABLE =>
+            {
                 TableInfo::of(sqlite, &schema, &name)
             }
             Some(_) => Err(refusal(format!("{name} is not an ordinary table"))),

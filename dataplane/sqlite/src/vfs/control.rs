@@ -23,6 +23,13 @@ pub fn reset_cache(connection: &Connection) -> rusqlite::Result<()> {
     }
 }
 
+/// Whether `word` is one of SQLite's keywords, in any case.
+pub fn is_keyword(word: &str) -> bool {
+    // SAFETY: SQLite reads only `length` bytes.
+    c_int::try_from(word.len())
+        .is_ok_and(|length| unsafe { ffi::sqlite3_keyword_check(word.as_ptr().cast(), length) != 0 })
+}
+
 /// Bytes of heap that the connection holds: page cache, schema, statements.
 pub fn memory_used(connection: &Connection) -> u64 {
     // SAFETY: the handle is open as long as `connection` is borrowed, and this thread is the only one to use

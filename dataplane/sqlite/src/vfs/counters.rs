@@ -11,22 +11,44 @@
 
 #![allow(unsafe_code, reason = "SQLite's C interface of functions")]
 
+use parking_lot::Mutex;
 use rusqlite::{Connection, ffi};
 use std::ffi::{CStr, c_int, c_void};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 
-/// Changes on the connection before its present user began.
+/// The change counters of a connection, as its current client sees them.
 #[derive(Debug)]
-pub struct Counters(Arc<AtomicI64>);
+pub struct Counters(Arc<Mutex<Corrections>>);
+
+/// The values of `total_changes()` and `changes()`.
+type Counts = (i64, i64);
+
+#[derive(Debug, Default)]
+struct Corrections {
+    /// The changes that earlier clients and the service made.
+    foreign: i64,
+    /// SQLite's counts after the service's last write, and the client's `changes()` before it.
+    replaced: Option<(Counts, i64)>,
+}
+
+impl Corrections {
+    fn apply(&self, actual: Counts) -> Counts {
+        let replaced = self.replaced.filter(|(after, _)| *after == actual);
+        (actual.0 - self.foreign, replaced.map_or(actual.1, |(_, own)| own))
+    }
+}
+
+fn actual(connection: &Connection) -> Counts {
+    (connection.total_changes() as i64, connection.changes() as i64)
+}
 
 impl Counters {
     /// Puts the functions in the place of SQLite's own, before anything is prepared that calls them.
     pub fn install(connection: &Connection) -> rusqlite::Result<Counters> {
-        let before = Arc::new(AtomicI64::new(0));
-        add(connection, c"changes", changes, &before)?;
-        add(connection, c"total_changes", total_changes, &before)?;
-        Ok(Counters(before))
+        let corrections = Arc::default();
+        add(connection, c"changes", changes, &corrections)?;
+        add(connection, c"total_changes", total_changes, &corrections)?;
+        Ok(Counters(corrections))
     }
 
     /// Another user begins. Between two statements.
@@ -37,7 +59,34 @@ impl Counters {
             ffi::sqlite3_set_last_insert_rowid(db, 0);
             ffi::sqlite3_total_changes64(db)
         };
-        self.0.store(before, Ordering::Relaxed);
+        self.0.lock().foreign = before;
+    }
+
+    /// The rows that the current client has changed.
+    pub(crate) fn total_changes(&self, connection: &Connection) -> u64 {
+        self.0.lock().apply(actual(connection)).0 as u64
+    }
+
+    /// The rows that the client's last write changed.
+    pub(crate) fn changes(&self, connection: &Connection) -> u64 {
+        self.0.lock().apply(actual(connection)).1 as u64
+    }
+
+    /// Called after each INSERT, UPDATE or DELETE of the client, whose count SQLite now has.
+    pub(crate) fn note_own_write(&self) {
+        self.0.lock().replaced = None;
+    }
+
+    /// Runs writes of the service, and keeps them out of the client's counters and its last rowid.
+    pub(crate) fn hiding<T>(&self, connection: &Connection, work: impl FnOnce() -> T) -> T {
+        let (before, rowid) = (actual(connection), connection.last_insert_rowid());
+        let done = work();
+        let (after, corrections) = (actual(connection), &mut *self.0.lock());
+        corrections.replaced = Some((after, corrections.apply(before).1));
+        corrections.foreign += after.0 - before.0;
+        // SAFETY: the handle is open as long as `connection` is borrowed.
+        unsafe { ffi::sqlite3_set_last_insert_rowid(connection.handle(), rowid) };
+        done
     }
 }
 
@@ -47,9 +96,9 @@ fn add(
     connection: &Connection,
     name: &CStr,
     function: Function,
-    before: &Arc<AtomicI64>,
+    corrections: &Arc<Mutex<Corrections>>,
 ) -> rusqlite::Result<()> {
-    let data = Arc::into_raw(Arc::clone(before)).cast_mut().cast::<c_void>();
+    let data = Arc::into_raw(Arc::clone(corrections)).cast_mut().cast::<c_void>();
     // SAFETY: the handle is open; `data` is one strong count, which SQLite gives to `forget` when the
     // function goes, or now if it cannot be added. INNOCUOUS, as SQLite's own are: schemas may call them.
     let code = unsafe {
@@ -73,7 +122,7 @@ fn add(
 
 unsafe extern "C" fn forget(data: *mut c_void) {
     // SAFETY: the strong count that `add` gave away.
-    drop(unsafe { Arc::from_raw(data.cast_const().cast::<AtomicI64>()) });
+    drop(unsafe { Arc::from_raw(data.cast_const().cast::<Mutex<Corrections>>()) });
 }
 
 /// Changes since the present user began, and those of its last statement.
@@ -83,10 +132,12 @@ unsafe extern "C" fn forget(data: *mut c_void) {
 unsafe fn counted(context: *mut ffi::sqlite3_context) -> (i64, i64) {
     // SAFETY: the function's data is alive as long as the function, its connection as long as it runs.
     unsafe {
-        let before = &*ffi::sqlite3_user_data(context).cast_const().cast::<AtomicI64>();
+        let corrections = &*ffi::sqlite3_user_data(context)
+            .cast_const()
+            .cast::<Mutex<Corrections>>();
         let db = ffi::sqlite3_context_db_handle(context);
-        let total = ffi::sqlite3_total_changes64(db) - before.load(Ordering::Relaxed);
-        (total, ffi::sqlite3_changes64(db))
+        let actual = (ffi::sqlite3_total_changes64(db), ffi::sqlite3_changes64(db));
+        corrections.lock().apply(actual)
     }
 }
 

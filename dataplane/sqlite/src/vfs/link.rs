@@ -8,13 +8,15 @@ use super::{Backend, Quota, ReadError, Refusal, TempSpace};
 use orion_core::page::PageNo;
 use parking_lot::Mutex;
 use std::cell::RefCell;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 thread_local! {
     /// The connection that runs on this thread: SQLite opens temporary files without saying for whom.
     static CURRENT: RefCell<Option<Arc<Link>>> = const { RefCell::new(None) };
 }
+
+const NO_COOKIE: u64 = u64::MAX;
 
 /// Why a VFS call failed.
 #[derive(Clone, Debug)]
@@ -61,6 +63,8 @@ pub struct Link {
     /// Spares every statement the lock.
     has_fault: AtomicBool,
     pinned: AtomicBool,
+    /// The schema cookie of the pinned version, or [`NO_COOKIE`] until SQLite has read its header.
+    pinned_cookie: AtomicU64,
     read_only: AtomicBool,
     needs_write_lock: AtomicBool,
     needs_blocking: AtomicBool,
@@ -81,6 +85,7 @@ impl Link {
             fault: Mutex::new(None),
             has_fault: AtomicBool::new(false),
             pinned: AtomicBool::new(false),
+            pinned_cookie: AtomicU64::new(NO_COOKIE),
             read_only: AtomicBool::new(false),
             needs_write_lock: AtomicBool::new(false),
             needs_blocking: AtomicBool::new(false),
@@ -202,7 +207,7 @@ impl Link {
         self.poisoned.load(Ordering::Relaxed)
     }
 
-    pub(super) fn is_read_only(&self) -> bool {
+    pub(crate) fn is_read_only(&self) -> bool {
         self.read_only.load(Ordering::Relaxed)
     }
 
@@ -223,6 +228,26 @@ impl Link {
 
     pub(super) fn set_pinned(&self, pinned: bool) {
         self.pinned.store(pinned, Ordering::Relaxed);
+        self.pinned_cookie.store(NO_COOKIE, Ordering::Relaxed);
+    }
+
+    /// Records page 1 of the pinned version. SQLite reads it at the start of every transaction.
+    pub(super) fn note_header(&self, page: &[u8]) {
+        let cookie = cookie_of(page).map_or(NO_COOKIE, u64::from);
+        self.pinned_cookie.store(cookie, Ordering::Relaxed);
+    }
+
+    /// The schema cookie of the version that the open transaction began on, or else of the newest version.
+    /// `None` if the header cannot be read.
+    pub(crate) fn schema_cookie(&self) -> Option<u32> {
+        if self.is_pinned() {
+            return self.pinned_cookie.load(Ordering::Relaxed).try_into().ok();
+        }
+        let view = self.backend.begin().ok()?;
+        match view.extent().page_count {
+            0 => Some(0),
+            _ => cookie_of(&view.page(PageNo::FIRST).ok()?),
+        }
     }
 
     /// Whether a read met [`ReadError::Unavailable`] since the last call.
@@ -234,7 +259,7 @@ impl Link {
         self.committed.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn set_fault(&self, fault: Fault) {
+    pub(crate) fn set_fault(&self, fault: Fault) {
         if matches!(fault, Fault::Refused(Refusal::NoTurn)) {
             self.needs_write_lock.store(true, Ordering::Relaxed);
         }
@@ -267,6 +292,11 @@ impl Link {
     pub fn set_busy_timeout_ms(&self, milliseconds: u32) {
         self.busy_timeout_ms.store(milliseconds, Ordering::Relaxed);
     }
+}
+
+/// SQLite file format, 1.3: offset 40.
+fn cookie_of(header: &[u8]) -> Option<u32> {
+    Some(u32::from_be_bytes(header.get(40..44)?.try_into().ok()?))
 }
 
 /// Puts the connection back that ran on this thread before.

@@ -100,6 +100,9 @@ impl MainFile {
                 .view
                 .page(no)
                 .map_err(|error| self.fault(Fault::Read(error), ffi::SQLITE_IOERR_READ))?;
+            if no == PageNo::FIRST {
+                self.link.note_header(&image);
+            }
             let Some(bytes) = image.get(within..within + length) else {
                 return Err(self.fault(
                     Fault::Protocol("a page is shorter than its size"),
@@ -178,8 +181,13 @@ impl MainFile {
             return Err(ffi::SQLITE_IOERR_LOCK);
         }
         if self.lock < ffi::SQLITE_LOCK_SHARED {
-            self.pinned = Some(self.begin(ffi::SQLITE_IOERR_LOCK)?);
+            let pinned = self.begin(ffi::SQLITE_IOERR_LOCK)?;
             self.link.set_pinned(true);
+            if pinned.extent.page_count == 0 {
+                // The header of an empty database reads as zeros.
+                self.link.note_header(&[0; 100]);
+            }
+            self.pinned = Some(pinned);
             self.lock = ffi::SQLITE_LOCK_SHARED;
         }
         if level >= ffi::SQLITE_LOCK_RESERVED && self.lock < ffi::SQLITE_LOCK_RESERVED {

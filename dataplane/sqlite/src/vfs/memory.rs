@@ -225,6 +225,10 @@ impl Backend for MemoryBackend {
         Ok(())
     }
 
+    fn lacks_turn(&self) -> bool {
+        !self.writer
+    }
+
     fn commit(&self, batch: Batch) -> Result<Arc<dyn View>, Refusal> {
         let mut state = self.state.lock();
         assert!(state.reserved, "a commit without a reservation");

@@ -22,8 +22,8 @@
 //! INVARIANT: no panic unwinds into SQLite. A panic becomes an error and poisons the connection.
 //!
 //! `main_file`, `temp_file`, `pragma`, `quota` and `link` are safe code and make the decisions. `ffi`,
-//! `allocator`, `control`, `counters`, `function`, `heap`, `matches`, `table` and `table_function` use the C
-//! interface, and are the only unsafe code of the product.
+//! `allocator`, `control`, `counters`, `function`, `heap`, `matches`, `preupdate`, `private_statement`,
+//! `table` and `table_function` use the C interface, and are the only unsafe code of the product.
 
 mod allocator;
 mod control;
@@ -38,6 +38,8 @@ mod matches;
 #[cfg(any(test, feature = "testing"))]
 pub mod memory;
 mod pragma;
+mod preupdate;
+mod private_statement;
 mod quota;
 mod registry;
 mod table;
@@ -46,7 +48,7 @@ mod temp_file;
 #[cfg(test)]
 mod tests;
 
-pub use control::{memory_used, reset_cache, statement_bytes, watch};
+pub use control::{is_keyword, memory_used, reset_cache, statement_bytes, watch};
 pub use counters::Counters;
 #[cfg(test)]
 pub(crate) use function::without_sqlites_chance;
@@ -56,6 +58,8 @@ pub use link::{Fault, Link, Settings};
 #[allow(deprecated, reason = "released API")]
 pub use matches::{Auxiliary, FoundRow, Match, add_auxiliaries};
 pub use orion_core::backend::{Backend, Batch, ReadError, Refusal, View};
+pub(crate) use preupdate::{Operation, RowChange, Side, enable_row_reports, reporting_rows};
+pub(crate) use private_statement::PrivateStatement;
 pub use quota::{Quota, TempSpace};
 pub use registry::open;
 pub(crate) use table::remove_table;

@@ -283,6 +283,13 @@ impl Database {
         self.group.is_member(node)
     }
 
+    /// The members of its group.
+    pub fn members(&self) -> Vec<orion_api::NodeId> {
+        let metrics = self.group.metrics();
+        let nodes = metrics.membership_config.membership().nodes();
+        nodes.map(|(id, _)| orion_api::NodeId(*id)).collect()
+    }
+
     fn is_led_here(&self) -> bool {
         self.group.serves() || self.tables.get().is_some()
     }

@@ -1,4 +1,4 @@
-//! Recognizes the statements of libSQL's dialect that stock SQLite cannot run as they are.
+//! Recognizes the statements of libSQL's dialect, and our own, that stock SQLite cannot run as they are.
 //!
 //! [`translate`] sees every statement before SQLite does. It reads only the first word of a query or a write
 //! of rows, and calls the parser only for a statement that it translates. This module does no I/O.
@@ -7,6 +7,7 @@ pub(super) mod tokens;
 
 use super::Error;
 use super::alter_column::AlterColumn;
+use super::change_feed::{self, Switch};
 use super::schema_change::SchemaChange;
 use super::vector::VectorIndex;
 use tokens::Token;
@@ -16,6 +17,8 @@ use tokens::Token;
 pub(super) enum Translation {
     /// `BEGIN CONCURRENT` is a deferred transaction. A database has one writer at a time.
     BeginDeferred,
+    /// `PRAGMA change_feed` without a value.
+    QueryFeed,
     SchemaChange(Box<SchemaChange>),
 }
 
@@ -24,13 +27,14 @@ impl Translation {
     pub(super) fn substitute(&self) -> &'static str {
         match self {
             Translation::BeginDeferred => "BEGIN DEFERRED",
+            Translation::QueryFeed => change_feed::QUERY,
             Translation::SchemaChange(_) => SchemaChange::PLACEHOLDER,
         }
     }
 
     pub(super) fn into_change(self) -> Option<Box<SchemaChange>> {
         match self {
-            Translation::BeginDeferred => None,
+            Translation::BeginDeferred | Translation::QueryFeed => None,
             Translation::SchemaChange(change) => Some(change),
         }
     }
@@ -52,6 +56,11 @@ pub(super) fn translate(sql: &str) -> Result<Option<Translation>, Error> {
         AlterColumn::parse(sql)?.map(SchemaChange::AlterColumn)
     } else if first.is("CREATE") && next_is(&["INDEX", "UNIQUE"]) == Some(true) {
         VectorIndex::parse(sql)?.map(SchemaChange::CreateVectorIndex)
+    } else if first.is("PRAGMA") && next_is(&["change_feed"]) == Some(true) {
+        match Switch::parse(tokens)? {
+            Some(switch) => Some(SchemaChange::SwitchFeed(switch)),
+            None => return Ok(Some(Translation::QueryFeed)),
+        }
     } else {
         None
     };

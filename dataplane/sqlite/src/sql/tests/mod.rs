@@ -1,12 +1,14 @@
 //! Tests of the SQL layer, each on an in-memory database.
 
 mod alter_column;
+mod change_feed;
 mod denied;
 mod dialect;
 mod dump;
 mod fixture;
 mod full_text;
 mod functions;
+mod insights;
 mod libsql_functions;
 mod limits;
 mod migrations;
