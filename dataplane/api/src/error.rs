@@ -148,6 +148,11 @@ codes! {
     MoveRefused = "ORION_MOVE_REFUSED", Conflict;
     /// The database has moved to a group on other servers. Nothing was applied.
     Moved = "ORION_MOVED", Conflict;
+    /// The database's change feed is off.
+    ChangeFeedOff = "ORION_CHANGE_FEED_OFF", Conflict;
+    /// The change feed does not have the position to resume from. The subscriber needs a new copy of the
+    /// data.
+    PositionGone = "ORION_POSITION_GONE", Conflict;
     /// The write may or may not have been committed. A retry is safe only with an idempotency key.
     CommitUnknown = "ORION_COMMIT_UNKNOWN", CommitUnknown;
     /// The database is being moved or has another owner. Nothing was applied.

@@ -4,6 +4,7 @@
 //! SIGTERM or SIGINT it hands over leadership, stops accepting connections, finishes the requests in flight
 //! and then stops the node.
 
+mod add_ons;
 mod admin;
 mod descriptors;
 mod history;
@@ -197,6 +198,7 @@ impl Server {
         orion_core::background_io::set_bytes_per_second(config.limits.background_io_bytes_per_second);
         let mut options = config.node_options();
         options.database.temp_files = descriptors::temp_files(descriptors);
+        options.database.insights = orion_sqlite::sql::Insights::new(config.insights_sample_rate);
         let node = Node::start(options).await?;
         let default = config.default_database.as_ref().map(ToString::to_string);
         if node.peers().is_none() {
@@ -448,7 +450,10 @@ fn front(
     };
     let others = shared.guard_admin(admin).merge(metrics).merge(transfers);
     let others = others.merge(http::replica::router(Arc::clone(&shared)));
+    let others = others.merge(http::insights::router(Arc::clone(&shared), Arc::clone(node)));
     let loopback = Loopback::new();
+    let add_ons = add_ons::router(node, config, loopback.client(), most, stop);
+    let others = others.merge(shared.guard_pages(add_ons));
     let router = http::router(Arc::clone(&shared), others);
     let leaders = node.peers().map(|peers| {
         peers.set_router(router.clone());

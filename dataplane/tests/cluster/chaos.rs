@@ -1,6 +1,8 @@
 //! Runs all checkers at once against one cluster while faults are injected.
 
-use crate::checkers::{accounts, at, bounds, large_table, lists, retries, sessions, surely, transactions};
+use crate::checkers::{
+    accounts, at, bounds, feed, large_table, lists, retries, sessions, surely, transactions,
+};
 use crate::environment::Environment;
 use crate::groups::{self, SECOND};
 use crate::nemesis;
@@ -88,6 +90,7 @@ async fn run(environment: Environment, rng: &mut SmallRng) {
     let transactions =
         transactions::Checker::begin(&another_database(&urls, "interactive", None).await).await;
     let large = large_table::Checker::begin(&another_database(&urls, "large", None).await).await;
+    let feed = feed::Checker::begin(&another_database(&urls, feed::DATABASE, None).await).await;
     let stop = CancellationToken::new();
     let (seed, faults_seed) = (rng.random(), rng.random());
     let clients = async {
@@ -99,12 +102,20 @@ async fn run(environment: Environment, rng: &mut SmallRng) {
             bounds.run(seed, &stop),
             transactions.run(seed, &stop),
             large.run(&urls, seed, &stop),
+            feed.run(seed, &stop),
         );
     };
     let mut faults_rng = SmallRng::seed_from_u64(faults_seed);
     let faults = async {
+        let has_two_groups = of_second != urls;
+        if has_two_groups {
+            feed.move_to(SECOND).await;
+        }
         nemesis::strike_with_all(&mut cluster, &mut faults_rng).await;
         cluster.repair().await;
+        if has_two_groups {
+            feed.move_to("default").await;
+        }
         // Writes must work again by themselves.
         for group in [&urls, &of_second] {
             surely(group, "PRAGMA user_version = 1").await;
@@ -124,6 +135,7 @@ async fn run(environment: Environment, rng: &mut SmallRng) {
     bounds.check();
     transactions.check().await;
     large.check().await;
+    feed.check().await;
     crate::checkers::same_everywhere::check(&urls).await;
     crate::checkers::same_everywhere::check(&of_second).await;
     crate::archive::check_replay(&cluster, &urls).await;

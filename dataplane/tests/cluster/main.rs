@@ -19,6 +19,7 @@ mod disks;
 mod environment;
 mod groups;
 mod imports;
+mod insights;
 mod laggards;
 mod large;
 mod links;

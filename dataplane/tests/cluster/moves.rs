@@ -65,7 +65,7 @@ fn group(index: usize) -> GroupName {
 }
 
 /// Repeats `attempt` until it succeeds.
-async fn persistently<T, E: std::fmt::Debug>(
+pub async fn persistently<T, E: std::fmt::Debug>(
     what: &str,
     mut attempt: impl AsyncFnMut() -> Result<T, E>,
 ) -> T {

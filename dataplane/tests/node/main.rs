@@ -12,6 +12,7 @@
 mod admitted;
 mod auth;
 mod backups;
+mod change_feed;
 mod clouds;
 mod descriptors;
 mod files;
@@ -24,6 +25,7 @@ mod manifest_failover;
 mod manifest_moves;
 mod manifest_restores;
 mod manifests;
+mod mcp;
 mod moves;
 mod observed;
 mod outage;

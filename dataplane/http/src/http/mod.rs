@@ -17,6 +17,7 @@
 //! file also exist under `/{database}`. Some clients join `base_url` and the path with two slashes, so those
 //! paths are routes too.
 
+mod add_on;
 pub mod admin;
 mod blob;
 mod body;
@@ -31,6 +32,7 @@ mod forward;
 mod headers;
 mod health;
 mod https;
+pub mod insights;
 mod legacy;
 mod loopback;
 mod moved;
@@ -47,6 +49,7 @@ mod status;
 mod tests;
 mod v1;
 
+pub use add_on::{client_of, read_small_body};
 pub use dispatch::Dispatcher;
 pub use forward::{Leader, Leaders};
 pub use health::Readiness;

@@ -76,6 +76,7 @@ impl HttpError {
     pub fn status(&self) -> StatusCode {
         match self.code {
             Code::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
+            Code::PositionGone => StatusCode::GONE,
             code => status(code.kind()),
         }
     }

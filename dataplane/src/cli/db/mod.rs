@@ -5,6 +5,7 @@ mod groups;
 mod history;
 mod limits;
 mod moves;
+mod observe;
 mod settings;
 mod standbys;
 pub(super) mod tables;
@@ -154,6 +155,8 @@ enum Command {
     Moves(moves::Command),
     #[command(flatten)]
     Standbys(standbys::Command),
+    #[command(flatten)]
+    Observe(observe::Command),
     /// Manage replication groups and their members.
     #[command(subcommand)]
     Groups(groups::Command),
@@ -285,6 +288,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
         Command::History(command) => history::ask(client, command, format, out).await,
         Command::Moves(command) => moves::ask(client, command, format, out).await,
         Command::Standbys(command) => standbys::ask(client, command, format, out).await,
+        Command::Observe(command) => observe::ask(client, command, format, out).await,
         Command::Groups(command) => groups::ask(client, command, format, out).await,
         Command::Nodes => format.print(&client.list_nodes().await?, nodes, out),
         Command::Metrics => format.print(&client.metrics().await?, metrics, out),

@@ -3,6 +3,7 @@
 
 pub mod accounts;
 pub mod bounds;
+pub mod feed;
 pub mod large_table;
 pub mod lists;
 pub mod retries;

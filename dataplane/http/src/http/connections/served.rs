@@ -143,7 +143,16 @@ fn service(
                     .insert(header::CONNECTION, HeaderValue::from_static("close"));
             }
             slot.enter(Phase::Reply);
-            Ok(response.map(|body| Reply { body, slot }))
+            let is_event_stream = response.body().size_hint().exact().is_none()
+                && response
+                    .headers()
+                    .get(header::CONTENT_TYPE)
+                    .is_some_and(|it| it == "text/event-stream");
+            Ok(response.map(|body| Reply {
+                body,
+                slot,
+                is_event_stream,
+            }))
         }
     })
 }
@@ -182,6 +191,7 @@ impl HttpBody for Asking {
 struct Reply {
     body: Body,
     slot: Arc<Slot>,
+    is_event_stream: bool,
 }
 
 impl Drop for Reply {
@@ -198,7 +208,16 @@ impl HttpBody for Reply {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        Pin::new(&mut self.body).poll_frame(context)
+        let frame = Pin::new(&mut self.body).poll_frame(context);
+        if self.is_event_stream {
+            // While the stream waits for an event, the client is not the one that is slow.
+            let is_waiting = frame.is_pending() && !self.slot.is_full();
+            let phase = if is_waiting { Phase::Request } else { Phase::Reply };
+            if phase != self.slot.phase() {
+                self.slot.enter(phase);
+            }
+        }
+        frame
     }
 
     fn is_end_stream(&self) -> bool {

@@ -1,0 +1,97 @@
+//! `GET /{database}/changes`: a database's change feed as server-sent events.
+//!
+//! The database records its own changes in a table (`sql::change_feed` in `orion-sqlite`). This crate only
+//! reads that table, as an ordinary client with the subscriber's token and with strong reads. So it sends
+//! only durable changes, stops when the token does, and follows the database through failovers and moves.
+//!
+//! A `Reader` turns pages of the table into events, and a `Subscription` decides when to read. It reads a
+//! page only when the connection has taken the last one, and holds no transaction in between.
+//!
+//! INVARIANT: a subscriber never delays a write, and one that does not read is disconnected. Tested by
+//! `a_subscriber_that_does_not_read_is_cut_off_and_resumes`.
+
+mod permits;
+mod position;
+mod reader;
+mod subscription;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use http::request::Parts;
+use http::{HeaderName, header};
+use orion_api::client::Client;
+use orion_api::{Code, Version};
+use orion_http::http::{HttpError, client_of};
+use permits::Permits;
+use position::Start;
+use reader::Reader;
+use std::sync::Arc;
+use subscription::Subscription;
+use tokio_util::sync::CancellationToken;
+
+/// Returns the version of this node's replica of a database, or `None` if the node has none.
+pub type LocalVersion = Box<dyn Fn(&str) -> Option<Version> + Send + Sync>;
+
+/// What the feed needs from its server.
+pub struct Server {
+    /// A client of the server, without a token.
+    pub client: Client,
+    /// Tells an idle subscription that there may be new events.
+    pub version: LocalVersion,
+    /// The maximum number of subscribers. One database may have half of them.
+    pub subscribers_max: usize,
+    /// Ends all streams.
+    pub stop: CancellationToken,
+}
+
+/// Returns the feed's route.
+pub fn router(server: Server) -> Router {
+    let permits = Permits::new(server.subscribers_max);
+    Router::new()
+        .route("/{database}/changes", get(subscribe))
+        .with_state((Arc::new(server), permits))
+}
+
+async fn subscribe(
+    State((server, permits)): State<(Arc<Server>, Arc<Permits>)>,
+    mut parts: Parts,
+) -> Result<Response, HttpError> {
+    let client = client_of(&server.client, &mut parts).await?;
+    let (start, tables) = parameters(&parts)?;
+    let mut reader = Reader::open(client, start, tables).await?;
+    // The first page comes before the headers, so that a refusal has its own status.
+    let first = reader.read().await?;
+    let permit = permits.take(reader.database())?;
+    let headers = [
+        (header::CONTENT_TYPE, "text/event-stream"),
+        (header::CACHE_CONTROL, "no-store"),
+        // Keeps nginx from buffering the stream.
+        (HeaderName::from_static("x-accel-buffering"), "no"),
+    ];
+    let stream = Subscription::new(server, reader, permit).into_stream(first);
+    Ok((headers, Body::from_stream(stream)).into_response())
+}
+
+/// Returns where the stream starts, and the tables that it is limited to.
+fn parameters(parts: &Parts) -> Result<(Start, Vec<String>), HttpError> {
+    let (mut start, mut tables) = (Start::Oldest, Vec::new());
+    for (name, value) in url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes()) {
+        match &*name {
+            "after" | "table" if value.is_empty() => {}
+            "after" => start = value.parse()?,
+            "table" => tables.push(value.into_owned()),
+            _ => {
+                let message = format!("unknown parameter {name:?}; the parameters are table and after");
+                return Err(HttpError::new(Code::InvalidRequest, message));
+            }
+        }
+    }
+    // A client that reconnects repeats its URL, so the header takes precedence.
+    if let Some(id) = parts.headers.get("last-event-id").filter(|id| !id.is_empty()) {
+        start = String::from_utf8_lossy(id.as_bytes()).parse()?;
+    }
+    Ok((start, tables))
+}

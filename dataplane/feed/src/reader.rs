@@ -1,0 +1,279 @@
+//! [`Reader`] reads the feed's table page by page, and formats its JSON lines as server-sent events.
+//!
+//! INVARIANT: a reader never skips an event. Each page begins with the row at which the last one ended, and
+//! reading fails if that row is gone or has another tag. Tested by `a_position_that_is_gone_is_an_error`.
+
+use crate::position::{Position, Start, not_an_id};
+use orion_api::client::{self, Client, SqlOptions};
+use orion_api::hrana::{ReadPolicy, Statement};
+use orion_api::{Code, Kind, Value};
+use orion_http::http::HttpError;
+use serde::Deserialize;
+
+/// A row has at most 4,000 bytes, so a page has at most a megabyte.
+const PAGE_ROWS: usize = 256;
+
+const PAGE: &str =
+    "SELECT id, tag, txn, time_ms, events FROM _orion_changes WHERE id >= ? ORDER BY id LIMIT ?";
+
+const LAST_ROW: &str = "(SELECT max(id) FROM _orion_changes)";
+
+/// The last row of the oldest transaction, whose first rows may have expired.
+const END_OF_OLDEST: &str = "(SELECT id - 1 FROM _orion_changes \
+    WHERE txn > (SELECT txn FROM _orion_changes ORDER BY id LIMIT 1) ORDER BY id LIMIT 1)";
+
+pub(crate) struct Reader {
+    client: Client,
+    /// Empty for all tables.
+    tables: Vec<String>,
+    /// How far the table has been read.
+    position: Position,
+    /// The last id that the subscriber was sent.
+    announced: Option<Position>,
+    /// The beginning of an event that continues in the next row.
+    line: Vec<u8>,
+    /// The newest event. It is sent when it is known whether its transaction has another.
+    held: Option<Event>,
+    page_rows: usize,
+    is_at_end: bool,
+}
+
+struct Event {
+    /// A JSON object and a line feed.
+    line: Vec<u8>,
+    end: Position,
+    transaction: i64,
+    time_ms: i64,
+}
+
+/// A row of the feed's table.
+struct Row<'a> {
+    id: i64,
+    tag: i64,
+    transaction: i64,
+    time_ms: i64,
+    events: &'a [u8],
+}
+
+impl Row<'_> {
+    fn of(values: &[Value]) -> Option<Row<'_>> {
+        use Value::{Blob, Integer};
+        let &[
+            Integer(id),
+            Integer(tag),
+            Integer(transaction),
+            Integer(time_ms),
+            Blob(ref events),
+        ] = values
+        else {
+            return None;
+        };
+        Some(Row {
+            id,
+            tag,
+            transaction,
+            time_ms,
+            events,
+        })
+    }
+
+    fn position(&self, offset: usize) -> Position {
+        Position {
+            row: self.id,
+            tag: self.tag,
+            offset: (offset < self.events.len()).then_some(offset),
+        }
+    }
+}
+
+impl Reader {
+    pub(crate) async fn open(client: Client, start: Start, tables: Vec<String>) -> Result<Reader, HttpError> {
+        let position = match start {
+            Start::After(position) => position,
+            Start::Beginning => end_of_row(&client, "0").await?,
+            Start::Now => end_of_row(&client, LAST_ROW).await?,
+            Start::Oldest => end_of_row(&client, &format!("coalesce({END_OF_OLDEST}, {LAST_ROW})")).await?,
+        };
+        Ok(Reader {
+            client,
+            tables,
+            position,
+            announced: None,
+            line: Vec::new(),
+            held: None,
+            page_rows: PAGE_ROWS,
+            is_at_end: false,
+        })
+    }
+
+    pub(crate) fn database(&self) -> &str {
+        self.client.database().unwrap_or_default()
+    }
+
+    /// Whether the last page reached the newest commit.
+    pub(crate) fn is_at_end(&self) -> bool {
+        self.is_at_end
+    }
+
+    /// Reads the next page, and returns the text to send. After an error the reader is unchanged.
+    pub(crate) async fn read(&mut self) -> Result<Vec<u8>, HttpError> {
+        let page = self.fetch().await?;
+        let rows = Option::<Vec<_>>::from_iter(page.iter().map(|row| Row::of(row))).ok_or_else(gone)?;
+        let first = rows
+            .first()
+            .filter(|row| row.tag == self.position.tag)
+            .ok_or_else(gone)?;
+        if !rows
+            .iter()
+            .zip(self.position.row..=i64::MAX)
+            .all(|(row, id)| row.id == id)
+        {
+            return Err(gone());
+        }
+        let mut offset = self.position.offset.unwrap_or(first.events.len());
+        let mut out = Vec::new();
+        if self.announced.is_none() {
+            match first.events.get(..offset) {
+                Some([.., b'\n']) => {}
+                Some([]) if first.events.is_empty() => {}
+                _ => return Err(not_an_id(&self.position.to_string())),
+            }
+            self.announce(&mut out);
+        }
+        for row in &rows {
+            self.consume(row, std::mem::take(&mut offset), &mut out);
+        }
+        self.is_at_end = rows.len() < self.page_rows;
+        if self.is_at_end {
+            self.send_held(None, &mut out);
+        }
+        if self.held.is_none() && self.line.is_empty() {
+            self.announce(&mut out);
+        }
+        Ok(out)
+    }
+
+    async fn fetch(&mut self) -> Result<Vec<Vec<Value>>, HttpError> {
+        loop {
+            let args = [self.position.row, self.page_rows as i64].map(Value::Integer);
+            match query(&self.client, Statement::new(PAGE).with_args(args.into())).await {
+                // The database has a low limit on results.
+                Err(error) if error.code == Code::ResponseTooLarge && self.page_rows > 2 => {
+                    self.page_rows /= 2
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Takes the events of a row from `offset` on.
+    fn consume(&mut self, row: &Row<'_>, mut offset: usize, out: &mut Vec<u8>) {
+        if self
+            .held
+            .as_ref()
+            .is_some_and(|held| held.transaction != row.transaction)
+        {
+            self.send_held(None, out);
+        }
+        for piece in row.events[offset..].split_inclusive(|byte| *byte == b'\n') {
+            offset += piece.len();
+            self.line.extend_from_slice(piece);
+            if !piece.ends_with(b"\n") {
+                break;
+            }
+            let line = std::mem::take(&mut self.line);
+            if self.is_wanted(&line) {
+                let event = Event {
+                    line,
+                    end: row.position(offset),
+                    transaction: row.transaction,
+                    time_ms: row.time_ms,
+                };
+                self.send_held(Some(event), out);
+            }
+        }
+        self.position = row.position(offset);
+    }
+
+    fn is_wanted(&self, line: &[u8]) -> bool {
+        #[derive(Default, Deserialize)]
+        #[serde(default)]
+        struct Subject {
+            table: Option<String>,
+            tables: Vec<String>,
+        }
+        if self.tables.is_empty() {
+            return true;
+        }
+        let Subject { table, tables } = serde_json::from_slice(line).unwrap_or_default();
+        let mut names = table.iter().chain(&tables);
+        names.any(|name| self.tables.iter().any(|it| it.eq_ignore_ascii_case(name)))
+    }
+
+    /// Sends the held event, and holds `next`, which belongs to the same transaction.
+    fn send_held(&mut self, next: Option<Event>, out: &mut Vec<u8>) {
+        let is_last = next.is_none();
+        let Some(event) = std::mem::replace(&mut self.held, next) else {
+            return;
+        };
+        let Event {
+            line,
+            end,
+            transaction,
+            time_ms,
+        } = event;
+        out.extend(format!("id: {end}\ndata: ").bytes());
+        out.extend_from_slice(line.strip_suffix(b"}\n").unwrap_or_default());
+        out.extend(
+            format!(",\"transaction\":{transaction},\"last\":{is_last},\"time_ms\":{time_ms}}}\n\n").bytes(),
+        );
+        self.announced = Some(end);
+    }
+
+    /// Sends the position without an event. The position of a subscriber to a quiet table would otherwise
+    /// expire.
+    fn announce(&mut self, out: &mut Vec<u8>) {
+        if self.announced.replace(self.position) != Some(self.position) {
+            out.extend(format!("id: {}\n\n", self.position).bytes());
+        }
+    }
+}
+
+/// The position after the row whose id is the SQL expression `id`.
+async fn end_of_row(client: &Client, id: &str) -> Result<Position, HttpError> {
+    let sql = format!("SELECT id, tag FROM _orion_changes WHERE id = {id}");
+    match query(client, Statement::new(sql)).await?.concat()[..] {
+        [Value::Integer(row), Value::Integer(tag)] => Ok(Position {
+            row,
+            tag,
+            offset: None,
+        }),
+        _ => Err(gone()),
+    }
+}
+
+async fn query(client: &Client, statement: Statement) -> Result<Vec<Vec<Value>>, HttpError> {
+    let options = SqlOptions {
+        // A replica that lags would take a valid position for one that is gone.
+        read_policy: Some(ReadPolicy::Strong),
+        ..SqlOptions::default()
+    };
+    match client.execute(statement, &options).await {
+        Ok(result) => Ok(result.rows),
+        // These statements are invalid only if the table is missing.
+        Err(error @ client::Error::Statement(_)) if error.kind() == Kind::Invalid => {
+            let name = client.database().unwrap_or_default();
+            let message = format!("the change feed is off; turn it on with `orion db set-changes {name} on`");
+            Err(HttpError::new(Code::ChangeFeedOff, message))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn gone() -> HttpError {
+    HttpError::new(
+        Code::PositionGone,
+        "the change feed does not have this position: it has expired, the feed was turned off, or the database \
+         was restored to an earlier state; start again from a new copy of the data",
+    )
+}

@@ -1,0 +1,33 @@
+//! The routes of the change feed and of MCP, which are clients of their own server.
+
+use crate::config::Config;
+use axum::Router;
+use orion_api::client::Client;
+use orion_engine::database::Access;
+use orion_engine::node::Node;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+pub(super) fn router(
+    node: &Node,
+    config: &Config,
+    client: Client,
+    connections_max: usize,
+    stop: &CancellationToken,
+) -> Router {
+    let groups = Arc::clone(&node.groups);
+    let feed = orion_feed::router(orion_feed::Server {
+        client: client.clone(),
+        version: Box::new(move |name| Some(groups.find(name)?.1.published.load().version)),
+        subscribers_max: connections_max.div_ceil(2),
+        stop: stop.clone(),
+    });
+    feed.merge(orion_mcp::router(orion_mcp::Server {
+        client,
+        access: match config.mcp_allow_writes {
+            true => Access::Write,
+            false => Access::Read,
+        },
+        pace: config.http.pace,
+    }))
+}
