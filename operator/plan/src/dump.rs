@@ -8,7 +8,7 @@
 //!   that, so a loader must recognize the other two ([`DumpOpening`]).
 //! - `sqlite3` writes the bytes of a text as they are, also if they are not UTF-8 ([`escape_bytes`]).
 
-use crate::script::{lexemes, statements};
+use orion_migrate::lexer::{lexemes, statements};
 use std::collections::HashSet;
 use std::fmt::Write;
 

@@ -1,0 +1,121 @@
+//! Splits SQL text into statements and tokens, for programs that do not link SQLite.
+
+use std::ops::Range;
+
+/// No script within the size limit has this many statements, unless it is designed to exhaust memory.
+pub const STATEMENTS_MAX: usize = 1_000_000;
+
+/// A token, classified just enough to find the ends of statements.
+enum Token<'a> {
+    Semicolon,
+    Word(&'a str),
+    /// Anything else that is no space and no comment.
+    Other,
+}
+
+/// The words outside of quotes, in capitals.
+pub fn words(sql: &str) -> impl Iterator<Item = String> {
+    tokens(sql).filter_map(|(_, token)| match token {
+        Token::Word(word) => Some(word.to_ascii_uppercase()),
+        _ => None,
+    })
+}
+
+/// The text of each token but semicolons. A quoted one keeps its quotes, and its doubled ones.
+pub fn lexemes(sql: &str) -> impl Iterator<Item = &str> {
+    let mut tokens = tokens(sql).filter(|(_, token)| !matches!(token, Token::Semicolon));
+    std::iter::from_fn(move || {
+        let (mut at, _) = tokens.next()?;
+        let quote = sql[at.clone()]
+            .chars()
+            .next()
+            .filter(|first| "'\"`".contains(*first));
+        while quote.is_some_and(|quote| sql[at.end..].starts_with(quote)) {
+            at.end = tokens.next()?.0.end;
+        }
+        Some(&sql[at])
+    })
+}
+
+/// Statements without their semicolons. One that makes a trigger ends with the semicolon after `; END`, as
+/// for sqlite3_complete(). None if there are more than [`STATEMENTS_MAX`].
+pub fn statements(script: &str) -> Option<Vec<&str>> {
+    // A comment at the end, perhaps one that is not closed, is left out.
+    let (mut all, mut open) = (Vec::new(), None::<Range<usize>>);
+    // Whether the last tokens were a semicolon, or that and END, within what makes a trigger.
+    let (mut makes_trigger, mut after_semicolon, mut after_end) = (false, false, false);
+    for (at, token) in tokens(script) {
+        let is_semicolon = matches!(token, Token::Semicolon);
+        if is_semicolon && (!makes_trigger || after_end) {
+            all.extend(open.take().map(|open| &script[open]));
+            if all.len() > STATEMENTS_MAX {
+                return None;
+            }
+            makes_trigger = false;
+        } else if let Some(open) = &mut open {
+            open.end = at.end;
+        } else {
+            makes_trigger = begins_trigger(&script[at.start..]);
+            open = Some(at);
+        }
+        let is_end = matches!(token, Token::Word(word) if word.eq_ignore_ascii_case("END"));
+        (after_end, after_semicolon) = (is_end && after_semicolon, is_semicolon);
+    }
+    all.extend(open.map(|open| &script[open]));
+    Some(all)
+}
+
+fn begins_trigger(sql: &str) -> bool {
+    // Not the next three words, which may be at the script's end.
+    let end = tokens(sql).take(3).last().map_or(0, |(at, _)| at.end);
+    let first: Vec<String> = words(&sql[..end]).collect();
+    let first: Vec<&str> = first.iter().map(String::as_str).collect();
+    matches!(
+        first[..],
+        ["CREATE", "TRIGGER", ..] | ["CREATE", "TEMP" | "TEMPORARY", "TRIGGER"]
+    )
+}
+
+/// The tokens with their byte ranges.
+fn tokens(sql: &str) -> impl Iterator<Item = (Range<usize>, Token<'_>)> {
+    let mut at = 0;
+    std::iter::from_fn(move || {
+        loop {
+            let rest = &sql[at..];
+            let next = rest.chars().next()?;
+            let (length, token) = match next {
+                ';' => (1, Some(Token::Semicolon)),
+                _ if next.is_whitespace() || next == '\u{feff}' => (next.len_utf8(), None),
+                '-' if rest.starts_with("--") => (until(rest, 2, "\n"), None),
+                '/' if rest.starts_with("/*") => (until(rest, 2, "*/"), None),
+                // A quote that is doubled ends one text and begins the next.
+                '\'' | '"' | '`' => (until(rest, 1, next.encode_utf8(&mut [0; 4])), Some(Token::Other)),
+                '[' => (until(rest, 1, "]"), Some(Token::Other)),
+                _ if is_of_word(next) => {
+                    let length = rest.find(|next| !is_of_word(next)).unwrap_or(rest.len());
+                    (length, Some(Token::Word(&rest[..length])))
+                }
+                _ => (next.len_utf8(), Some(Token::Other)),
+            };
+            let begin = at;
+            at += length;
+            if let Some(token) = token {
+                return Some((begin..at, token));
+            }
+        }
+    })
+}
+
+fn is_of_word(letter: char) -> bool {
+    letter.is_ascii_alphanumeric()
+        || letter == '_'
+        || letter == '$'
+        || (!letter.is_ascii() && letter != '\u{feff}')
+}
+
+/// The number of bytes up to the end of the first `mark` after `from`.
+fn until(text: &str, from: usize, mark: &str) -> usize {
+    text[from..]
+        .find(mark)
+        .map_or(text.len(), |at| from + at + mark.len())
+}
