@@ -4,6 +4,7 @@ mod drain;
 mod groups;
 mod history;
 mod limits;
+mod migrate;
 mod moves;
 mod settings;
 mod standbys;
@@ -95,6 +96,12 @@ enum Command {
     /// For a URL, the credentials, region and endpoint come from the provider's environment variables, and
     /// the snapshot passes through a temporary file on this machine.
     Export(transfer::Export),
+    /// Apply a folder of SQL migrations to one database, or to many.
+    ///
+    /// Files apply in the order of their numbers, each once and in its own transaction. Each subfolder is a
+    /// feature that owns the tables it creates. The command stops at the first failure, and resumes when it
+    /// is run again.
+    Migrate(migrate::Options),
     /// Read every page of a database on the node and show the checksum. All members show the same checksum
     /// for the same version.
     Checksum {
@@ -241,6 +248,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             format.print(&transfer::import(client, requested, source).await?, fields, out)
         }
         Command::Export(export) => transfer::export(client, export).await,
+        Command::Migrate(options) => migrate::run(client, options, format, out).await,
         Command::Checksum { name } => format.print(&client.checksum(name).await?, fields, out),
         Command::SetLimits { name, limits, reset } => {
             let change = ChangeDatabase {
