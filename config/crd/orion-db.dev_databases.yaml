@@ -51,6 +51,9 @@ spec:
                 x-kubernetes-validations:
                 - message: "adopt: must be the id of a database (see orion db list), or Existing"
                   rule: "self == 'Existing' || self.matches('^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$')"
+              changeFeed:
+                description: Turns the change feed on or off. Turning it off deletes its events. Omit it to leave the feed as it is.
+                type: boolean
               connection:
                 default: {}
                 description: The names of the Secret and the Service that applications use.
@@ -146,6 +149,27 @@ spec:
                   rule: "!has(self.size) || !isQuantity(string(self.size)) || quantity(string(self.size)).compareTo(quantity('1')) >= 0"
                 - message: "limits.statementTimeout: must be more than 0; omit it to use the node's default"
                   rule: "!has(self.statementTimeout) || self.statementTimeout.matches('[1-9]')"
+              migrations:
+                description: |-
+                  Schema migrations. Each file is applied once, after `source` and `changeFeed`. Files that are added to
+                  the ConfigMap later are applied too.
+                properties:
+                  configMap:
+                    description: |-
+                      A ConfigMap in this namespace, with one key for each SQL file. The key `billing--001_tax.sql` stands
+                      for the file `001_tax.sql` of the feature `billing`.
+                    properties:
+                      name:
+                        description: The name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                required:
+                - configMap
+                type: object
               name:
                 description: The name of the database in its group. Defaults to this object's name.
                 maxLength: 128
@@ -364,6 +388,9 @@ spec:
           status:
             description: The observed state of a database.
             properties:
+              changeFeed:
+                description: "The value of `spec.changeFeed` that has been applied."
+                type: boolean
               conditions:
                 description: The detailed state.
                 items:
@@ -499,6 +526,27 @@ spec:
                 description: A one-sentence explanation of the phase.
                 maxLength: 256
                 type: string
+              migrations:
+                description: "The applied files of `spec.migrations`. It is absent while a file is pending or has failed."
+                properties:
+                  checksum:
+                    description: A SHA-256 of the names and contents of all files.
+                    maxLength: 64
+                    type: string
+                  files:
+                    description: The number of files.
+                    format: int32
+                    minimum: 0
+                    type: integer
+                  last:
+                    description: The file that sorts last.
+                    maxLength: 253
+                    type: string
+                required:
+                - checksum
+                - files
+                - last
+                type: object
               movingTo:
                 description: The target of the move that the spec has requested, until the database is where the spec says.
                 properties:

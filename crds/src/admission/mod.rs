@@ -6,6 +6,7 @@
 //!
 //! Unknown fields are rejected, as with `kubectl apply`. The API server alone would only warn about them.
 
+mod config_map;
 mod structural;
 
 use crate::schema::crds;
@@ -22,6 +23,8 @@ pub struct Admission {
 /// One kind.
 #[derive(Debug)]
 pub struct Kind {
+    /// The `apiVersion` of its manifests.
+    pub api_version: String,
     /// Its name as manifests have it, such as `Database`.
     pub name: String,
     /// Its name in paths, such as `databases`.
@@ -47,10 +50,10 @@ impl fmt::Display for Refusal {
 impl std::error::Error for Refusal {}
 
 impl Admission {
-    /// From the definitions.
+    /// Orion's own kinds, and ConfigMap.
     pub fn new() -> Result<Admission, serde_json::Error> {
         Ok(Admission {
-            kinds: crds()?.iter().map(Kind::of).collect(),
+            kinds: crds()?.iter().map(Kind::of).chain([config_map::kind()]).collect(),
         })
     }
 
@@ -82,6 +85,11 @@ impl Kind {
         let mut aliases: Vec<String> = list(&names["shortNames"]);
         aliases.push(text(&names["singular"]));
         Kind {
+            api_version: format!(
+                "{}/{}",
+                text(&definition["spec"]["group"]),
+                text(&version["name"])
+            ),
             name: text(&names["kind"]),
             plural: text(&names["plural"]),
             aliases,
@@ -91,6 +99,13 @@ impl Kind {
             rules: compile_schema(&schema),
             schema,
         }
+    }
+
+    /// The top-level fields that a user sets apart from the metadata, such as `spec`.
+    pub fn content_fields(&self) -> impl Iterator<Item = &str> {
+        let all = self.schema["properties"].as_object().into_iter().flatten();
+        all.map(|(name, _)| name.as_str())
+            .filter(|name| *name != "status" && !structural::OF_ALL.contains(name))
     }
 
     /// The object as it is to be kept, with defaults; `before` is what it is to take the place of.

@@ -9,7 +9,7 @@ use regex::Regex;
 use serde_json::{Map, Value};
 
 /// Fields that every object has, whatever its schema says of them.
-const OF_ALL: [&str; 3] = ["apiVersion", "kind", "metadata"];
+pub(super) const OF_ALL: [&str; 3] = ["apiVersion", "kind", "metadata"];
 
 const PATTERN_MISMATCH: &str = ": should match '";
 

@@ -1,8 +1,10 @@
 //! The Database resource: one SQLite database in a group, with its own Secret and Service.
 
+mod migrations;
 mod source;
 mod status;
 
+pub use migrations::{MigrationSource, MigrationSummary};
 pub use source::{BranchOf, Restore, Source, SqlDump};
 pub use status::{DatabaseStatus, Phase, StandbyState, StandbyStatus, reason, type_ as condition};
 
@@ -134,6 +136,13 @@ pub struct DatabaseSpec {
     /// The initial contents. Omit it for an empty database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
+    /// Schema migrations. Each file is applied once, after `source` and `changeFeed`. Files that are added to
+    /// the ConfigMap later are applied too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migrations: Option<MigrationSource>,
+    /// Turns the change feed on or off. Turning it off deletes its events. Omit it to leave the feed as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub change_feed: Option<bool>,
     /// The names of the Secret and the Service that applications use.
     #[serde(default)]
     pub connection: Connection,

@@ -1,6 +1,6 @@
 //! The status of a Database. A field whose value is unknown is omitted, never null.
 
-use super::Limits;
+use super::{Limits, MigrationSummary};
 use crate::Condition;
 use crate::reference::GroupRef;
 use schemars::JsonSchema;
@@ -75,6 +75,12 @@ pub struct DatabaseStatus {
     /// was set by other means stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
+    /// The applied files of `spec.migrations`. It is absent while a file is pending or has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migrations: Option<MigrationSummary>,
+    /// The value of `spec.changeFeed` that has been applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub change_feed: Option<bool>,
     /// The standbys that the spec or the group's `failover.standbyGroups` asks for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
@@ -159,6 +165,10 @@ pub mod type_ {
     pub const SERVICE_READY: &str = "ServiceReady";
     /// The database contains what `source` specifies.
     pub const SOURCE_LOADED: &str = "SourceLoaded";
+    /// All files of `migrations` are applied. Present only if that field is set.
+    pub const MIGRATED: &str = "Migrated";
+    /// The change feed has been set as `changeFeed` specifies. Present only if that field is set.
+    pub const CHANGE_FEED_APPLIED: &str = "ChangeFeedApplied";
     /// The database is in the group that the spec names.
     pub const PLACEMENT_MATCHES_SPEC: &str = "PlacementMatchesSpec";
     /// The rotation requested by `orion-db.dev/rotate-token` is complete, including the overlap. Present only
@@ -195,6 +205,14 @@ pub mod reason {
     pub const RESTORING: &str = "Restoring";
     /// The restore or branch in `source` was refused or has failed, so the database does not exist.
     pub const RESTORE_FAILED: &str = "RestoreFailed";
+    /// Migrations are being applied, or wait for their turn.
+    pub const MIGRATING: &str = "Migrating";
+    /// The migrations cannot be read, or one of them was refused or rolled back.
+    pub const MIGRATION_FAILED: &str = "MigrationFailed";
+    /// The change feed is being turned on or off.
+    pub const CHANGE_FEED_PENDING: &str = "ChangeFeedPending";
+    /// The database refused to turn its change feed on or off.
+    pub const CHANGE_FEED_FAILED: &str = "ChangeFeedFailed";
     /// The database exists, and its Secret is created next.
     pub const SECRET_PENDING: &str = "SecretPending";
     /// The database's objects in the object store are damaged or missing.

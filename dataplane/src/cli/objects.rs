@@ -47,7 +47,8 @@ pub(super) struct Apply {
 /// Options of `orion get`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Get {
-    /// The kind of resource: `databases` (`db`), `replicationgroups` (`rg`) or `placementmoves` (`pm`).
+    /// The kind of resource: `databases` (`db`), `replicationgroups` (`rg`), `placementmoves` (`pm`) or
+    /// `configmaps` (`cm`).
     kind: String,
     /// The name of one resource. By default all resources of the kind are listed.
     name: Option<String>,
@@ -61,7 +62,8 @@ pub(super) struct Get {
 /// Options of `orion describe`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Describe {
-    /// The kind of resource: `database` (`db`), `replicationgroup` (`rg`) or `placementmove` (`pm`).
+    /// The kind of resource: `database` (`db`), `replicationgroup` (`rg`), `placementmove` (`pm`) or
+    /// `configmap` (`cm`).
     kind: String,
     /// The name of the resource.
     name: String,
@@ -72,7 +74,8 @@ pub(super) struct Describe {
 /// Options of `orion delete`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Delete {
-    /// The kind of resource: `database` (`db`), `replicationgroup` (`rg`) or `placementmove` (`pm`).
+    /// The kind of resource: `database` (`db`), `replicationgroup` (`rg`), `placementmove` (`pm`) or
+    /// `configmap` (`cm`).
     #[arg(required_unless_present = "files", requires = "names")]
     kind: Option<String>,
     /// The names of the resources to delete.
@@ -178,7 +181,12 @@ pub(super) fn describe(options: &Describe, out: &mut impl Write) -> anyhow::Resu
             section(out, part, &metadata[part])?;
         }
     }
-    section(out, "spec", &object["spec"])?;
+    for field in kind.content_fields() {
+        section(out, field, &object[field])?;
+    }
+    if status.is_null() {
+        return Ok(());
+    }
     let mut status = status.clone();
     let conditions = status
         .as_object_mut()
@@ -265,7 +273,7 @@ async fn each(
     }
 }
 
-/// All manifests of files and folders. Groups come first and moves last: each kind refers to those before it.
+/// All manifests of files and folders. Each kind comes after the kinds that it refers to.
 fn manifests(files: &[PathBuf]) -> anyhow::Result<Vec<Manifest>> {
     let mut all = Vec::new();
     for file in files {
@@ -287,7 +295,7 @@ fn manifests(files: &[PathBuf]) -> anyhow::Result<Vec<Manifest>> {
         bail!("the input contains no manifests");
     }
     all.sort_by_key(|manifest| match manifest.object["kind"].as_str() {
-        Some("ReplicationGroup") => 0,
+        Some("ReplicationGroup" | "ConfigMap") => 0,
         Some("PlacementMove") => 2,
         _ => 1,
     });

@@ -46,6 +46,7 @@ impl Running {
         let kind = match object["kind"].as_str() {
             Some("Database") => DATABASES,
             Some("PlacementMove") => "placementmoves",
+            Some("ConfigMap") => "configmaps",
             _ => GROUPS,
         };
         let name = object["metadata"]["name"].as_str().expect("a name");
@@ -317,9 +318,9 @@ async fn a_database_begins_with_a_script() {
     let tables = server.run("bad", "SELECT * FROM sqlite_schema").await;
     assert_eq!(tables.expect("it serves").len(), 0);
 
-    let source = json!({"source": {"sqlDump": {"configMap": {"name": "a", "key": "b"}}}});
-    server.apply(&database("map", source)).await;
-    let failed = server.until_phase("map", "Failed").await;
+    let source = json!({"source": {"sqlDump": {"secret": {"name": "a", "key": "b"}}}});
+    server.apply(&database("secret", source)).await;
+    let failed = server.until_phase("secret", "Failed").await;
     assert!(
         failed["status"]["message"].to_string().contains("url"),
         "{failed:#}"

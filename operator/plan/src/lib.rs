@@ -35,6 +35,7 @@ mod secrets;
 mod seen;
 mod settings;
 mod source;
+mod sql_tasks;
 mod standbys;
 mod status;
 mod time;
@@ -65,6 +66,10 @@ pub use secrets::{keys_secret_name, main_secret_name, shared_secret};
 pub use seen::Seen;
 pub use settings::{SettingsPlan, Surroundings, plan_settings};
 pub use source::{SourceSeen, is_loaded};
+pub use sql_tasks::{
+    MigrationSummaries, SqlAttempt, SqlAttempts, SqlChange, SqlOutcome, SqlSeen, SqlTask, awaits_sql,
+    config_map_entries, migrations_config_map, read_migrations,
+};
 pub use standbys::{StandbyAction, StandbySeen, standby_groups};
 pub use time::{now, text_of, unix_ms};
 
@@ -90,6 +95,8 @@ pub struct DatabaseObserved {
     pub objects: Option<ObjectsSeen>,
     /// What became of the script that it begins with.
     pub source: SourceSeen,
+    /// Its migrations, and the last attempt to apply them or its change feed.
+    pub sql: SqlSeen,
     /// The restore or branch that creates it.
     pub restore: RestoreSeen,
     /// Its earliest restorable time, as Unix time in milliseconds.
@@ -173,6 +180,8 @@ pub enum DatabaseAction {
     Restore(StartRestore),
     /// Run the script that it begins with.
     Load(DatabaseName),
+    /// Set its change feed, or apply its migrations.
+    RunSql(SqlTask),
     /// Change its limits, its policies or its trusted token keys.
     Change(DatabaseName, ChangeDatabase),
     /// Apply its Secrets and its Service, and delete those that the spec names no more.
@@ -197,6 +206,7 @@ impl DatabaseAction {
             DatabaseAction::Create(_) => "Create",
             DatabaseAction::Restore(_) => "Restore",
             DatabaseAction::Load(_) => "Load",
+            DatabaseAction::RunSql(_) => "RunSql",
             DatabaseAction::Change(..) => "Change",
             DatabaseAction::ApplyObjects => "ApplyObjects",
             DatabaseAction::Drop(..) => "Drop",

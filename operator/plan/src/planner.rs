@@ -13,7 +13,7 @@ use crate::{ABANDON, DatabaseAction, DatabaseObserved, FINALIZER, GroupSeen};
 use orion_api::admin::{ChangeDatabase, CreateDatabase, Database as DatabaseInfo, DatabaseState};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::condition::{Status, find};
-use orion_crds::database::{EXISTING, Phase, StandbyStatus, condition, reason};
+use orion_crds::database::{EXISTING, MigrationSummary, Phase, StandbyStatus, condition, reason};
 use orion_crds::group::DeletionPolicy;
 use orion_crds::reference::GroupRef;
 
@@ -27,6 +27,10 @@ pub(super) struct Planner<'a> {
     pub(super) moving_to: Option<GroupRef>,
     /// The next value of `status.standbys`.
     pub(super) standbys: Vec<StandbyStatus>,
+    /// The next value of `status.migrations`.
+    pub(super) migrations: Option<MigrationSummary>,
+    /// The next value of `status.changeFeed`.
+    pub(super) change_feed: Option<bool>,
 }
 
 impl<'a> Planner<'a> {
@@ -38,6 +42,8 @@ impl<'a> Planner<'a> {
             findings: Vec::new(),
             phase: Phase::Ready,
             moving_to: status.and_then(|status| status.moving_to.clone()),
+            migrations: status.and_then(|status| status.migrations.clone()),
+            change_feed: status.and_then(|status| status.change_feed),
             standbys: status.map(|status| status.standbys.clone()).unwrap_or_default(),
         }
     }
@@ -85,6 +91,7 @@ impl<'a> Planner<'a> {
         self.place(actual.as_ref(), now);
         if let Some(actual) = &actual {
             self.keep_standbys(actual);
+            self.apply_sql(actual);
         }
         actual
     }

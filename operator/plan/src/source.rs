@@ -12,7 +12,7 @@ use orion_crds::database::{Phase, condition, reason};
 /// What became of the script.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SourceSeen {
-    /// The script is in a Secret or ConfigMap, which a standalone server cannot read.
+    /// The script is in a Secret, which a standalone server cannot read.
     Unreadable,
     /// The script was not tried in this reconcile.
     #[default]
@@ -64,7 +64,7 @@ impl Planner<'_> {
                 "an adopted database already has its data; remove spec.source"
             }
             Some(_) if self.observed.source == SourceSeen::Unreadable => {
-                "Secrets and ConfigMaps require Kubernetes: set sqlDump.url, or remove spec.source and run the script yourself (orion cli)"
+                "Secrets require Kubernetes: set sqlDump.url or sqlDump.configMap, or remove spec.source and run the script yourself (orion cli)"
             }
             _ => return true,
         };

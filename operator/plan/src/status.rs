@@ -112,6 +112,8 @@ impl Planner<'_> {
                 Some(actual) => limits_named(database, &actual.limits),
                 None => before.limits,
             },
+            migrations: self.migrations.take(),
+            change_feed: self.change_feed,
             standbys: std::mem::take(&mut self.standbys),
         }
     }

@@ -46,6 +46,8 @@ pub enum Target {
     Move(ObjectKey),
     /// The databases of a namespace.
     Namespace(String),
+    /// The Databases whose migrations are in a ConfigMap, and the group that the ConfigMap's label names.
+    ConfigMap(ObjectKey, Option<String>),
 }
 
 /// Told of each change.
@@ -117,7 +119,7 @@ pub struct Caches {
     pub claims: Store<PersistentVolumeClaim>,
     /// The metadata of the operator's Services.
     pub services: Store<()>,
-    /// The metadata of the operator's ConfigMaps.
+    /// The metadata of all ConfigMaps, because a changed one may hold new migrations.
     pub config_maps: Store<()>,
     /// The metadata of the operator's ServiceAccounts.
     pub accounts: Store<()>,

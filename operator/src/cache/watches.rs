@@ -60,7 +60,7 @@ pub(super) async fn run(caches: Arc<Caches>, client: Client, wake: Wake, synced:
     watches.full(&members, |caches| &caches.pods, strip_pod);
     watches.full(&members, |caches| &caches.claims, strip::<PersistentVolumeClaim>);
     watches.metadata::<Service>(&ours, |caches| &caches.services);
-    watches.metadata::<ConfigMap>(&ours, |caches| &caches.config_maps);
+    watches.metadata::<ConfigMap>(&all, |caches| &caches.config_maps);
     watches.metadata::<ServiceAccount>(&ours, |caches| &caches.accounts);
     watches.metadata::<PodDisruptionBudget>(&ours, |caches| &caches.budgets);
     watches.metadata::<NetworkPolicy>(&ours, |caches| &caches.policies);
@@ -108,7 +108,7 @@ impl Watches {
                 let key = ObjectKey::of(object.meta());
                 (key, Entry::new(&object.meta().clone(), object))
             };
-            self.follow(events, namespace, store, keep, target::<K>);
+            self.follow(events, namespace, store, keep, target::<K, K>);
         }
     }
 
@@ -132,7 +132,7 @@ impl Watches {
                 let metadata = object.meta();
                 (ObjectKey::of(metadata), Entry::new(metadata, ()))
             };
-            self.follow(events, namespace, store, keep, labelled);
+            self.follow(events, namespace, store, keep, target::<K, ()>);
         }
     }
 
@@ -233,11 +233,12 @@ async fn is_over(client: &Client, namespace: Option<&str>) -> bool {
 }
 
 /// The resource to reconcile when this object changes.
-fn target<K: Resource<DynamicType = ()>>(key: &ObjectKey, entry: &Entry<K>) -> Option<Target> {
+fn target<K: Resource<DynamicType = ()>, T>(key: &ObjectKey, entry: &Entry<T>) -> Option<Target> {
     match K::kind(&()).as_ref() {
         "ReplicationGroup" => Some(Target::Group(key.clone())),
         "Database" => Some(Target::Database(key.clone())),
         "PlacementMove" => Some(Target::Move(key.clone())),
+        "ConfigMap" => Some(Target::ConfigMap(key.clone(), entry.group.clone())),
         _ => labelled(key, entry),
     }
 }

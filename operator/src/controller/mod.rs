@@ -5,7 +5,7 @@
 
 mod queue;
 
-use crate::cache::{Caches, ObjectKey, Scope, Target, Wake, home_of};
+use crate::cache::{Caches, Entry, ObjectKey, Scope, Target, Wake, home_of};
 use crate::effects::{
     Endpoint, Error, Events, Shared, Writes, reconcile_database, reconcile_group, reconcile_move,
 };
@@ -15,8 +15,10 @@ use crate::plan::Lifetimes;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use orion_api::client::Downloads;
+use orion_crds::Database;
 use orion_crds::database::Phase;
 use orion_crds::group::{AllowedNamespaces, Auth, ReplicationGroup};
+use orion_plan::migrations_config_map;
 use queue::{Outcome, Queue};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -256,6 +258,16 @@ fn wake(caches: &Arc<Caches>, queues: &Arc<Queues>) -> Wake {
                     .upgrade()
                     .map(|caches| caches.databases.names(|key, _| key.namespace == name));
                 its.into_iter().flatten().for_each(add_database);
+            }
+            Target::ConfigMap(key, group) => {
+                let names_it = |own: &ObjectKey, entry: &Entry<Database>| {
+                    own.namespace == key.namespace && migrations_config_map(&entry.value) == Some(&key.name)
+                };
+                let users = caches.upgrade().map(|caches| caches.databases.names(names_it));
+                users.into_iter().flatten().for_each(add_database);
+                if let Some(group) = group {
+                    queues.groups.add(ObjectKey::new(&key.namespace, &group), None);
+                }
             }
             Target::Group(key) => {
                 let caches = caches.upgrade();

@@ -25,6 +25,7 @@ use orion_api::{Code, DatabaseName, Kind};
 use orion_crds::condition::Status;
 use orion_crds::database::{Access, DatabaseStatus, Phase};
 use orion_crds::{Database, ReplicationGroup};
+use orion_plan::{SqlSeen, awaits_sql};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -42,6 +43,9 @@ const AGAIN_WAITING_MAX: Duration = Duration::from_secs(120);
 
 /// While a move of the database is running.
 const AGAIN_MOVING: Duration = Duration::from_secs(1);
+
+/// While its migrations or its change feed wait for their turn, or for a retry.
+const AGAIN_SQL: Duration = Duration::from_secs(1);
 
 /// How often one reconcile writes the Secret of keys after a move: to create it, and to fill it.
 const INHERIT_WRITES: usize = 2;
@@ -85,6 +89,7 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
     reconciler.see_placement().await?;
     reconciler.ask_standbys().await?;
     reconciler.see_restore().await?;
+    reconciler.see_sql().await?;
     reconciler.see_history().await;
     let mut plan = plan_database(&reconciler.observed, &now());
     let actions = std::mem::take(&mut plan.actions);
@@ -156,6 +161,7 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
     };
     let earlier = [
         reconciler.waits,
+        awaits_sql(&status).then_some(AGAIN_SQL),
         database_standbys::again(&status),
         (reconciler.observed.earliest_ms == Seen::Known(None))
             .then(|| AGAIN_WAITING.max(backoff(&status, AGAIN_READY))),
@@ -240,6 +246,7 @@ impl<'a> Reconciler<'a> {
                 actual: Seen::Unknown,
                 objects: Some(ObjectsSeen::default()),
                 source: SourceSeen::Untried,
+                sql: SqlSeen::default(),
                 restore: RestoreSeen::default(),
                 earliest_ms: Seen::Unknown,
                 token_keys: None,
@@ -438,6 +445,7 @@ impl<'a> Reconciler<'a> {
                 self.observed.source = source::load(self.shared, self.database, node, actual).await?;
                 Ok(())
             }
+            (DatabaseAction::RunSql(task), _) => self.run_sql(&task).await,
             (DatabaseAction::Restore(request), _) => self.restore(&request).await,
             (DatabaseAction::Drop(name, id), Some(node)) => {
                 writes.next()?;
@@ -606,7 +614,7 @@ impl<'a> Reconciler<'a> {
         ))
     }
 
-    fn token(&self, group: &ReplicationGroup, actual: &DatabaseInfo, access: Access) -> String {
+    pub(super) fn token(&self, group: &ReplicationGroup, actual: &DatabaseInfo, access: Access) -> String {
         let Some(key) = self.signer() else {
             return String::new();
         };

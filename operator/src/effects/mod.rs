@@ -11,6 +11,7 @@ mod database;
 mod database_keys;
 mod database_moves;
 mod database_restores;
+mod database_sql;
 mod database_standbys;
 mod drain;
 mod error;
@@ -162,6 +163,8 @@ pub(crate) struct Kept {
     /// Databases whose script was refused, by identity and generation.
     refused_scripts: recent::Recent<5>,
     restores: RestoreAttempts,
+    sql_attempts: orion_plan::SqlAttempts,
+    migration_summaries: orion_plan::MigrationSummaries,
     /// Databases whose earliest restorable time was asked for, by identity.
     histories: recent::Recent<300>,
     /// Standbys in another root that were declared again after they had failed to copy, by database id and

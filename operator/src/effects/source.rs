@@ -10,7 +10,7 @@ use orion_api::client::{Client, DownloadError, SqlOptions};
 use orion_crds::Database;
 use orion_crds::database::SqlDump;
 use orion_crds::reference::KeyRef;
-use orion_plan::{Load, refused_script, script_of};
+use orion_plan::{Load, config_map_entries, refused_script, script_of};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -27,13 +27,13 @@ const OF_ALL_MAX: usize = 8;
 pub(super) struct Running(Mutex<Vec<String>>);
 
 /// A script's place among those that run.
-struct Place<'a> {
+pub(super) struct Place<'a> {
     running: &'a Running,
     namespace: String,
 }
 
 impl Running {
-    fn enter(&self, namespace: String) -> Option<Place<'_>> {
+    pub(super) fn enter(&self, namespace: String) -> Option<Place<'_>> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let own = all.iter().filter(|other| **other == namespace).count();
         (own < OF_NAMESPACE_MAX && all.len() < OF_ALL_MAX).then(|| {
@@ -152,11 +152,10 @@ async fn read(
         ("the script".to_owned(), found.map_err(not_read))
     } else if let Some(at) = &script.config_map {
         let api = Api::<ConfigMap>::namespaced(shared.client.clone(), &namespace);
-        let found = api.get_opt(&at.name).await?.map(|map| {
-            let text = map.data.unwrap_or_default().remove(&at.key);
-            let binary = || Some(map.binary_data?.remove(&at.key)?.0);
-            text.map(String::into_bytes).or_else(binary)
-        });
+        let found = api
+            .get_opt(&at.name)
+            .await?
+            .map(|map| config_map_entries(map).remove(&at.key));
         (
             format!("{} of the ConfigMap {}", at.key, at.name),
             value("ConfigMap", at, found),

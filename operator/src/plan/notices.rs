@@ -287,7 +287,7 @@ pub fn key_notice(step: KeyStep) -> Option<Notice> {
 
 /// Reasons of a database's Ready that a person has to do something about. That its group does not serve is
 /// told of the group, once, and not of each of its databases.
-const DATABASE_PROBLEMS: [&str; 8] = [
+const DATABASE_PROBLEMS: [&str; 10] = [
     of_database::NAME_TAKEN,
     of_database::REFUSED,
     of_database::ADOPTION_REFUSED,
@@ -295,6 +295,8 @@ const DATABASE_PROBLEMS: [&str; 8] = [
     of_database::GROUP_MISSING,
     of_database::GROUP_CLOSED,
     of_database::SOURCE_NOT_LOADED,
+    of_database::MIGRATION_FAILED,
+    of_database::CHANGE_FEED_FAILED,
     of_database::NOT_SUPPORTED,
 ];
 

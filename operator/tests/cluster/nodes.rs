@@ -59,6 +59,7 @@ pub struct Shared {
     pub moves: Option<crate::node_moves::Moves>,
     pub standbys: crate::node_standbys::Standbys,
     pub restores: crate::node_restores::Restores,
+    pub sql: crate::node_sql::Sql,
     /// How often the group has started a new incarnation.
     pub restarts: u64,
 }
@@ -394,8 +395,16 @@ async fn drop_one(State(node): Own, Path(name): Path<String>) -> Answer {
 }
 
 /// Runs scripts that create a table, and finds an error in all others, in other words each time.
-async fn run(State(node): Own, headers: HeaderMap, Json(pipeline): Json<Value>) -> Answer {
+async fn run(
+    State(node): Own,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    Json(pipeline): Json<Value>,
+) -> Answer {
     let mut cluster = node.cluster.lock().expect("no panic");
+    if pipeline["requests"][0]["type"] != "sequence" {
+        return ok(&cluster.sql.run(name, &headers, &pipeline));
+    }
     let key = headers["x-orion-idempotency-key"]
         .to_str()
         .expect("a text")

@@ -67,6 +67,7 @@ pub fn observed(database: Database, actual: Seen<Option<DatabaseInfo>>) -> Datab
             ..ObjectsSeen::default()
         }),
         source: SourceSeen::Untried,
+        sql: Default::default(),
         restore: Default::default(),
         earliest_ms: Seen::Unknown,
         token_keys: None,

@@ -127,6 +127,7 @@ impl World {
                 DatabaseAction::ApplyObjects => self.objects_are_right = true,
                 DatabaseAction::Drop(..) => self.drop_it(&object),
                 DatabaseAction::Load(_) | DatabaseAction::Restore(_) => panic!("there is no source"),
+                DatabaseAction::RunSql(_) => panic!("there are no migrations and no change feed"),
                 DatabaseAction::StartMove(..)
                 | DatabaseAction::CancelMove(..)
                 | DatabaseAction::Standby(..) => {

@@ -16,5 +16,6 @@ mod placement;
 mod promotions;
 mod restores;
 mod scenarios;
+mod sql_tasks;
 mod standbys;
 mod world;

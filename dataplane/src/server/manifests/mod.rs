@@ -12,6 +12,8 @@
 //! Namespaces, Secrets, Services and pods have no equivalent here. A ReplicationGroup object does not create
 //! a group, but describes one that exists.
 
+mod config_maps;
+mod direct;
 mod group_status;
 mod moves;
 mod object;
@@ -20,6 +22,7 @@ mod promotions;
 mod reconcile;
 mod restores;
 mod scripts;
+mod sql_tasks;
 mod standbys;
 
 use object::Manifest;
@@ -31,12 +34,13 @@ use orion_engine::node::{Hosted, LifecycleError, Node};
 use orion_group::group::moves::Side;
 use orion_group::group::{self, Change, Group, Object, ObjectKey};
 use orion_http::http::admin::Error;
-use orion_plan::RestoreAttempts;
+use orion_plan::{MigrationSummaries, RestoreAttempts, SqlAttempts};
 use orion_raft::raft::Refused;
 use restores::EarliestTimes;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
+use tokio::sync::{Semaphore, watch};
 
 pub(crate) use object::check_is_for_here;
 pub(super) use reconcile::Reconciler;
@@ -51,6 +55,9 @@ const DATABASES: &str = "databases";
 /// Kind of moves, in the plural.
 const MOVES: &str = "placementmoves";
 
+/// Kind of ConfigMaps, in the plural.
+const CONFIG_MAPS: &str = "configmaps";
+
 /// LIMIT: the total size of a group's objects, because all of them are in memory and in each local snapshot.
 /// A Database takes 1 to 2 KiB with its status.
 const OBJECT_BYTES_MAX: u64 = 64 << 20;
@@ -62,6 +69,11 @@ pub(super) struct Manifests {
     admission: OnceLock<Admission>,
     restores: RestoreAttempts,
     earliest: Arc<EarliestTimes>,
+    summaries: MigrationSummaries,
+    /// Tells the reconcilers of all groups that a ConfigMap was written or deleted.
+    config_map_changes: watch::Sender<()>,
+    sql_attempts: SqlAttempts,
+    sql_slots: Arc<Semaphore>,
 }
 
 impl Manifests {
@@ -71,6 +83,10 @@ impl Manifests {
             admission: OnceLock::new(),
             restores: RestoreAttempts::default(),
             earliest: Arc::default(),
+            summaries: MigrationSummaries::default(),
+            config_map_changes: watch::Sender::default(),
+            sql_attempts: SqlAttempts::default(),
+            sql_slots: Arc::new(Semaphore::new(sql_tasks::RUNNING_MAX)),
         }
     }
 
@@ -328,6 +344,7 @@ impl Manifests {
         let database = manifest.moved_database().map(database_key);
         let found = match &database {
             Some(key) => self.find_newest(key).await?.map(|(hosted, _)| hosted),
+            None if kind.plural == CONFIG_MAPS => hosted.first().cloned(),
             None => hosted
                 .iter()
                 .find(|hosted| hosted.group.name.as_str() == manifest.group())
@@ -360,9 +377,11 @@ impl Manifests {
                 self.admission.get_or_init(|| made)
             }
         };
-        let is_kept = |kind: &&Kind| [GROUPS, DATABASES, MOVES].contains(&kind.plural.as_str());
+        let is_kept = |kind: &&Kind| [GROUPS, DATABASES, MOVES, CONFIG_MAPS].contains(&kind.plural.as_str());
         admission.kind(name).filter(is_kept).ok_or_else(|| {
-            let message = format!("unknown kind {name:?}; the kinds are {GROUPS}, {DATABASES} and {MOVES}");
+            let message = format!(
+                "unknown kind {name:?}; the kinds are {GROUPS}, {DATABASES}, {MOVES} and {CONFIG_MAPS}"
+            );
             Error::new(Code::NotFound, message)
         })
     }

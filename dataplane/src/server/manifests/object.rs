@@ -6,14 +6,11 @@ use orion_plan::{FINALIZER, now};
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-/// The only version of the kinds.
-const API_VERSION: &str = "orion-db.dev/v1alpha1";
-
 /// The only namespace without Kubernetes.
 const NAMESPACE: &str = "default";
 
-/// The fields of an object, and those of its `metadata` (Kubernetes' ObjectMeta).
-const FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
+/// The fields of every object, and those of its `metadata` (Kubernetes' ObjectMeta).
+const FIELDS: [&str; 4] = ["apiVersion", "kind", "metadata", "status"];
 const METADATA: [&str; 15] = [
     "annotations",
     "creationTimestamp",
@@ -35,11 +32,11 @@ const METADATA: [&str; 15] = [
 /// The fields of an object that a user sets.
 #[derive(Clone, Debug)]
 pub(super) struct Manifest {
-    kind: String,
     name: String,
     labels: Value,
     annotations: Value,
-    spec: Value,
+    /// The manifest without its metadata and status.
+    content: Value,
 }
 
 impl Manifest {
@@ -48,8 +45,9 @@ impl Manifest {
     pub(super) fn read(mut manifest: Value, kind: &Kind, name: &str) -> Result<Manifest, String> {
         check_is_for_here(&manifest, kind)?;
         let metadata = &manifest["metadata"];
+        let fields: Vec<&str> = kind.content_fields().chain(FIELDS).collect();
         for (path, fields, known) in [
-            ("", &manifest, &FIELDS[..]),
+            ("", &manifest, &fields[..]),
             ("metadata.", metadata, &METADATA[..]),
         ] {
             let mut fields = fields.as_object().into_iter().flat_map(Map::keys);
@@ -71,26 +69,31 @@ impl Manifest {
                 return Err(format!("metadata.{field} must be a map of strings"));
             }
         }
-        let mut spec = manifest["spec"].take();
+        let mut content = json!({"apiVersion": kind.api_version, "kind": kind.name});
+        for field in kind.content_fields() {
+            content[field] = manifest[field].take();
+        }
         for field in ["groupRef", "target"] {
-            if let Some(group) = spec.get_mut(field).and_then(Value::as_object_mut) {
+            if let Some(group) = content
+                .pointer_mut(&format!("/spec/{field}"))
+                .and_then(Value::as_object_mut)
+            {
                 let namespace = group.remove("namespace").unwrap_or_default();
                 check_namespace(&format!("spec.{field}.namespace"), &namespace)?;
             }
         }
         Ok(Manifest {
-            kind: kind.name.clone(),
             name: name.to_owned(),
             labels,
             annotations,
-            spec,
+            content,
         })
     }
 
     /// Name of the group that it is about.
     pub(super) fn group(&self) -> &str {
-        let of_database = self.spec["groupRef"]["name"].as_str();
-        let of_move = self.spec["unmanaged"]["group"].as_str();
+        let of_database = self.content["spec"]["groupRef"]["name"].as_str();
+        let of_move = self.content["spec"]["unmanaged"]["group"].as_str();
         self.promoting_group()
             .or(of_database)
             .or(of_move)
@@ -99,14 +102,14 @@ impl Manifest {
 
     /// The target of a PlacementMove of type Promote, whose source may be gone.
     fn promoting_group(&self) -> Option<&str> {
-        self.spec["target"]["name"]
+        self.content["spec"]["target"]["name"]
             .as_str()
-            .filter(|_| self.spec["type"] == "Promote")
+            .filter(|_| self.content["spec"]["type"] == "Promote")
     }
 
     /// The name of the Database object in whose group a PlacementMove is stored.
     pub(super) fn moved_database(&self) -> Option<&str> {
-        self.spec["databaseRef"]["name"]
+        self.content["spec"]["databaseRef"]["name"]
             .as_str()
             .filter(|_| self.promoting_group().is_none())
     }
@@ -129,9 +132,8 @@ impl Manifest {
                 false => drop(metadata.insert(field.into(), texts)),
             }
         }
-        let mut object = json!({
-            "apiVersion": API_VERSION, "kind": self.kind, "metadata": metadata, "spec": self.spec
-        });
+        let mut object = self.content;
+        object["metadata"] = metadata.into();
         if let Some(status) = before.and_then(|before| before.get("status")) {
             object["status"] = status.clone();
         }
@@ -143,11 +145,11 @@ impl Manifest {
 pub(crate) fn check_is_for_here(manifest: &Value, kind: &Kind) -> Result<(), String> {
     let said = |field: &str| manifest[field].as_str().unwrap_or_default();
     let (version, of_kind) = (said("apiVersion"), said("kind"));
-    if version != API_VERSION || of_kind != kind.name {
+    if version != kind.api_version || of_kind != kind.name {
         return Err(format!(
-            "the manifest must have apiVersion {API_VERSION:?} and kind {:?}, not {version:?} and \
+            "the manifest must have apiVersion {:?} and kind {:?}, not {version:?} and \
              {of_kind:?}",
-            kind.name
+            kind.api_version, kind.name
         ));
     }
     check_namespace("metadata.namespace", &manifest["metadata"]["namespace"])

@@ -4,7 +4,9 @@
 //! next leader can start an interrupted reconcile again.
 
 use super::object::{finalizers, is_deleting, with_finalizer, with_finalizers};
-use super::{DATABASES, GROUPS, MOVES, Manifests, Scripts, broken, group_status, is_frozen, title, value};
+use super::{
+    CONFIG_MAPS, DATABASES, GROUPS, MOVES, Manifests, Scripts, broken, group_status, is_frozen, title, value,
+};
 use crate::placement::Placement;
 use orion_api::admin::{Database as Made, DatabaseState, MOVE_FORMAT};
 use orion_api::{Code, DatabaseName, Kind, NodeId};
@@ -19,8 +21,8 @@ use orion_group::group::{Object, ObjectKey};
 use orion_http::http::admin::{Admin, Created, Error};
 use orion_plan::{
     DatabaseAction, DatabaseObserved, DatabasePlan, FINALIZER, GroupSeen, RestoreSeen, Rotation, Seen,
-    Surroundings, is_adopted, is_made_for, name_in_group, note_limits, now, plan_database, plan_settings,
-    recorded_id, shortened, wants_move,
+    Surroundings, awaits_sql, is_adopted, is_made_for, name_in_group, note_limits, now, plan_database,
+    plan_settings, recorded_id, shortened, wants_move,
 };
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -84,17 +86,22 @@ impl Reconciler {
         let group = group_key(&hosted);
         let mut reached = BTreeSet::new();
         let (mut unassisted, mut assist_all_at) = (BTreeSet::new(), Instant::now());
+        let mut config_maps = self.manifests.config_map_changes.subscribe();
         while !stop.is_cancelled() {
             // Subscribe before reconciling, because a script may end meanwhile.
             let script_ended = self.scripts.ended.notified();
             // Followers discard the changes too, because a new leader starts with a pass over all objects.
             let mut due = objects.take_written();
+            if due.iter().any(|key| key.kind == CONFIG_MAPS) {
+                self.manifests.config_map_changes.send_replace(());
+            }
             unassisted.extend(due.iter().cloned());
             if Instant::now() >= assist_all_at {
                 assist_all_at = Instant::now() + AGAIN_ALL;
                 unassisted.extend(objects.all().iter().map(|object| object.key.clone()));
             }
             unassisted = self.assist(&hosted, unassisted).await;
+            let have_config_maps_changed = config_maps.borrow_and_update().has_changed();
             if hosted.group.serves() {
                 let checks_of_waiting = waiting.len() < WAITING_AT_ONCE || Instant::now() >= waiting_at;
                 if checks_of_waiting {
@@ -103,6 +110,9 @@ impl Reconciler {
                 if all_at.is_none_or(|at| Instant::now() >= at) {
                     all_at = Some(Instant::now() + AGAIN_ALL);
                     due.extend(objects.all().iter().map(|object| object.key.clone()));
+                }
+                if have_config_maps_changed {
+                    due.extend(with_migrations(&hosted));
                 }
                 let before = std::mem::replace(&mut reached, hosted.group.reachable());
                 if before != reached {
@@ -131,6 +141,7 @@ impl Reconciler {
                 biased;
                 () = script_ended => waiting_at = Instant::now(),
                 () = objects.changed() => {}
+                _ = config_maps.changed() => config_maps.mark_changed(),
                 _ = leadership.changed() => {}
                 () = tokio::time::sleep_until(again) => {}
                 () = stop.cancelled() => {}
@@ -325,6 +336,7 @@ impl Reconciler {
         let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
         let next = match status.phase {
             Some(Phase::Moving) if is_ready => Next::After(AGAIN_MOVING),
+            _ if awaits_sql(&status) => Next::Waiting,
             _ if is_ready && !awaits_standby && !wants_move(&observed.database) => Next::Settled,
             _ if let Some(outcome) = &observed.restore.outcome => Next::After(outcome.again()),
             _ => Next::Waiting,
@@ -387,6 +399,7 @@ impl Reconciler {
             actual: made,
             objects: None,
             source: self.scripts.seen(&database),
+            sql: self.see_sql(&database),
             restore: RestoreSeen::default(),
             earliest_ms,
             token_keys: None,
@@ -488,10 +501,17 @@ impl Reconciler {
                 if let Seen::Known(Some(made)) = &observed.actual {
                     let (group, key) = (Arc::clone(&hosted.group), object.key.clone());
                     let uid = value(object)["metadata"]["uid"].take();
-                    self.scripts.begin(&observed.database, made, move || {
-                        let now = group.catalog.objects.get(&key).map(|object| value(&object));
-                        now.is_some_and(|now| now["metadata"]["uid"] == uid && !is_deleting(&now))
-                    });
+                    self.scripts
+                        .begin(&self.manifests, &observed.database, made, move || {
+                            let now = group.catalog.objects.get(&key).map(|object| value(&object));
+                            now.is_some_and(|now| now["metadata"]["uid"] == uid && !is_deleting(&now))
+                        });
+                }
+                return Ok(());
+            }
+            DatabaseAction::RunSql(task) => {
+                if let Seen::Known(Some(made)) = &observed.actual {
+                    self.start_sql(&observed.database, made, task);
                 }
                 return Ok(());
             }
@@ -574,6 +594,13 @@ pub(super) fn group_key(hosted: &Hosted) -> ObjectKey {
 
 pub(super) fn read<T: serde::de::DeserializeOwned>(object: &Value) -> Result<T, Error> {
     serde_json::from_value(object.clone()).map_err(broken)
+}
+
+/// The Databases that may have `spec.migrations`. Searching the JSON is cheaper than parsing it.
+fn with_migrations(hosted: &Hosted) -> impl Iterator<Item = ObjectKey> {
+    let all = hosted.group.catalog.objects.of_kind(DATABASES).into_iter();
+    all.filter(|object| memchr::memmem::find(&object.json, b"\"migrations\"").is_some())
+        .map(|object| object.key.clone())
 }
 
 /// The Database objects whose JSON matches `wanted`. Objects that cannot be parsed are skipped.

@@ -1,8 +1,9 @@
-//! Downloads and runs the initial SQL scripts of databases (`source.sqlDump.url`).
+//! Fetches and runs the initial SQL scripts of databases (`source.sqlDump`).
 //!
 //! A script may take a minute, so [`Scripts`] runs it in its own task, and the reconciles of other objects do
 //! not wait. [`Load`] builds the request and interprets its result.
 
+use super::Manifests;
 use orion_api::admin::Database as Made;
 use orion_api::client::{DownloadError, Downloads};
 use orion_api::hrana::Outcome;
@@ -38,9 +39,9 @@ pub(in crate::server) struct Scripts {
     service: Service<Arc<orion_engine::database::Database>>,
     downloads: Downloads,
     runs: Mutex<Runs>,
-    /// Notified when a script has been loaded or refused.
+    /// Notified when a script has been loaded or refused, and when an SQL task has ended.
     pub(super) ended: Notify,
-    stop: CancellationToken,
+    pub(super) stop: CancellationToken,
 }
 
 /// Runs of scripts, by the uid of the object.
@@ -109,7 +110,7 @@ impl Scripts {
 
     /// The outcome of a database's script so far.
     pub(super) fn seen(&self, database: &Database) -> SourceSeen {
-        if script_of(database).is_some_and(|script| script.url.is_none()) {
+        if script_of(database).is_some_and(|script| script.secret.is_some()) {
             return SourceSeen::Unreadable;
         }
         self.runs.lock().seen(uid(database))
@@ -121,6 +122,7 @@ impl Scripts {
     /// may belong to another object by then. Tested by `the_script_of_a_deleted_object_does_not_run`.
     pub(super) fn begin(
         self: &Arc<Scripts>,
+        manifests: &Arc<Manifests>,
         database: &Database,
         made: &Made,
         is_wanted: impl Fn() -> bool + Send + Sync + 'static,
@@ -129,10 +131,11 @@ impl Scripts {
             return;
         }
         let (scripts, database, made) = (Arc::clone(self), database.clone(), made.clone());
+        let manifests = Arc::clone(manifests);
         tokio::spawn(async move {
             let ran = scripts
                 .stop
-                .run_until_cancelled(scripts.load(&database, &made, is_wanted))
+                .run_until_cancelled(scripts.load(&manifests, &database, &made, is_wanted))
                 .await;
             let seen = match ran {
                 Some(Ok(seen)) => seen,
@@ -150,18 +153,25 @@ impl Scripts {
 
     async fn load(
         &self,
+        manifests: &Manifests,
         database: &Database,
         made: &Made,
         is_wanted: impl Fn() -> bool,
     ) -> Result<SourceSeen, Error> {
-        let script = script_of(database);
-        let Some((script, url)) = script.and_then(|script| Some((script, script.url.as_ref()?))) else {
+        let Some(script) = script_of(database) else {
             return Ok(SourceSeen::Untried);
         };
         let Some(_guard) = self.downloads.turn() else {
             return Ok(SourceSeen::Untried);
         };
-        let bytes = self.downloads.read(url).await.map_err(|why| not_read(&why));
+        let bytes = match (&script.url, &script.config_map) {
+            (Some(url), _) => self.downloads.read(url).await.map_err(|why| not_read(&why)),
+            (_, Some(at)) => manifests
+                .config_map_entry(at)
+                .await
+                .map_err(|error| Error::new(error.code, error.to_string()))?,
+            _ => return Ok(SourceSeen::Untried),
+        };
         let load = contention::block_in_place_if(true, || Load::new(database, script, "the script", bytes?));
         if !is_wanted() {
             return Ok(SourceSeen::Untried);

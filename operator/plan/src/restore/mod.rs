@@ -165,8 +165,10 @@ pub fn origin_id(
     }
     let pending = |state| OriginSeen::Pending(format!("the Database {name} {state}"));
     let parent = object_named(name).ok_or_else(|| pending("does not exist"))?;
-    // A parent that is applied together with its branch is empty until its script has run.
-    let id = recorded_id(&parent).filter(|_| has_contents(&parent));
+    // A parent that is applied together with its branch is empty until its script and migrations have run.
+    let phase = parent.status.as_ref().and_then(|status| status.phase);
+    let is_migrating = parent.spec.migrations.is_some() && phase == Some(Phase::Creating);
+    let id = recorded_id(&parent).filter(|_| has_contents(&parent) && !is_migrating);
     id.ok_or_else(|| pending("does not have its initial contents yet"))
 }
 
