@@ -25,6 +25,7 @@ mod links;
 mod manifest_moves;
 mod manifests;
 mod members;
+mod migrations;
 mod moves;
 mod names;
 mod nemesis;

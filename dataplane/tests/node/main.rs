@@ -24,6 +24,7 @@ mod manifest_failover;
 mod manifest_moves;
 mod manifest_restores;
 mod manifests;
+mod migrations;
 mod moves;
 mod observed;
 mod outage;
