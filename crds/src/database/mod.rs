@@ -140,7 +140,8 @@ pub struct DatabaseSpec {
     /// the ConfigMap later are applied too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migrations: Option<MigrationSource>,
-    /// Turns the change feed on or off. Turning it off deletes its events. Omit it to leave the feed as it is.
+    /// Turns the change feed on or off. Turning it off deletes its events. Omit it to leave the feed as
+    /// it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change_feed: Option<bool>,
     /// The names of the Secret and the Service that applications use.
