@@ -26,6 +26,7 @@ mod manifest_moves;
 mod manifest_restores;
 mod manifests;
 mod mcp;
+mod migrations;
 mod moves;
 mod observed;
 mod outage;
