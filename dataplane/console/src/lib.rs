@@ -1,0 +1,129 @@
+//! The web console at `/_orion/console/`.
+//!
+//! The console is a client of its own server. It sends each request with the signed-in user's token, so the
+//! server's authorization, limits and forwarding apply. [`Host`] supplies the few things that the API lacks.
+//!
+//! A request passes `guard`, which keeps other origins out, and `user`, which opens its `session`. A handler
+//! in `pages` then renders HTML with maud, which escapes every value. The script `assets/console.js` fetches
+//! these pages and submits their forms. No node keeps a session, so any node can answer any request.
+
+mod catalog;
+mod chart;
+mod claims;
+mod csv;
+mod error;
+mod extract;
+mod format;
+mod guard;
+mod layout;
+mod pages;
+mod sample;
+mod sampler;
+mod script;
+mod session;
+#[cfg(test)]
+mod tests;
+mod user;
+mod widgets;
+
+use axum::Router;
+use axum::middleware::{from_fn, from_fn_with_state};
+use axum::routing::{MethodRouter, get, post};
+use http::header;
+use orion_api::NodeId;
+use orion_api::admin::Operation;
+use orion_api::client::Client;
+use pages::{
+    database, databases, editor, groups, insights, login, moves, overview, restore, schema, standbys,
+    start_move,
+};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// The path prefix of all routes.
+pub const ROOT: &str = "/_orion/console";
+
+/// What the console needs from its server besides the HTTP API.
+pub trait Host: Send + Sync {
+    /// Whether the server requires tokens.
+    fn needs_tokens(&self) -> bool;
+    /// Clients without a token for the other members of this node's groups.
+    fn peers(&self) -> BTreeMap<NodeId, Client>;
+    /// The recorded moves of all databases, oldest first. The console shows them only to administrators.
+    fn moves(&self) -> Vec<Operation>;
+    /// Splits SQL into its statements.
+    fn split(&self, script: &str) -> Vec<String>;
+}
+
+/// The state that all requests share.
+struct Console {
+    client: Client,
+    host: Arc<dyn Host>,
+    sampler: Arc<sampler::Sampler>,
+    /// One permit for each script of the SQL editor whose results are in memory.
+    scripts: Arc<Semaphore>,
+}
+
+type Shared = axum::extract::State<Arc<Console>>;
+
+/// Returns the console's routes. `client` has no token, and reaches the server that serves these routes.
+pub fn router(client: Client, host: Arc<dyn Host>) -> Router {
+    let console = Arc::new(Console {
+        client,
+        host,
+        sampler: Arc::default(),
+        scripts: Arc::new(Semaphore::new(editor::CONCURRENT_SCRIPTS)),
+    });
+    let routes = Router::new()
+        .route("/", get(overview::show))
+        .route("/groups", get(groups::show))
+        .route("/moves", get(moves::show))
+        .route("/standbys", get(standbys::show))
+        .route("/databases", get(databases::show))
+        .route("/databases/{name}", get(database::show))
+        .route("/databases/{name}/schema", get(schema::show))
+        .route("/databases/{name}/sql", get(editor::show).post(editor::run))
+        .route("/databases/{name}/insights", get(insights::show))
+        .route(
+            "/databases/{name}/move",
+            get(start_move::show).post(start_move::submit),
+        )
+        .route(
+            "/databases/{name}/branch",
+            get(restore::show_branch).post(restore::submit),
+        )
+        .route(
+            "/databases/{name}/restore",
+            get(restore::show_restore).post(restore::submit),
+        )
+        .route(
+            "/{*other}",
+            get(async || error::Error::NotFound("The console has no such page.".into())),
+        )
+        .route_layer(from_fn_with_state(Arc::clone(&console), user::authenticate))
+        .route("/login", get(login::show).post(login::sign_in))
+        .route("/logout", post(login::sign_out))
+        .route(
+            "/console.css",
+            asset("text/css; charset=utf-8", include_str!("../assets/console.css")),
+        )
+        .route(
+            "/console.js",
+            asset(
+                "text/javascript; charset=utf-8",
+                include_str!("../assets/console.js"),
+            ),
+        )
+        .route(
+            "/icon.svg",
+            asset("image/svg+xml", include_str!("../assets/icon.svg")),
+        )
+        .route_layer(from_fn(guard::same_origin))
+        .with_state(console);
+    Router::new().nest(ROOT, routes)
+}
+
+fn asset(content_type: &'static str, text: &'static str) -> MethodRouter<Arc<Console>> {
+    get(async move || ([(header::CONTENT_TYPE, content_type)], text))
+}

@@ -1,0 +1,118 @@
+//! The results of the SQL editor.
+//!
+//! Each result carries its whole CSV file. A download therefore sends no request: it runs nothing again, and
+//! has exactly the rows that the statement returned.
+
+use crate::error::Error;
+use crate::script::Report;
+use crate::widgets::{Tone, notice};
+use crate::{csv, format};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use maud::{Markup, html};
+use orion_api::hrana::StatementResult;
+use orion_api::{DatabaseName, Value};
+
+/// LIMIT: the rows of one grid, and the cells of all grids of a script. More would make the browser slow.
+const ROWS_MAX: usize = 1000;
+const CELLS_MAX: usize = 30_000;
+
+/// LIMIT: the bytes that a cell shows of a text, and of a blob.
+const TEXT_BYTES_MAX: usize = 1000;
+const BLOB_BYTES_MAX: usize = 24;
+
+pub(super) fn render(database: &DatabaseName, report: &Report) -> Result<Markup, Error> {
+    let results = report.steps.iter().filter_map(|(_, result)| result.as_ref().ok());
+    let columns: usize = results.map(|result| result.cols.len()).sum();
+    let rows_max = (CELLS_MAX / columns.max(1)).clamp(1, ROWS_MAX);
+    Ok(html! {
+        div #results .stack {
+            @if report.skipped > 0 {
+                @let skipped = format::counted(report.skipped as u64, "later statement");
+                (notice(Tone::Warn, html! { "Statement " (report.steps.len()) " failed, so " (skipped) " did not run." }))
+            }
+            @if report.rolled_back {
+                (notice(Tone::Warn, "The script ended inside a transaction, so that transaction was rolled back."))
+            }
+            @for (sql, result) in &report.steps {
+                section.card {
+                    header {
+                        code.statement { (sql[..sql.floor_char_boundary(TEXT_BYTES_MAX)]) }
+                        @if let Ok(result) = result { (summary(database, result)?) }
+                    }
+                    @match result {
+                        Ok(result) if result.cols.is_empty() => {}
+                        Ok(result) => (grid(result, rows_max)),
+                        Err(error) => (notice(Tone::Bad, error.to_string())),
+                    }
+                }
+            }
+        }
+    })
+}
+
+fn summary(database: &DatabaseName, result: &StatementResult) -> Result<Markup, Error> {
+    let outcome = match result.cols.is_empty() {
+        true => format::counted(result.affected_row_count, "row") + " changed",
+        false => format::counted(result.rows.len() as u64, "row"),
+    };
+    Ok(html! {
+        p.hint role="status" { (outcome) " · " (format::milliseconds(result.query_duration_ms)) }
+        @if !result.cols.is_empty() {
+            // Base64, because HTML parsers change carriage returns and NUL characters.
+            @let file = STANDARD.encode(csv::encode(result)?);
+            button type="button" data-file={ (database) ".csv" } data-csv=(file) { "Download CSV" }
+        }
+    })
+}
+
+fn grid(result: &StatementResult, rows_max: usize) -> Markup {
+    let rows = &result.rows[..rows_max.min(result.rows.len())];
+    let is_numeric = |column: usize| {
+        let mut values = rows.iter().filter_map(|row| row.get(column));
+        matches!(
+            values.find(|value| **value != Value::Null),
+            Some(Value::Integer(_) | Value::Real(_))
+        )
+    };
+    let numeric = Vec::from_iter((0..result.cols.len()).map(is_numeric));
+    html! {
+        .scroll.grid tabindex="0" role="region" aria-label="Result" {
+            table {
+                thead { tr {
+                    @for (column, is_numeric) in result.cols.iter().zip(&numeric) {
+                        th.number[*is_numeric] scope="col" { (column.name.as_deref().unwrap_or_default()) }
+                    }
+                } }
+                tbody {
+                    @for row in rows {
+                        tr { @for (value, is_numeric) in row.iter().zip(&numeric) { td.number[*is_numeric] { (cell(value)) } } }
+                    }
+                }
+            }
+        }
+        @if rows.len() < result.rows.len() {
+            @let shown = format::counted(rows.len() as u64, "row");
+            (notice(Tone::Info, html! { "The grid shows the first " (shown) ". The CSV file has all of them." }))
+        }
+    }
+}
+
+fn cell(value: &Value) -> Markup {
+    let rest = |bytes: usize, shown| html! { @if bytes > shown { i { "… " (format::size(bytes as u64)) } } };
+    html! {
+        @match value {
+            Value::Null => i { "NULL" },
+            Value::Integer(number) => (number),
+            Value::Real(number) => (format!("{number:?}")),
+            Value::Text(text) => div {
+                (text[..text.floor_char_boundary(TEXT_BYTES_MAX)].replace('\0', "␀"))
+                (rest(text.len(), TEXT_BYTES_MAX))
+            },
+            Value::Blob(bytes) => {
+                i { (format::blob(&bytes[..bytes.len().min(BLOB_BYTES_MAX)])) }
+                (rest(bytes.len(), BLOB_BYTES_MAX))
+            }
+        }
+    }
+}
