@@ -5,6 +5,7 @@
 //! and then stops the node.
 
 mod admin;
+mod console;
 mod descriptors;
 mod history;
 mod imports;
@@ -449,6 +450,7 @@ fn front(
     let others = shared.guard_admin(admin).merge(metrics).merge(transfers);
     let others = others.merge(http::replica::router(Arc::clone(&shared)));
     let loopback = Loopback::new();
+    let others = others.merge(console::router(node, &shared, loopback.client()));
     let router = http::router(Arc::clone(&shared), others);
     let leaders = node.peers().map(|peers| {
         peers.set_router(router.clone());

@@ -90,10 +90,11 @@ fn is_near(host: &str) -> bool {
     }
 }
 
-/// Whether web pages may read the responses of this path. They may use the SQL routes, but not the admin API
-/// or the metrics, which need no token.
+/// Whether web pages may read the responses of this path. They may use the SQL routes, but not the admin API,
+/// the console, or the metrics, which need no token.
 pub(super) fn is_for_pages(path: &str) -> bool {
     !path.starts_with(ROOT)
+        && !path.starts_with("/_orion/console")
         && !path.starts_with("/_orion/metrics/")
         && !path.starts_with("/_orion/placement/")
         && !path.starts_with("/v1/namespaces/")

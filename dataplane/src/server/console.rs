@@ -1,0 +1,100 @@
+//! Connects the web console to this node.
+
+use axum::Router;
+use axum::body::Body;
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::get;
+use bytes::Bytes;
+use http::{HeaderMap, Request, header};
+use http_body_util::{BodyExt, Full};
+use orion_api::admin::Operation;
+use orion_api::client::{Client, Handler, PendingReply};
+use orion_api::{Code, NodeId};
+use orion_engine::database::Databases;
+use orion_engine::node::Node;
+use orion_http::auth::SharedAuth;
+use orion_http::http::{Http, HttpError};
+use orion_raft::peer::{Link, forward_request};
+use orion_sqlite::sql::Splitter;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Returns the console's routes. `client` reaches this server.
+pub(super) fn router(node: &Arc<Node>, http: &Arc<Http<Arc<Databases>>>, client: Client) -> Router {
+    let host = NodeHost {
+        node: Arc::clone(node),
+        auth: http.auth.clone(),
+    };
+    http.guard_pages(orion_console::router(client, Arc::new(host)))
+        .route("/", get(root))
+}
+
+/// Sends a browser to the console. For other clients, `/` only takes statements.
+async fn root(headers: HeaderMap) -> Response {
+    let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+    // Some HTTP libraries ask for HTML by default, but name no language.
+    if accept.is_some_and(|types| types.contains("text/html"))
+        && headers.contains_key(header::ACCEPT_LANGUAGE)
+    {
+        return Redirect::to(&format!("{}/", orion_console::ROOT)).into_response();
+    }
+    let error = HttpError::new(Code::MethodNotAllowed, "this method is not allowed on this path");
+    ([(header::ALLOW, "POST")], error).into_response()
+}
+
+struct NodeHost {
+    node: Arc<Node>,
+    auth: SharedAuth,
+}
+
+impl orion_console::Host for NodeHost {
+    fn needs_tokens(&self) -> bool {
+        self.auth.needs_tokens()
+    }
+
+    fn peers(&self) -> BTreeMap<NodeId, Client> {
+        let mut members = Vec::new();
+        for group in self.node.groups.live() {
+            let config = group.metrics().membership_config;
+            members.extend(config.membership().nodes().map(|(id, _)| NodeId(*id)));
+        }
+        let with_client = |id| {
+            let link = self.node.peers()?.links.to(id)?;
+            Some((id, Client::in_process(Arc::new(Peer(link)))))
+        };
+        let others = members.into_iter().filter(|id| *id != self.node.id());
+        others.filter_map(with_client).collect()
+    }
+
+    fn moves(&self) -> Vec<Operation> {
+        self.node.operations()
+    }
+
+    fn split(&self, script: &str) -> Vec<String> {
+        let mut splitter = Splitter::default();
+        let mut statements = splitter.line(script);
+        statements.extend(splitter.take_rest());
+        statements
+    }
+}
+
+/// The routes of another node, reached over the peer transport.
+struct Peer(Arc<Link>);
+
+impl std::fmt::Debug for Peer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Peer")
+    }
+}
+
+impl Handler for Peer {
+    fn handle(&self, request: Request<Full<Bytes>>) -> PendingReply {
+        let link = Arc::clone(&self.0);
+        Box::pin(async move {
+            forward_request(&link, request.map(Body::new))
+                .await
+                .unwrap_or_else(|error| HttpError::new(Code::Unavailable, error.to_string()).into_response())
+                .map(|body| body.map_err(std::io::Error::other).boxed_unsync())
+        })
+    }
+}
