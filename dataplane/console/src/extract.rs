@@ -47,7 +47,7 @@ impl<S: Sync> FromRequestParts<S> for Admin {
     }
 }
 
-/// The database in the path. It exists, and the user may read it.
+/// The database in the path. The server has just accepted the user's token for it.
 pub(crate) struct Database {
     pub name: DatabaseName,
     /// Sends SQL to this database with the user's token.

@@ -116,7 +116,9 @@ fn sidebar(session: &Session, path: &str) -> Markup {
             nav aria-label="Main" {
                 @for (label, section) in SECTIONS {
                     @if session.scope == Scope::Admin || section == "databases" {
-                        a href={ (ROOT) "/" (section) } aria-current=[(section == current).then_some("page")] { (label) }
+                        a href={ (ROOT) "/" (section) } aria-current=[(section == current).then_some("page")] {
+                            (label)
+                        }
                     }
                 }
             }

@@ -62,7 +62,9 @@ pub(crate) fn table(headings: &[&str], rows: Markup, empty: &str) -> Markup {
                 table {
                     thead { tr {
                         @for heading in headings {
-                            th.number[heading.starts_with('#')] scope="col" { (heading.trim_start_matches('#')) }
+                            th.number[heading.starts_with('#')] scope="col" {
+                                (heading.trim_start_matches('#'))
+                            }
                         }
                     } }
                     tbody { (rows) }

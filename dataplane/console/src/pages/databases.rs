@@ -99,13 +99,16 @@ fn filter_form(filter: &Filter, mut groups: Vec<String>) -> Markup {
     }
     html! {
         form.toolbar role="search" action={ (ROOT) "/databases" } {
-            input type="search" name="search" value=(filter.search) placeholder="Search by name" aria-label="Name";
+            input type="search" name="search"
+                value=(filter.search) placeholder="Search by name" aria-label="Name";
             select name="group" aria-label="Group" {
                 option value="" { "All groups" }
                 (options(&groups, &filter.group))
             }
             select name="order" aria-label="Order" {
-                @for (value, label, _) in ORDERS { option value=(value) selected[value == filter.order] { (label) } }
+                @for (value, label, _) in ORDERS {
+                    option value=(value) selected[value == filter.order] { (label) }
+                }
             }
             button { "Search" }
         }
@@ -135,7 +138,8 @@ fn entry_table(entries: &[Entry]) -> Markup {
 fn shortcuts(name: &DatabaseName) -> Markup {
     html! {
         td.number {
-            a href=(database_url(name, "/schema")) { "Schema" } " · " a href=(database_url(name, "/sql")) { "SQL" }
+            a href=(database_url(name, "/schema")) { "Schema" } " · "
+            a href=(database_url(name, "/sql")) { "SQL" }
         }
     }
 }

@@ -37,14 +37,19 @@ fn report(insights: &Insights, page: Option<usize>) -> Markup {
     ];
     html! {
         @if insights.sample_rate == 0.0 {
-            (notice(Tone::Warn, "Query insights are off. Set a sample rate above 0 in the server's configuration."))
+            (notice(
+                Tone::Warn,
+                "Query insights are off. Set a sample rate above 0 in the server's configuration.",
+            ))
         } @else if insights.sample_rate < 1.0 {
             @let percent = format::decimal(insights.sample_rate * 100.0);
             (notice(Tone::Info, html! { "The figures are estimated from " (percent) " % of the statements." }))
         }
         @if !insights.unreachable_nodes.is_empty() {
             @let nodes = insights.unreachable_nodes.join(", ");
-            (notice(Tone::Warn, html! { "These nodes did not answer, so their statements are missing: " (nodes) }))
+            (notice(Tone::Warn, html! {
+                "These nodes did not answer, so their statements are missing: " (nodes)
+            }))
         }
         (card("Statements by total time", table(&headings, rows, "No statement has been recorded yet.")))
         (pager.links(&[]))

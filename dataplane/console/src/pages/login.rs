@@ -46,7 +46,9 @@ pub(crate) fn form(prompt: Prompt) -> Html<String> {
             form.card.fields method="post" action={ (ROOT) "/login" } {
                 h1 { "Sign in" }
                 @if let Prompt::Refused(reason) = &prompt { (reason) }
-                p #linked .notice.warn hidden { "A link has filled in this token. Sign in only if you trust the link." }
+                p #linked .notice.warn hidden {
+                    "A link has filled in this token. Sign in only if you trust the link."
+                }
                 label { "Token" input type="password" name="token" required autofocus autocomplete="off"; }
                 button.primary { "Sign in" }
                 p.hint {

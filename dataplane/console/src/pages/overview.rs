@@ -72,7 +72,9 @@ fn charts(intervals: &[Interval]) -> Result<Markup, Error> {
             (chart("Commit latency", &latencies, format::milliseconds)?)
             p.hint {
                 @match newest {
-                    Some(newest) => { "Measured on " (format::counted(newest.nodes, "node")) " while this page is in use." }
+                    Some(newest) => {
+                        "Measured on " (format::counted(newest.nodes, "node")) " while this page is in use."
+                    }
                     None => "Collecting the first samples…",
                 }
             }

@@ -51,7 +51,8 @@ pub(crate) async fn show_restore(_: Admin, database: Database) -> Result<Page, E
         }
         label {
             "Time (UTC)"
-            input type="datetime-local" name="time" step="1" value={ (latest.date()) "T" (latest.time()) } required;
+            input type="datetime-local" name="time" step="1"
+                value={ (latest.date()) "T" (latest.time()) } required;
         }
     };
     form(&database, "Restore", introduction).await
@@ -113,7 +114,9 @@ fn progress(job: &Job) -> Markup {
     let is_measured = matches!(job.phase, JobPhase::Reading | JobPhase::Storing) && job.total_bytes > 0;
     html! {
         div #outcome .stack data-repeat {
-            (notice(Tone::Info, html! { "Copying (" (job.phase.as_str()) "). Keep this page open until the copy is complete." }))
+            (notice(Tone::Info, html! {
+                "Copying (" (job.phase.as_str()) "). Keep this page open until the copy is complete."
+            }))
             @if is_measured { progress value=(job.done_bytes) max=(job.total_bytes) aria-label="Progress" {} }
         }
     }

@@ -5,7 +5,7 @@
 
 use crate::error::Error;
 use crate::script::Report;
-use crate::widgets::{Tone, notice};
+use crate::widgets::{Tone, badge, notice};
 use crate::{csv, format};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -27,28 +27,43 @@ pub(super) fn render(database: &DatabaseName, report: &Report) -> Result<Markup,
     let rows_max = (CELLS_MAX / columns.max(1)).clamp(1, ROWS_MAX);
     Ok(html! {
         div #results .stack {
-            @if report.skipped > 0 {
-                @let skipped = format::counted(report.skipped as u64, "later statement");
-                (notice(Tone::Warn, html! { "Statement " (report.steps.len()) " failed, so " (skipped) " did not run." }))
-            }
+            (failure(report))
             @if report.rolled_back {
-                (notice(Tone::Warn, "The script ended inside a transaction, so that transaction was rolled back."))
+                (notice(
+                    Tone::Warn,
+                    "The script ended inside a transaction, so that transaction was rolled back.",
+                ))
             }
             @for (sql, result) in &report.steps {
                 section.card {
                     header {
                         code.statement { (sql[..sql.floor_char_boundary(TEXT_BYTES_MAX)]) }
-                        @if let Ok(result) = result { (summary(database, result)?) }
+                        @match result {
+                            Ok(result) => (summary(database, result)?),
+                            Err(_) => (badge(Tone::Bad, "failed")),
+                        }
                     }
                     @match result {
-                        Ok(result) if result.cols.is_empty() => {}
-                        Ok(result) => (grid(result, rows_max)),
-                        Err(error) => (notice(Tone::Bad, error.to_string())),
+                        Ok(result) if !result.cols.is_empty() => (grid(result, rows_max)),
+                        _ => {}
                     }
                 }
             }
         }
     })
+}
+
+/// The error comes first, where the results of a long script cannot push it out of sight.
+fn failure(report: &Report) -> Markup {
+    let Some((_, Err(error))) = report.steps.last() else {
+        return Markup::default();
+    };
+    let skipped = format::counted(report.skipped as u64, "later statement");
+    let text = html! {
+        "Statement " (report.steps.len()) " failed: " (error) "."
+        @if report.skipped > 0 { " " (skipped) " did not run." }
+    };
+    notice(Tone::Bad, text)
 }
 
 fn summary(database: &DatabaseName, result: &StatementResult) -> Result<Markup, Error> {
@@ -86,14 +101,20 @@ fn grid(result: &StatementResult, rows_max: usize) -> Markup {
                 } }
                 tbody {
                     @for row in rows {
-                        tr { @for (value, is_numeric) in row.iter().zip(&numeric) { td.number[*is_numeric] { (cell(value)) } } }
+                        tr {
+                            @for (value, is_numeric) in row.iter().zip(&numeric) {
+                                td.number[*is_numeric] { (cell(value)) }
+                            }
+                        }
                     }
                 }
             }
         }
         @if rows.len() < result.rows.len() {
             @let shown = format::counted(rows.len() as u64, "row");
-            (notice(Tone::Info, html! { "The grid shows the first " (shown) ". The CSV file has all of them." }))
+            (notice(Tone::Info, html! {
+                "The grid shows the first " (shown) ". The CSV file has all of them."
+            }))
         }
     }
 }

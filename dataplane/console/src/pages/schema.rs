@@ -81,8 +81,9 @@ pub(crate) async fn show(database: Database, Form(selection): Form<Selection>) -
         .browser {
             nav.card aria-label="Tables and views" {
                 @for table in &tables {
-                    a href=(query(&[("table", &table.name)])) aria-current=[(table.name == chosen.name).then_some("true")] {
-                        (table.name) @if table.kind == "view" { " " small { "view" } }
+                    a href=(query(&[("table", &table.name)]))
+                        aria-current=[(table.name == chosen.name).then_some("true")] {
+                        (table.name) @if table.kind == "view" { " " span.badge { "view" } }
                     }
                 }
             }
@@ -104,12 +105,16 @@ async fn details(catalog: &Catalog, database: &DatabaseName, table: &Object, att
         section.card {
             header {
                 h2 { (table.name) }
-                a.button href={ (database_url(database, "/sql")) (query(&[("table", &table.name)])) } { "Query rows" }
+                a.button href={ (database_url(database, "/sql")) (query(&[("table", &table.name)])) } {
+                    "Query rows"
+                }
             }
             (columns)
         }
         @if table.kind == "table" { (card("Indexes", indexes)) }
-        (card("Definition", html! { pre { (table.sql) ";" @for object in attached { "\n\n" (object.sql) ";" } } }))
+        (card("Definition", html! {
+            pre { (table.sql) ";" @for object in attached { "\n\n" (object.sql) ";" } }
+        }))
     }
 }
 

@@ -43,16 +43,26 @@ pub(crate) async fn show(_: Admin, Database { name, client }: Database) -> Resul
                 "The database is in the group " b { (current) } ". During a move, requests pause briefly and "
                 "then continue with the same URL and token."
             }
-            label { "Target group" input name="group" list="groups" value=[others.first()] required autocomplete="off"; }
+            label {
+                "Target group" input name="group" list="groups" value=[others.first()] required autocomplete="off";
+            }
             datalist #groups { (options(&others, "")) }
             details open[others.is_empty()] {
                 summary { "The group runs on other servers" }
                 .stack {
                     label { "Target URL, as these servers reach it" input type="url" name="target_url"; }
-                    label { "Admin token of the target" input type="password" name="target_token" autocomplete="off"; }
-                    label { "URL of these servers, if the target must copy the data" input type="url" name="source_url"; }
-                    label { "Additional CA certificates for both URLs (PEM)" textarea name="certificates" rows="3" {} }
-                    p.hint { "If the Kubernetes operator manages this database, create a PlacementMove instead." }
+                    label {
+                        "Admin token of the target" input type="password" name="target_token" autocomplete="off";
+                    }
+                    label {
+                        "URL of these servers, if the target must copy the data" input type="url" name="source_url";
+                    }
+                    label {
+                        "Additional CA certificates for both URLs (PEM)" textarea name="certificates" rows="3" {}
+                    }
+                    p.hint {
+                        "If the Kubernetes operator manages this database, create a PlacementMove instead."
+                    }
                 }
             }
             div #outcome .stack {}
@@ -138,7 +148,9 @@ fn describe(plan: &MovePlan) -> Markup {
     };
     html! {
         div #outcome .stack {
-            (notice(Tone::Good, html! { "The database can move to " (plan.target_group) ". The move copies " (copied) "." }))
+            (notice(Tone::Good, html! {
+                "The database can move to " (plan.target_group) ". The move copies " (copied) "."
+            }))
             @for note in &plan.notes { (notice(Tone::Info, note)) }
         }
     }
