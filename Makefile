@@ -34,11 +34,13 @@ test-build: ## Compile the tests without running them
 test: tools ## The short tier, which CI runs; installs what it needs from the package registries
 	$(CARGO_TEST)
 	$(CLIENT_TESTS)
+	$(TEST_BINARY) tests/console/run
 	$(TEST_BINARY) tests/packaging/run
 
 test-long: tools ## Every test with its full number of cases, the store emulators and all e2e scenarios
 	ORION_TEST_LONG=1 $(CARGO_TEST) -- --include-ignored $(addprefix --skip ,$(NOT_LONG))
 	$(CLIENT_TESTS)
+	ORION_TEST_LONG=1 $(TEST_BINARY) tests/console/run
 	$(TEST_BINARY) tests/packaging/run
 	ORION_TEST_KUBERNETES=$(OLDEST_KUBERNETES) $(CARGO_TEST) --test admission
 	tests/packaging/cargo-install

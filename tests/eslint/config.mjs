@@ -1,4 +1,10 @@
 import js from "@eslint/js";
 import globals from "globals";
 
-export default [js.configs.recommended, { languageOptions: { globals: globals.node } }];
+const browser = ["dataplane/console/assets/*.js"];
+
+export default [
+    js.configs.recommended,
+    { ignores: browser, languageOptions: { globals: globals.node } },
+    { files: browser, languageOptions: { globals: globals.browser } },
+];
