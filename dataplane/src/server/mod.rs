@@ -6,6 +6,7 @@
 
 mod add_ons;
 mod admin;
+mod console;
 mod descriptors;
 mod history;
 mod imports;
@@ -454,6 +455,7 @@ fn front(
     let loopback = Loopback::new();
     let add_ons = add_ons::router(node, config, loopback.client(), most, stop);
     let others = others.merge(shared.guard_pages(add_ons));
+    let others = others.merge(console::router(node, &shared, loopback.client()));
     let router = http::router(Arc::clone(&shared), others);
     let leaders = node.peers().map(|peers| {
         peers.set_router(router.clone());
