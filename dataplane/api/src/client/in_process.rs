@@ -33,6 +33,7 @@ impl Client {
             authorization: None,
             patience: REQUEST_TIMEOUT,
             reply_bytes_max: REPLY_BYTES_MAX,
+            follows_base_url: false,
         }
     }
 

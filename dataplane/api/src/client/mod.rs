@@ -70,6 +70,8 @@ pub struct Client {
     /// Timeout for a response.
     patience: Duration,
     reply_bytes_max: usize,
+    /// Whether a stream continues at the `base_url` that the server names.
+    follows_base_url: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -112,6 +114,7 @@ impl Client {
             authorization,
             patience: REQUEST_TIMEOUT,
             reply_bytes_max: REPLY_BYTES_MAX,
+            follows_base_url: true,
         })
     }
 
@@ -125,6 +128,15 @@ impl Client {
     pub fn taking(self, reply_bytes_max: usize) -> Client {
         Client {
             reply_bytes_max,
+            ..self
+        }
+    }
+
+    /// Keeps streams at this client's URL, even if the server names another one. Use this through a tunnel,
+    /// where the nodes' own URLs are not reachable.
+    pub fn ignoring_base_url(self) -> Client {
+        Client {
+            follows_base_url: false,
             ..self
         }
     }

@@ -108,7 +108,9 @@ impl Stream {
             }
         };
         self.baton = reply.baton;
-        self.base = reply.base_url.filter(|base| is_as_safe(base, self.client.root()));
+        self.base = reply
+            .base_url
+            .filter(|base| self.client.follows_base_url && is_as_safe(base, self.client.root()));
         Ok(reply.results)
     }
 
@@ -120,8 +122,7 @@ impl Stream {
 /// Refuses a downgrade from HTTPS to HTTP, which would send the token in plain text. Ignoring `base` is safe
 /// because any node forwards a baton to the node that holds the stream.
 fn is_as_safe(base: &str, root: &str) -> bool {
-    // A client inside a server has no root, and cannot follow a URL.
-    !root.is_empty() && (base.starts_with("https://") || !root.starts_with("https://"))
+    base.starts_with("https://") || !root.starts_with("https://")
 }
 
 #[cfg(test)]
