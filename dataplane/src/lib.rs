@@ -17,3 +17,4 @@ pub use orion_http::{auth, hrana, http};
 pub use orion_raft::log;
 pub use orion_sqlite::{sql, vfs};
 pub use orion_storage::{base, owner, store};
+pub use orion_telemetry as telemetry;

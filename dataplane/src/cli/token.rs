@@ -50,6 +50,9 @@ enum Command {
         /// expire.
         #[arg(long, short, default_value = "30d", value_parser = parse_lifetime)]
         expires: Lifetime,
+        /// The person or program that the token is for. The audit log shows it with each admin action.
+        #[arg(long)]
+        subject: Option<String>,
     },
 }
 
@@ -108,6 +111,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
             access,
             admin,
             expires,
+            subject,
         } => {
             let key = read_key(key)?;
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -118,7 +122,11 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
                 exp: expires.0.map(|lifetime| (now + lifetime).as_secs() as f64),
                 ..Claims::default()
             };
-            writeln!(out, "{}", claims.sign(&key)?)?;
+            let token = match subject {
+                Some(subject) => claims.sign_for(subject, &key)?,
+                None => claims.sign(&key)?,
+            };
+            writeln!(out, "{token}")?;
             Ok(())
         }
     }
@@ -189,6 +197,7 @@ mod tests {
             access: Access::Ro,
             admin: false,
             expires: parse_lifetime("1h").expect("valid"),
+            subject: None,
         };
         let mut out = Vec::new();
         run(&Options { command }, &mut out).expect("signed");

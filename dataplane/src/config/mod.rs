@@ -16,6 +16,7 @@ mod http;
 mod memory;
 mod raw;
 mod size;
+mod telemetry;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -91,6 +92,10 @@ pub struct Config {
     pub mcp_allow_writes: bool,
     /// The logging settings.
     pub log: Log,
+    /// Where traces are sent. `None` disables them.
+    pub traces: Option<orion_telemetry::traces::Options>,
+    /// Where the audit log is written. `None` disables it.
+    pub audit: Option<orion_telemetry::audit::Output>,
 }
 
 /// The settings that are reloaded while a server runs.

@@ -56,6 +56,8 @@ pub(super) struct Config {
     insights: RawInsights,
     mcp: RawMcp,
     log: RawLog,
+    traces: super::telemetry::RawTraces,
+    audit: super::telemetry::RawAudit,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -270,6 +272,8 @@ impl Config {
             insights_sample_rate: fraction("insights.sample_rate", self.insights.sample_rate)?,
             mcp_allow_writes: self.mcp.allow_writes,
             log: self.log.check(),
+            traces: self.traces.check()?,
+            audit: self.audit.check()?,
             data_dir,
         })
     }

@@ -303,6 +303,21 @@ log:
 
   # Either text, or json for one JSON object on each line.
   format: text
+
+# OpenTelemetry traces of requests. They are off unless an endpoint is set.
+traces:
+  # The URL of a collector that accepts OTLP over HTTP. Headers for it, such as an API key, come from
+  # the environment variable OTEL_EXPORTER_OTLP_HEADERS.
+  # endpoint: http://127.0.0.1:4318
+
+  # The fraction of requests that are traced, from 0 to 1. A request with a `traceparent` header
+  # follows the decision in that header instead.
+  sample_rate: 1
+
+# The audit log, with one JSON line for each admin action and each refused token.
+audit:
+  # Either stdout or the path of a file, which may be rotated at any time. The default is no log.
+  # output: /var/log/orion/audit.jsonl
 "#,
         data_dir = defaults::DATA_DIR,
         listen = defaults::LISTEN,

@@ -384,3 +384,21 @@ fn the_examples_are_three_nodes_of_one_group() {
     let addresses: Vec<String> = nodes.iter().map(|node| node.advertise.clone()).collect();
     assert!(nodes.iter().all(|node| node.seeds == addresses), "{nodes:?}");
 }
+
+#[test]
+fn invalid_settings_of_traces_and_the_audit_log_name_their_key() {
+    for (section, key, value) in [
+        ("traces", "endpoint", "collector:4318"),
+        ("traces", "endpoint", "http://user:secret@collector"),
+        ("traces", "sample_rate", "10"),
+        ("audit", "output", "stderr"),
+    ] {
+        let error = Config::parse(&format!("{section}:\n  {key}: {value}"))
+            .expect_err(value)
+            .to_string();
+        assert!(
+            error.contains(&format!("{section}.{key}")) && !error.contains("secret"),
+            "{error}"
+        );
+    }
+}

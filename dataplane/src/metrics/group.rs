@@ -1,4 +1,4 @@
-//! Metrics of replication: the lag of each member, deferred proposals, peer certificates and peer traffic.
+//! Metrics of replication: leadership, lag, deferred proposals, peer certificates and peer traffic.
 
 use super::{counter, gauge};
 use openraft::ServerState;
@@ -20,6 +20,7 @@ pub(super) struct Group {
 
 impl Collector for Group {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        self.leadership(&mut encoder)?;
         self.members(&mut encoder)?;
         self.deferrals(&mut encoder)?;
         self.certificate(&mut encoder)?;
@@ -28,6 +29,22 @@ impl Collector for Group {
 }
 
 impl Group {
+    /// A group that has ended or was replaced is left out, because it needs no leader.
+    fn leadership(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let (name, help) = (
+            "orion_group_leader",
+            "1 while this node leads the group, otherwise 0",
+        );
+        let mut family = encoder.encode_descriptor(name, help, None, ConstGauge::new(0u64).metric_type())?;
+        for group in self.node.groups.all().iter() {
+            if group.retired().is_none() && !group.catalog.has_ended() {
+                let labels = [("group", group.name.to_string())];
+                ConstGauge::new(u64::from(group.serves())).encode(family.encode_family(&labels)?)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Only a group's leader knows the lag, so other members report nothing.
     fn members(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let (name, help) = (

@@ -17,6 +17,8 @@ use orion_engine::node::Node;
 use orion_http::http::Http;
 use orion_http::http::connections::Connections;
 use orion_storage::store::{Area, Operation};
+use orion_telemetry::Telemetry;
+use orion_telemetry::audit::AuditLog;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
@@ -32,6 +34,7 @@ pub(crate) fn router(
     node: Arc<Node>,
     http: Arc<Http<Arc<Databases>>>,
     connections: Arc<Connections>,
+    telemetry: &Telemetry,
 ) -> Router {
     let mut registry = Registry::default();
     let counters = Arc::clone(node.databases.counters());
@@ -62,6 +65,9 @@ pub(crate) fn router(
     let help =
         "Requests that received an HTTP error response, by code, not counting errors of SQL statements";
     registry.register("orion_http_errors", help, http.errors.0.clone());
+    let help = "Events that are missing from the audit log because its output failed or was too slow";
+    let lost = telemetry.audit.as_ref().map(AuditLog::lost);
+    registry.register("orion_audit_lost_events", help, lost.unwrap_or_default());
     let (bodies, replies) = (Arc::clone(&http.bodies), Arc::clone(http.service.replies()));
     registry.register_collector(Box::new(group::Group {
         node: Arc::clone(&node),
@@ -270,6 +276,12 @@ impl Numbers {
             "orion_overlay_bytes",
             "Bytes of committed pages that are not yet materialized in the object store",
             node.groups.overlay_bytes(),
+        )?;
+        gauge(
+            encoder,
+            "orion_overlay_limit_bytes",
+            "Size of all overlays at which writes wait (materialize.node_overlay_bytes)",
+            node.options().overlay_node_bytes,
         )?;
         gauge(
             encoder,

@@ -37,6 +37,9 @@ use orion_http::http::admin::Admin;
 use orion_http::http::connections::{self, Connections, Loops};
 use orion_http::http::{Dispatcher, Encrypted, Http, HttpSettings, Loopback};
 use orion_storage::store::{ConfigError, Kind};
+use orion_telemetry::Telemetry;
+use orion_telemetry::audit::{AuditLog, Output};
+use orion_telemetry::traces::Tracer;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -77,6 +80,9 @@ pub enum Error {
     /// The threads that serve connections cannot be started.
     #[error("cannot start the threads that serve connections")]
     Threads(#[source] std::io::Error),
+    /// Traces or the audit log cannot be started.
+    #[error(transparent)]
+    Telemetry(#[from] orion_telemetry::Error),
     /// Signals cannot be received.
     #[error("cannot install signal handlers")]
     Signals(#[source] std::io::Error),
@@ -134,7 +140,11 @@ where
             return Ok(());
         }
     };
-    server.announce();
+    match server.config.audit {
+        // Programs read the standard output as JSON lines.
+        Some(Output::Stdout) => tracing::info!(url = server.url, "listening"),
+        _ => server.announce(),
+    }
     let node = Arc::clone(&server.node);
     let (auth, takes) = (server.auth.clone(), Arc::clone(&node));
     let take = move |live: Live| {
@@ -170,6 +180,7 @@ pub struct Server {
     serving: tokio::task::JoinHandle<()>,
     /// Kept until the node has stopped, because the node may wait for tasks that requests started on them.
     loops: Arc<Loops>,
+    telemetry: Arc<Telemetry>,
 }
 
 impl std::fmt::Debug for Server {
@@ -193,6 +204,10 @@ impl Server {
         let address = listener
             .local_addr()
             .map_err(|source| Error::Listen { address, source })?;
+        let telemetry = Arc::new(Telemetry {
+            audit: config.audit.as_ref().map(AuditLog::open).transpose()?,
+            tracer: config.traces.as_ref().map(Tracer::start).transpose()?,
+        });
         let loops = Arc::new(Loops::per_core().map_err(Error::Threads)?);
         orion_core::background_io::set_bytes_per_second(config.limits.background_io_bytes_per_second);
         let mut options = config.node_options();
@@ -254,6 +269,7 @@ impl Server {
             &config,
             (admin, auth.clone(), &url),
             (&connections, most),
+            &telemetry,
             &stop,
         );
         let (home, until) = (Arc::clone(&loops), stop.clone());
@@ -277,6 +293,7 @@ impl Server {
             auth,
             serving,
             loops,
+            telemetry,
         })
     }
 
@@ -352,6 +369,9 @@ impl Server {
         }
         self.node.stop().await;
         drop(self.loops);
+        if let Err(error) = tokio::task::spawn_blocking(move || self.telemetry.close()).await {
+            tracing::warn!(%error, "cannot flush traces and the audit log");
+        }
     }
 }
 
@@ -371,6 +391,7 @@ fn front(
     config: &Config,
     (admin, auth, url): (Arc<dyn Admin>, SharedAuth, &str),
     (connections, most): (&Arc<Connections>, usize),
+    telemetry: &Arc<Telemetry>,
     stop: &CancellationToken,
 ) -> Arc<Dispatcher<Arc<Databases>>> {
     let streams = StreamLimits {
@@ -441,7 +462,12 @@ fn front(
     });
     let transfers = http::admin::transfer_router(Arc::clone(&admin));
     let admin = http::admin::router(admin).merge(metrics::json::router(node, Arc::clone(&shared), url));
-    let metrics = metrics::router(Arc::clone(node), Arc::clone(&shared), Arc::clone(connections));
+    let metrics = metrics::router(
+        Arc::clone(node),
+        Arc::clone(&shared),
+        Arc::clone(connections),
+        telemetry,
+    );
     let metrics = match config.metrics_public {
         true => metrics,
         false => shared.guard_admin(metrics),
@@ -450,11 +476,16 @@ fn front(
     let others = others.merge(http::replica::router(Arc::clone(&shared)));
     let loopback = Loopback::new();
     let router = http::router(Arc::clone(&shared), others);
+    let observer = http::Observer::new(telemetry, node.id().to_string());
+    let router = match &observer {
+        Some(observer) => observer.instrument(router),
+        None => router,
+    };
     let leaders = node.peers().map(|peers| {
         peers.set_router(router.clone());
         Arc::new(NodeLeaders::new(Arc::clone(node), Arc::clone(peers))) as _
     });
-    let dispatcher = Dispatcher::new(shared, router, leaders);
+    let dispatcher = Dispatcher::observed(shared, router, leaders, observer);
     loopback.connect(&dispatcher);
     dispatcher
 }

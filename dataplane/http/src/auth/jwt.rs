@@ -9,6 +9,7 @@
 //!   libsql-server.
 //! - `id`: the id or name of the only database that `a` applies to. Without it, `a` applies to all databases.
 //! - `a`: `ro`, `rw` (the default) or `roa`. Orion does not support ATTACH, so `roa` means `ro`.
+//! - `sub`: the token's holder. It grants nothing, and appears in the audit log.
 //! - `perm`: Turso's permissions by table. Orion cannot enforce them, so it rejects such a token.
 //! - `admin`: `true` also grants the admin API, which covers all databases. This access is read-only if `a`
 //!   is read-only or, in a token without `a`, if `p` is.

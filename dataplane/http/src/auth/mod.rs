@@ -15,11 +15,13 @@
 //! The transports call this module. It does not parse headers or classify statements.
 
 mod grant;
+mod identity;
 mod jwt;
 mod shared;
 mod signer;
 
 pub use grant::Grant;
+pub(crate) use identity::{subject_of, token_id};
 pub use jwt::{Audience, Claims, Right, Rights};
 pub use orion_api::PublicKey;
 pub use orion_core::signing_key::{KeyError, SigningKey};

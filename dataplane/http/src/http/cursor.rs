@@ -58,7 +58,7 @@ async fn answer<D: Databases>(
     let (database, baton) = (&admitted.database, request.baton.as_deref());
     let _permit = http.permit(database, baton)?;
     let answer = cohort::stage(pin!(http.service.cursor(database, baton, request.batch, options))).await?;
-    http.warn_of_default(&admitted, &answer);
+    http.note_answer(&admitted, &answer);
     let head = CursorReply {
         base_url: http.base_url(&answer, &admitted.name),
         orion: Some(http.envelope(&answer, &admitted)),

@@ -8,6 +8,7 @@ use super::body::Arrival;
 use super::connections::Routes;
 use super::cors;
 use super::forward::{self, Here, Leaders};
+use super::observe::Observer;
 use super::replay::Replay;
 use super::state::Http;
 use super::{dry_runs, pipeline, resolve, socket};
@@ -15,8 +16,10 @@ use crate::hrana::Databases;
 use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use futures::FutureExt;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, header};
+use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -27,11 +30,23 @@ pub struct Dispatcher<D: Databases> {
     here: Here,
     /// Locates the other nodes for forwarding.
     leaders: Option<Arc<dyn Leaders>>,
+    /// `None` unless traces or the audit log are enabled.
+    observer: Option<Arc<Observer>>,
 }
 
 impl<D: Databases> Dispatcher<D> {
     /// Creates a dispatcher. `router` must have all routes of `http`.
     pub fn new(http: Arc<Http<D>>, router: Router, leaders: Option<Arc<dyn Leaders>>) -> Arc<Dispatcher<D>> {
+        Dispatcher::observed(http, router, leaders, None)
+    }
+
+    /// Like [`Dispatcher::new`], and reports requests to `observer`, which must have instrumented `router`.
+    pub fn observed(
+        http: Arc<Http<D>>,
+        router: Router,
+        leaders: Option<Arc<dyn Leaders>>,
+        observer: Option<Arc<Observer>>,
+    ) -> Arc<Dispatcher<D>> {
         let shared = Arc::clone(&http);
         let here = Here {
             relays: Default::default(),
@@ -41,7 +56,16 @@ impl<D: Databases> Dispatcher<D> {
             bodies: Arc::clone(&http.bodies),
             unauthenticated: Semaphore::new(forward::UNAUTHENTICATED_MAX),
         };
-        Arc::new(Dispatcher { http, here, leaders })
+        Arc::new(Dispatcher {
+            http,
+            here,
+            leaders,
+            observer,
+        })
+    }
+
+    pub(super) fn observer(&self) -> Option<&Arc<Observer>> {
+        self.observer.as_ref()
     }
 
     pub(super) fn http(&self) -> &Http<D> {
@@ -123,16 +147,8 @@ impl<D: Databases> Dispatcher<D> {
         cors::show(&mut response, origin);
         response
     }
-}
 
-impl<D: Databases> Routes for Arc<Dispatcher<D>> {
-    async fn answer(&self, mut request: Request<Body>) -> Response {
-        // A DELETE with an empty segment has lost an argument, and must not match another route.
-        if let Some(uri) = resolve::without_stray_slashes(request.uri())
-            && request.method() != Method::DELETE
-        {
-            *request.uri_mut() = uri;
-        }
+    async fn dispatch(self: &Arc<Self>, request: Request<Body>) -> Response {
         let response = match self.pipeline(request).await {
             Ok(response) => response,
             Err(mut request) => {
@@ -144,5 +160,30 @@ impl<D: Databases> Routes for Arc<Dispatcher<D>> {
         };
         self.http.errors.count(&response);
         response
+    }
+}
+
+impl<D: Databases> Routes for Arc<Dispatcher<D>> {
+    async fn answer(&self, request: Request<Body>) -> Response {
+        self.answer_from(request, None).await
+    }
+
+    fn answer_from(
+        &self,
+        mut request: Request<Body>,
+        client: Option<IpAddr>,
+    ) -> impl Future<Output = Response> + Send {
+        // A DELETE with an empty segment has lost an argument, and must not match another route.
+        if let Some(uri) = resolve::without_stray_slashes(request.uri())
+            && request.method() != Method::DELETE
+        {
+            *request.uri_mut() = uri;
+        }
+        let dispatch = |request| self.dispatch(request);
+        match &self.observer {
+            None => dispatch(request).left_future(),
+            // Boxed, so that it does not enlarge the state of connections that are not observed.
+            Some(observer) => observer.request(request, client, dispatch).boxed().right_future(),
+        }
     }
 }

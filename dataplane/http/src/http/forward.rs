@@ -18,6 +18,7 @@
 use super::admin::deletes_by_name;
 use super::headers::IDEMPOTENCY_KEY;
 use super::moved::{self, Follower, Relays};
+use super::observe::current;
 use super::replay::Replay;
 use super::status::{CODE, HttpError};
 use async_trait::async_trait;
@@ -417,6 +418,7 @@ pub(super) fn again(parts: &Parts, body: Body) -> Request<Body> {
     *request.method_mut() = parts.method.clone();
     *request.uri_mut() = parts.uri.clone();
     *request.headers_mut() = parts.headers.clone();
+    current::propagate(request.headers_mut());
     request
 }
 

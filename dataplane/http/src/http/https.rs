@@ -130,6 +130,10 @@ impl Accept for Encrypted {
         let accepted = TlsAcceptor::from(config).accept(TcpStream::from_std(stream)?);
         Ok(Stream::Greets(Box::new(accepted)))
     }
+
+    fn client((stream, _): &Self::New) -> Option<std::net::IpAddr> {
+        TcpListener::client(stream)
+    }
 }
 
 /// An encrypted connection.

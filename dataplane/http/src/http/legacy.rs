@@ -116,7 +116,7 @@ pub(super) async fn batch<D: Databases>(
     };
     let options = &admitted.asked.options;
     let answer = cohort::stage(pin!(http.service.pipeline(&admitted.database, pipeline, options))).await?;
-    http.warn_of_default(&admitted, &answer);
+    http.note_answer(&admitted, &answer);
     let replies = || match answer.outcomes {
         Outcomes::Fresh(outcomes) => match outcomes.into_iter().next() {
             Some(Outcome::Ok(hrana::Response::Batch(result))) => replies(result, count),

@@ -104,7 +104,7 @@ pub(super) async fn execute<D: Databases>(
     let answer = cohort::stage(pin!(http.service.pipeline(database, request, options))).await;
     match answer {
         Ok(answer) => {
-            http.warn_of_default(&admitted, &answer);
+            http.note_answer(&admitted, &answer);
             Ok((admitted, answer))
         }
         Err(error) => {

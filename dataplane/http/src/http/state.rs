@@ -6,6 +6,7 @@ use super::cors;
 use super::fair_queue;
 use super::headers::{self, Asked};
 use super::health::Readiness;
+use super::observe::current;
 use super::resolve::{self, Meant};
 use super::status::HttpError;
 use crate::auth::{self, AuthError, Grant, SharedAuth};
@@ -124,10 +125,11 @@ impl<D: Databases> Http<D> {
             let allowed = http
                 .check_page(&parts)
                 .and_then(|()| http.authorize(&parts.headers))
-                .and_then(|grant| grant.admin(wanted).map_err(refused));
+                .and_then(|grant| grant.admin(wanted).map_err(refused))
+                .map(|()| current::note_admin(&http.auth, body));
             async move {
                 match allowed {
-                    Ok(()) => next.run(Request::from_parts(parts, body)).await,
+                    Ok(body) => next.run(Request::from_parts(parts, body)).await,
                     Err(error) => error.into_response(),
                 }
             }
@@ -190,6 +192,8 @@ impl<D: Databases> Http<D> {
             return Err(error.clone());
         }
         let known = found.as_ref().ok();
+        let named = || meant.as_ref().ok()?.names().last();
+        current::note_target(known.map(|(name, _)| name).or_else(named));
         let keys = known.and_then(|(_, database)| database.token_keys());
         let token = bearer(&parts.headers);
         let grant = self.auth.verify_on(token, keys.as_deref());
@@ -197,6 +201,7 @@ impl<D: Databases> Http<D> {
         let (name, database) =
             found.map_err(|error| hidden(error, &grant, meant.as_ref().map_or(&[], Meant::names)))?;
         let access = grant.access(database.id(), &name).map_err(not_this_one)?;
+        current::note_database(&name);
         if !database.secret().is_known() {
             return Err(HttpError::new(
                 Code::Unavailable,
@@ -235,9 +240,15 @@ impl<D: Databases> Http<D> {
         Some(by_id.unwrap_or(database))
     }
 
+    /// Reports a pipeline that has run to its trace and, if necessary, to the log.
+    pub(super) fn note_answer(&self, admitted: &Admitted<D::Database>, answer: &Answer) {
+        current::note_outcomes(&answer.outcomes);
+        self.warn_of_default(admitted, answer);
+    }
+
     /// Warns once when a request that names no database writes to the default one while others exist. The
     /// usual cause is that `@libsql/client` drops the name from a URL that does not end with a slash.
-    pub(super) fn warn_of_default(&self, admitted: &Admitted<D::Database>, answer: &Answer) {
+    fn warn_of_default(&self, admitted: &Admitted<D::Database>, answer: &Answer) {
         let has_written = admitted
             .default_version
             .is_some_and(|before| answer.seen.version > before);

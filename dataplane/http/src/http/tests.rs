@@ -9,6 +9,7 @@ mod connections;
 mod fair_queue;
 mod fixture;
 mod lost_replies;
+mod observed;
 mod on_a_node;
 mod pages;
 mod pipelines;

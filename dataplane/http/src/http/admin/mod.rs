@@ -48,7 +48,7 @@ pub use transfers::transfer_router;
 pub use crate::http::HttpError as Error;
 
 /// The maximum size of a JSON body. Valid bodies are far smaller.
-const BODY_BYTES_MAX: u64 = 64 * 1024;
+pub(super) const BODY_BYTES_MAX: u64 = 64 * 1024;
 
 /// The server's side of the admin routes. Every change is idempotent and returns the affected object.
 #[async_trait]

@@ -3,11 +3,12 @@
 use super::busy_poll::BusyPoll;
 use super::load_shedding::LoadShedder;
 use super::loops::Loops;
-use super::served::{self, Routes};
+use super::served::{self, ClientRoutes, Routes};
 use super::table::{Connections, count};
 use orion_core::listener::{PAUSE, is_of_the_connection};
 use std::future::Future;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -33,6 +34,11 @@ pub trait Accept: Send + 'static {
 
     /// Registers the connection with the current event loop.
     fn settle(new: Self::New) -> io::Result<Self::Io>;
+
+    /// The address of the connection's client, if it has one.
+    fn client(_new: &Self::New) -> Option<IpAddr> {
+        None
+    }
 }
 
 impl Accept for TcpListener {
@@ -50,6 +56,10 @@ impl Accept for TcpListener {
 
     fn settle(new: std::net::TcpStream) -> io::Result<TcpStream> {
         TcpStream::from_std(new)
+    }
+
+    fn client(new: &std::net::TcpStream) -> Option<IpAddr> {
+        Some(new.peer_addr().ok()?.ip().to_canonical())
     }
 }
 
@@ -115,7 +125,8 @@ impl<R: Routes> Acceptor<R> {
             };
         };
         count(&counters.accepted);
-        let (routes, limits) = (self.routes.clone(), self.connections.limits);
+        let routes = ClientRoutes(self.routes.clone(), A::client(&new));
+        let limits = self.connections.limits;
         let busy_poll = BusyPoll::new(Arc::clone(&self.connections.answered));
         self.loops.spawn(&self.tasks, async move {
             let io = match A::settle(new) {

@@ -17,6 +17,7 @@ use hyper_util::rt::TokioIo;
 use orion_core::contention;
 use std::convert::Infallible;
 use std::future::poll_fn;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
@@ -38,6 +39,25 @@ pub(super) enum End {
 pub trait Routes: Clone + Send + Sync + 'static {
     /// Handles one request.
     fn answer(&self, request: Request<Body>) -> impl Future<Output = Response<Body>> + Send;
+
+    /// Handles one request from the client at this address.
+    fn answer_from(
+        &self,
+        request: Request<Body>,
+        _client: Option<IpAddr>,
+    ) -> impl Future<Output = Response<Body>> + Send {
+        self.answer(request)
+    }
+}
+
+/// The routes of one connection, with the address of its client.
+#[derive(Clone)]
+pub(super) struct ClientRoutes<R>(pub R, pub Option<IpAddr>);
+
+impl<R: Routes> Routes for ClientRoutes<R> {
+    fn answer(&self, request: Request<Body>) -> impl Future<Output = Response<Body>> + Send {
+        self.0.answer_from(request, self.1)
+    }
 }
 
 impl Routes for Router {

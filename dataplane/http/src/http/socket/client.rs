@@ -8,10 +8,12 @@
 //! working on open sockets too. Tested by `a_socket_loses_its_access_with_its_token`.
 
 use crate::hrana::{Batons, Databases, Target, is_stateless, token};
+use crate::http::observe::current;
 use crate::http::replay::Replay;
 use crate::http::state::{Admitted, Http, json, parse};
 use crate::http::{Dispatcher, HttpError, cohort, fair_queue, pipeline};
 use axum::response::{IntoResponse, Response};
+use futures::FutureExt;
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, header};
 use orion_api::error::ErrorBody;
@@ -22,6 +24,7 @@ use orion_core::memory_pool::Reservation;
 use orion_engine::database::Position;
 use orion_raft::peer::OF_CONNECTION;
 use parking_lot::Mutex;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -31,6 +34,8 @@ pub(super) struct Client<D: Databases> {
     /// The database in the path of the handshake.
     path: Option<Arc<str>>,
     head: Arc<Parts>,
+    /// Known only while requests are observed.
+    address: Option<IpAddr>,
     /// The newest state that the socket has seen under the read policy `session`.
     seen: Arc<Mutex<Option<Position>>>,
 }
@@ -41,6 +46,7 @@ impl<D: Databases> Clone for Client<D> {
             dispatcher: Arc::clone(&self.dispatcher),
             path: self.path.clone(),
             head: Arc::clone(&self.head),
+            address: self.address,
             seen: Arc::clone(&self.seen),
         }
     }
@@ -68,6 +74,7 @@ impl<D: Databases> Client<D> {
             dispatcher,
             path: path.strip_prefix('/').map(Arc::from),
             head: Arc::new(head),
+            address: current::client(),
             seen: Arc::default(),
         })
     }
@@ -82,35 +89,65 @@ impl<D: Databases> Client<D> {
         mut self,
         jwt: Option<String>,
     ) -> Result<(Self, Option<DatabaseId>), Error> {
-        if let Some(jwt) = jwt.filter(|jwt| !jwt.is_empty()) {
-            let bearer = HeaderValue::try_from(format!("Bearer {}", jwt.trim()));
-            let bearer =
-                bearer.map_err(|_| Error::new(Code::AuthInvalid, "the token has a control character"))?;
-            Arc::make_mut(&mut self.head)
-                .headers
-                .insert(header::AUTHORIZATION, bearer);
-        }
-        let database = match self.admit().await {
-            Ok(admitted) => Some(admitted.database.id()),
-            // Another node may know the database or the token's key.
-            Err(error) => {
-                let requests = vec![Request::Close];
-                self.forward(
-                    error,
-                    PipelineRequest {
-                        baton: None,
-                        requests,
-                    },
-                )
-                .await?;
-                None
-            }
+        let replaced = jwt
+            .filter(|jwt| !jwt.is_empty())
+            .map_or(Ok(()), |jwt| self.replace_token(&jwt));
+        let check = async {
+            replaced?;
+            self.check_token().await
         };
+        let database = self.observed("hello", check).await?;
         Ok((self, database))
     }
 
+    fn replace_token(&mut self, jwt: &str) -> Result<(), Error> {
+        let headers = &mut Arc::make_mut(&mut self.head).headers;
+        // The audit log must not attribute a malformed token to the holder of the previous one.
+        headers.remove(header::AUTHORIZATION);
+        let bearer = HeaderValue::try_from(format!("Bearer {}", jwt.trim()));
+        let bearer =
+            bearer.map_err(|_| Error::new(Code::AuthInvalid, "the token has a control character"))?;
+        headers.insert(header::AUTHORIZATION, bearer);
+        Ok(())
+    }
+
+    async fn check_token(&self) -> Result<Option<DatabaseId>, Error> {
+        match self.admit().await {
+            Ok(admitted) => Ok(Some(admitted.database.id())),
+            // Another node may know the database or the token's key.
+            Err(error) => {
+                let (baton, requests) = (None, vec![Request::Close]);
+                self.forward(error, PipelineRequest { baton, requests }).await?;
+                Ok(None)
+            }
+        }
+    }
+
+    /// Reports the `work` for a message to traces and the audit log, if they are enabled.
+    fn observed<'a, T: Send + 'a>(
+        &'a self,
+        message: &'static str,
+        work: impl Future<Output = Result<T, Error>> + Send + 'a,
+    ) -> impl Future<Output = Result<T, Error>> + Send {
+        match self.dispatcher.observer() {
+            None => work.left_future(),
+            Some(observer) => observer
+                .message(message, &self.head, self.address, work)
+                .boxed()
+                .right_future(),
+        }
+    }
+
     /// Runs a pipeline whose messages had `bytes` bytes.
-    pub(super) async fn run(&self, pipeline: PipelineRequest, bytes: u64) -> Result<Reply, Error> {
+    pub(super) fn run(
+        &self,
+        pipeline: PipelineRequest,
+        bytes: u64,
+    ) -> impl Future<Output = Result<Reply, Error>> + Send {
+        self.observed("request", self.run_anywhere(pipeline, bytes))
+    }
+
+    async fn run_anywhere(&self, pipeline: PipelineRequest, bytes: u64) -> Result<Reply, Error> {
         match self.run_here(pipeline.clone(), bytes).await {
             Ok(reply) => Ok(reply),
             Err(error) => Box::pin(self.forward(error, pipeline)).await,
@@ -136,7 +173,7 @@ impl<D: Databases> Client<D> {
             .service
             .pipeline_with(database, pipeline, options, Batons::ForState);
         let answer = cohort::stage(pin!(running)).await?;
-        http.warn_of_default(&admitted, &answer);
+        http.note_answer(&admitted, &answer);
         if is_session {
             self.remember(answer.seen);
         }
