@@ -1,10 +1,12 @@
 //! The ReplicationGroup resource: a Raft group of nodes and the databases that it hosts.
 
+mod features;
 mod members;
 mod settings;
 mod status;
 mod store;
 
+pub use features::{Audit, Insights, Mcp, Traces};
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
 pub use settings::{
     AllowedNamespaces, Auth, AuthMode, Automation, Bootstrap, BootstrapPolicy, Cache, Failover, From,
@@ -148,6 +150,18 @@ pub struct ReplicationGroupSpec {
     /// Settings for connections between the members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peers: Option<Peers>,
+    /// Query insights, which are statistics about the statements of each database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub insights: Option<Insights>,
+    /// The Model Context Protocol endpoint of each database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mcp: Option<Mcp>,
+    /// The export of OpenTelemetry traces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traces: Option<Traces>,
+    /// The audit log of admin actions and refused tokens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit: Option<Audit>,
     /// How updates are rolled out.
     #[serde(default)]
     pub update: Update,

@@ -51,6 +51,20 @@ async fn groups_are_accepted_or_refused_with_a_message() {
     let cases: Vec<Case> = vec![
         (json!({}), None),
         (
+            spec(json!({"insights": {"sampleRate": 0.25}, "mcp": {"allowWrites": true}})),
+            None,
+        ),
+        (spec(json!({"insights": {"sampleRate": 1.5}})), Some("sampleRate")),
+        (
+            spec(json!({"traces": {"endpoint": "https://otel.monitoring:4318/otlp", "sampleRate": 1}})),
+            None,
+        ),
+        (spec(json!({"traces": {"endpoint": "http://[::1]:4318"}})), None),
+        (
+            spec(json!({"traces": {"endpoint": "otel:4318"}})),
+            Some("must be an http:// or https:// URL"),
+        ),
+        (
             spec(
                 json!({"overlay": {"databaseBytes": "8Mi", "nodeBytes": 8388608}, "limits": {"databaseSize": "64Ki"}}),
             ),

@@ -62,7 +62,7 @@ impl Key {
 
     /// The operator's own token, for an hour.
     pub(crate) fn admin_token(&self, unix_seconds: i64) -> String {
-        self.sign(&json!({ "a": "rw", "admin": true, "exp": unix_seconds + 3600 }))
+        self.sign(&json!({ "a": "rw", "admin": true, "exp": unix_seconds + 3600, "sub": "orion-operator" }))
     }
 
     /// A token for one database, by its id. The same claims give the same token.

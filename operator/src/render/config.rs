@@ -6,7 +6,7 @@ use crate::names::{HTTP_PORT, MemberName, PEER_PORT};
 use orion_api::admin::POLICY_FORMAT;
 use orion_crds::group::{AuthMode, Automation, GroupLimits, Log, TlsPolicy};
 use orion_crds::schema::yaml;
-use orion_crds::{Duration, Quantity};
+use orion_crds::{Duration, Quantity, ReplicationGroupSpec};
 use serde_json::{Map, Value, json};
 
 /// Where a node keeps its disk.
@@ -167,7 +167,27 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
             config["auth"]["audience"] = json!(spec.auth.audience);
         }
     }
+    add_features(&mut config, spec);
     config
+}
+
+/// Adds only the features that are on, because a node of an older release rejects their sections.
+fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
+    if let Some(insights) = spec.insights.as_ref().filter(|it| it.sample_rate > 0.0) {
+        config["insights"] = json!({ "sample_rate": insights.sample_rate });
+    }
+    if spec.mcp.as_ref().is_some_and(|mcp| mcp.allow_writes) {
+        config["mcp"] = json!({ "allow_writes": true });
+    }
+    if let Some(traces) = &spec.traces {
+        config["traces"] = json!({ "endpoint": traces.endpoint });
+        if let Some(rate) = traces.sample_rate {
+            config["traces"]["sample_rate"] = json!(rate);
+        }
+    }
+    if spec.audit.as_ref().is_some_and(|audit| audit.enabled) {
+        config["audit"] = json!({ "output": "stdout" });
+    }
 }
 
 /// Only values that differ from the nodes' defaults. Writing the defaults would change the configuration of

@@ -9,7 +9,7 @@
 use super::config::{CONFIG, CREDENTIALS, DATA, PEERS, STORE_CA};
 use super::{Context, NodeConfig, merge, restart_hash};
 use crate::names::{self, HTTP_PORT, MemberName, PEER_PORT};
-use orion_crds::group::{AntiAffinity, MemberSet, OnScaleDown, TlsPolicy};
+use orion_crds::group::{AntiAffinity, MemberSet, OnScaleDown, TlsPolicy, Traces};
 use serde_json::{Map, Value, json};
 
 /// What a member's StatefulSet is made from.
@@ -240,7 +240,23 @@ fn container(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     if let Some(resources) = &member.set.resources {
         container["resources"] = json!(resources);
     }
+    if let Some(traces) = &spec.traces {
+        container["env"] = trace_variables(context, member, traces);
+    }
     container
+}
+
+fn trace_variables(context: &Context<'_>, member: MemberTemplate<'_>, traces: &Traces) -> Value {
+    let (namespace, set) = (context.namespace(), member.member.statefulset(context.name()));
+    let attributes = format!("k8s.namespace.name={namespace},k8s.statefulset.name={set}");
+    let mut variables = vec![json!({ "name": "OTEL_RESOURCE_ATTRIBUTES", "value": attributes })];
+    if let Some(secret) = &traces.headers_secret {
+        // Optional, because a missing Secret for traces must not keep a node from starting.
+        let entry = json!({ "name": secret.name, "key": secret.key, "optional": true });
+        variables
+            .push(json!({ "name": "OTEL_EXPORTER_OTLP_HEADERS", "valueFrom": { "secretKeyRef": entry } }));
+    }
+    json!(variables)
 }
 
 fn mounts(context: &Context<'_>) -> Value {

@@ -118,6 +118,57 @@ fn a_limit_that_older_nodes_do_not_know_waits_for_the_format() {
 }
 
 #[test]
+fn optional_features_change_a_node_only_when_they_are_on() {
+    let first = member("a", 0);
+    let node = NodeConfig {
+        member: &first,
+        joins_as_voter: true,
+    };
+    let render = |features: Value| {
+        let mut group = small();
+        let mut spec = json!(group.spec);
+        for (key, value) in features.as_object().expect("fields") {
+            spec[key] = value.clone();
+        }
+        group.spec = serde_json::from_value(spec).expect("a spec");
+        let context = context(&group);
+        let set = statefulset(&context, template(&group, &first));
+        (
+            config_text(&context, node, &[]),
+            restart_hash(&context, node),
+            set,
+        )
+    };
+    let plain = render(json!({}));
+    let off =
+        json!({"insights": {"sampleRate": 0}, "mcp": {"allowWrites": false}, "audit": {"enabled": false}});
+    assert_eq!(render(off), plain);
+
+    let (config, hash, set) = render(json!({
+        "insights": {"sampleRate": 0.5}, "mcp": {"allowWrites": true}, "audit": {"enabled": true},
+        "traces": {
+            "endpoint": "http://otel:4318", "sampleRate": 0.25, "headersSecret": {"name": "s", "key": "k"}
+        }
+    }));
+    for text in [
+        "insights:\n  sample_rate: 0.5",
+        "mcp:\n  allow_writes: true",
+        "audit:\n  output: stdout",
+        "http://otel:4318",
+        "sample_rate: 0.25",
+    ] {
+        assert!(config.contains(text), "{text} is not in {config}");
+    }
+    assert_ne!(hash, plain.1);
+    let headers = &set["spec"]["template"]["spec"]["containers"][0]["env"][1];
+    assert_eq!(headers["name"], "OTEL_EXPORTER_OTLP_HEADERS");
+    assert_eq!(
+        headers["valueFrom"]["secretKeyRef"],
+        json!({"name": "s", "key": "k", "optional": true})
+    );
+}
+
+#[test]
 fn groups_are_rendered_as_before() {
     let first = member("a", 0);
     for (name, group) in [("small", small()), ("full", full())] {

@@ -1,0 +1,52 @@
+//! Optional features of a group's nodes. Each is off by default, and a change restarts the pods one by one.
+
+use crate::reference::KeyRef;
+use crate::schema::{Rule, rule};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Query insights, which are statistics about the statements of each database.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Insights {
+    /// The fraction of statements that are recorded, from 0 (off) to 1.
+    #[schemars(range(min = 0, max = 1))]
+    pub sample_rate: f64,
+}
+
+/// The Model Context Protocol endpoint of each database.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Mcp {
+    /// Whether the endpoint offers a tool that writes, to tokens that may write.
+    pub allow_writes: bool,
+}
+
+const ENDPOINT_RULES: [Rule; 1] = [rule(
+    r"self.matches('^https?://([-_.a-zA-Z0-9]+|\\[[0-9a-fA-F:]+\\])(:[0-9]{1,5})?(/[^ ?#]*)?$')",
+    "endpoint: must be an http:// or https:// URL without a user or a query",
+)];
+
+/// The export of OpenTelemetry traces.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Traces {
+    /// The URL of a collector that accepts OTLP over HTTP, usually on port 4318.
+    #[schemars(length(max = 512), extend("x-kubernetes-validations" = ENDPOINT_RULES))]
+    pub endpoint: String,
+    /// The fraction of requests without a `traceparent` header that are traced. Defaults to 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 1))]
+    pub sample_rate: Option<f64>,
+    /// A Secret's entry with headers for the collector, as `name=value,name=value`. A pod reads it when it
+    /// starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub headers_secret: Option<KeyRef>,
+}
+
+/// The audit log of admin actions and refused tokens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Audit {
+    /// Whether the nodes write the audit log to their standard output.
+    pub enabled: bool,
+}
