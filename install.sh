@@ -64,6 +64,8 @@ if ! version=$("$staged" --version); then
     fail "the program in $archive does not run on this machine; nothing was installed"
 fi
 mv -f "$staged" "$prefix/bin/orion"
+# kubectl finds its plugins by their names.
+ln -sf orion "$prefix/bin/kubectl-orion"
 cp -R "$work/files/share/." "$prefix/share/"
 
 echo "Installed $version as $prefix/bin/orion."

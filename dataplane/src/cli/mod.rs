@@ -13,6 +13,7 @@ mod db;
 mod hint;
 mod init_config;
 mod input;
+mod kubectl;
 mod objects;
 mod output;
 mod recover;
@@ -81,6 +82,11 @@ enum Command {
     Recover(recover::Options),
     /// Create signing keys and access tokens.
     Token(token::Options),
+    /// Inspect Orion on Kubernetes, and connect to its databases.
+    ///
+    /// These commands are also available as `kubectl orion`, if a link to this program with the name
+    /// kubectl-orion is on the PATH.
+    Kubectl(kubectl::Options),
     /// Benchmark a server.
     Bench(orion_bench::Options),
     /// Print a completion script for a shell.
@@ -92,9 +98,9 @@ enum Command {
 
 /// Runs the command line.
 pub fn main() -> ExitCode {
-    let line = Line::parse();
+    let command = kubectl::plugin_options().map_or_else(|| Line::parse().command, Command::Kubectl);
     let mut out = Harmless::new(std::io::stdout());
-    let result = match line.command {
+    let result = match command {
         Command::Server(options) => server::run(options),
         Command::Cli(options) => shell::run(&options, &mut out),
         Command::Db(options) => db::run(&options, &mut out),
@@ -105,6 +111,7 @@ pub fn main() -> ExitCode {
         Command::InitConfig(options) => init_config::run(&options, &mut out),
         Command::Recover(options) => recover::run(options, &mut out),
         Command::Token(options) => token::run(&options, &mut out),
+        Command::Kubectl(options) => kubectl::run(&options, &mut out),
         Command::Bench(options) => orion_bench::run(&options, &mut out),
         Command::Completions { shell } => {
             // The generator panics if a write fails.

@@ -59,7 +59,7 @@ fn env(names: &[&str]) -> Option<String> {
 
 /// A runtime for one command. Its worker thread notices a closed connection while the command waits for
 /// input. Otherwise the next request would be sent on that connection, and its outcome would be unknown.
-fn runtime() -> std::io::Result<Runtime> {
+pub(super) fn runtime() -> std::io::Result<Runtime> {
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()

@@ -41,6 +41,7 @@ const SCENARIOS: &[Scenario] = scenarios![
     group::columns_tell_what_there_is,
     group::rw_leads_to_the_leader_and_ro_to_the_others,
     group::an_application_elsewhere_uses_secret_and_service,
+    plugin::kubectl_orion_shows_the_status_and_opens_a_shell,
     moves::a_database_moves_and_no_request_fails,
     moves::an_application_outlasts_moves_a_drain_and_its_group,
     group::the_readme_holds,
@@ -78,6 +79,7 @@ const SHORT: &[Scenario] = scenarios![
     group::columns_tell_what_there_is,
     group::rw_leads_to_the_leader_and_ro_to_the_others,
     group::an_application_elsewhere_uses_secret_and_service,
+    plugin::kubectl_orion_shows_the_status_and_opens_a_shell,
     moves::a_database_moves_and_no_request_fails,
     install::the_operator_was_refused_nothing,
 ];

@@ -35,6 +35,13 @@ pub(super) struct Options {
     url: Option<String>,
     #[command(flatten)]
     remote: Remote,
+    #[command(flatten)]
+    session: SessionOptions,
+}
+
+/// The options that do not depend on how the shell connects.
+#[derive(Debug, clap::Args)]
+pub(super) struct SessionOptions {
     /// Run this SQL and exit.
     #[arg(long, short, allow_hyphen_values = true)]
     execute: Option<String>,
@@ -46,11 +53,21 @@ pub(super) struct Options {
 /// Runs the shell until its input ends.
 pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()> {
     let (runtime, client) = options.remote.connect(options.url.as_deref())?;
+    run_with(&runtime, client, &options.session, out)
+}
+
+/// Runs the shell with this client until its input ends.
+pub(super) fn run_with(
+    runtime: &tokio::runtime::Runtime,
+    client: orion_api::client::Client,
+    options: &SessionOptions,
+    out: &mut impl Write,
+) -> anyhow::Result<()> {
     let mut session = Session::new(client, options.mode);
     let stdin = std::io::stdin();
     match &options.execute {
         Some(sql) => runtime.block_on(run_script(&mut session, Script::of_text(sql), out)),
-        None if stdin.is_terminal() => converse(&mut session, &runtime, out),
+        None if stdin.is_terminal() => converse(&mut session, runtime, out),
         None => runtime.block_on(script(&mut session, stdin.lock(), out)),
     }
 }

@@ -8,6 +8,7 @@ pub mod group;
 pub mod install;
 pub mod members;
 pub mod moves;
+pub mod plugin;
 pub mod restores;
 pub mod secrets;
 pub mod wrong;
