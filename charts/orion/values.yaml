@@ -53,9 +53,32 @@ priorityClassName: ""
 # The log level (RUST_LOG): error, warn, info, debug or trace.
 log: info
 
-# Creates a ServiceMonitor for the Prometheus operator.
+# Creates a ServiceMonitor that scrapes Orion's operator. For the nodes, set `spec.serviceMonitor` in each group.
 serviceMonitor:
   enabled: false
+  # Additional labels, by which your Prometheus selects ServiceMonitors.
+  labels: {}
+
+# Creates a PrometheusRule with the alerts for all groups and for the operator.
+prometheusRule:
+  enabled: false
+  # Additional labels, by which your Prometheus selects rules.
+  labels: {}
+  # The URL of the manual's directory, for the alerts' links to the runbook. If empty, the links are paths in
+  # the repository.
+  docsUrl: ""
+  # The names of alerts to leave out.
+  disabled: []
+
+# Creates a ConfigMap with a dashboard, which Grafana's sidecar loads.
+dashboard:
+  enabled: false
+  # Defaults to the release's namespace.
+  namespace: ""
+  # The labels that the sidecar selects. Defaults to `grafana_dashboard: "1"`.
+  labels: {}
+  # Annotations, such as the one by which the sidecar chooses a folder.
+  annotations: {}
 
 # Restricts ingress to the operator's metrics and probes.
 networkPolicy:

@@ -20,6 +20,11 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/part-of: orion
 {{- end -}}
 
+{{/* The chart's labels and the user's. Takes a list of the root context and the user's labels. */}}
+{{- define "orion.labelsWith" -}}
+{{- merge (include "orion.labels" (first .) | fromYaml) (last . | default dict) | toYaml -}}
+{{- end -}}
+
 {{/* The start of both image names. */}}
 {{- define "orion.registry" -}}
 {{- with .Values.registry }}{{ trimSuffix "/" . }}/{{ end -}}

@@ -5,7 +5,7 @@ metadata:
   name: {{ include "orion.name" . }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "orion.labels" . | nindent 4 }}
+    {{- include "orion.labelsWith" (list . .Values.serviceMonitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:
