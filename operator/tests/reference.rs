@@ -1,7 +1,9 @@
-//! The reference page of the operator's command line and metrics.
+//! The reference page of the operator's command line and metrics, and the alerts on those metrics.
 
+use orion_crds::Database;
+use orion_operator::cache::{Caches, Entry, ObjectKey};
 use orion_operator::metrics::{Actions, Kind, Metrics, OfKind, Reconciles, Requests, State};
-use orion_testkit::reference;
+use orion_testkit::{monitoring, reference};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -28,7 +30,13 @@ fn exposition() -> String {
             code: 200,
         })
         .inc();
-    state.shows(&Arc::default(), &Arc::default());
+    let spec = serde_json::from_str(r#"{"groupRef": {"name": "main"}}"#).expect("a spec");
+    let (caches, database) = (Caches::default(), Database::new("app", spec));
+    caches.databases.put(
+        ObjectKey::of(&database.metadata),
+        Entry::new(&database.metadata, database.clone()),
+    );
+    state.shows(&Arc::new(caches), &Arc::default());
     let (mut registry, mut text) = (metrics.registry(), String::new());
     registry.register_collector(Box::new(state));
     prometheus_client::encoding::text::encode(&mut text, &registry).expect("it can be encoded");
@@ -43,4 +51,9 @@ fn the_operator_reference_is_current() {
         reference::metrics(&exposition())
     );
     reference::check("operator.md", &text);
+}
+
+#[test]
+fn alerts_and_dashboard_use_only_metrics_and_labels_that_exist() {
+    monitoring::check_queries(&exposition(), |metric| metric.starts_with("orion_operator_"));
 }

@@ -13,6 +13,7 @@ pub mod authority;
 pub mod away;
 pub mod garbled;
 pub mod lists;
+pub mod monitoring;
 pub mod reference;
 pub mod seed;
 pub mod sql_scripts;

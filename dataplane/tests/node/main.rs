@@ -19,6 +19,7 @@ mod flips;
 mod formats;
 mod fuzz;
 mod idle;
+mod kubectl;
 mod loading;
 mod manifest_failover;
 mod manifest_moves;
@@ -34,6 +35,7 @@ mod running;
 #[path = "../support/s3.rs"]
 #[allow(dead_code, reason = "shared with the S3 tests")]
 mod s3;
+mod telemetry;
 mod tls;
 mod warm_restart;
 
