@@ -15,6 +15,7 @@ pub mod event_stream;
 pub mod feed_copy;
 pub mod garbled;
 pub mod lists;
+pub mod monitoring;
 pub mod reference;
 pub mod seed;
 pub mod sql_scripts;

@@ -20,6 +20,7 @@ mod flips;
 mod formats;
 mod fuzz;
 mod idle;
+mod kubectl;
 mod loading;
 mod manifest_failover;
 mod manifest_moves;
@@ -37,6 +38,7 @@ mod running;
 #[path = "../support/s3.rs"]
 #[allow(dead_code, reason = "shared with the S3 tests")]
 mod s3;
+mod telemetry;
 mod tls;
 mod warm_restart;
 
