@@ -157,9 +157,10 @@ test("the schema browser describes tables of any name, and the editor keeps its 
     assert.equal(await page.getByLabel("SQL").inputValue(), "SELECT id FROM orders");
 });
 
-test("the insights page opens", async () => {
+test("the insights page lists statements without their values", async () => {
     await follow(page, "Insights");
     assert.equal(await page.title(), "Insights · shop · Orion");
+    assert.match(await page.locator("main table").innerText(), /INSERT INTO .*\?/);
     await inspect(page, "insights");
 });
 

@@ -57,6 +57,7 @@ async function freeAddresses(count) {
 
 export async function startNode(name, settings) {
     const config = { data_dir: path.join(work, name), log: { filter: "error" }, ...settings };
+    config.insights ??= { sample_rate: 1 };
     config.listen ??= (await freeAddresses(1))[0];
     fs.writeFileSync(path.join(work, `${name}.yaml`), JSON.stringify(config));
     const stdio = ["ignore", "ignore", "inherit"];

@@ -18,7 +18,7 @@ pub struct Insights {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Mcp {
-    /// Whether the endpoint offers a tool that writes, to tokens that may write.
+    /// Whether the endpoint offers a tool that writes. It needs a token that may write.
     pub allow_writes: bool,
 }
 

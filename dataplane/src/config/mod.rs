@@ -88,7 +88,7 @@ pub struct Config {
     pub raise_format: bool,
     /// The fraction of statements that query insights record, from 0 (off) to 1.
     pub insights_sample_rate: f64,
-    /// Whether `/{database}/mcp` offers a tool that writes, to tokens that may write.
+    /// Whether `/{database}/mcp` offers a tool that writes. It needs a token that may write.
     pub mcp_allow_writes: bool,
     /// The logging settings.
     pub log: Log,

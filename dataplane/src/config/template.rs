@@ -293,7 +293,7 @@ insights:
 
 # The Model Context Protocol endpoint of each database, for AI assistants.
 mcp:
-  # Whether /{{database}}/mcp offers a tool that writes, to tokens that may write.
+  # Whether /{{database}}/mcp offers a tool that writes. It needs a token that may write.
   allow_writes: false
 
 # The server's log messages, which go to standard error.

@@ -323,6 +323,7 @@ impl Server {
         };
         println!("Orion {} {state}", env!("CARGO_PKG_VERSION"));
         println!("  endpoint      {url}");
+        println!("  console       {url}/_orion/console/");
         println!("  data          {}", self.config.data_dir.display());
         println!("  object store  {}", self.config.object_store.url);
         match &self.config.cluster {

@@ -9,7 +9,7 @@ use orion_api::Code;
 use orion_testkit::reference::{at_root, check, read, table};
 use serde_json::Value;
 
-const ROUTES: [[&str; 3]; 22] = [
+const ROUTES: [[&str; 3]; 26] = [
     [
         "GET",
         "/",
@@ -83,6 +83,26 @@ const ROUTES: [[&str; 3]; 22] = [
         "GET",
         "/v3-protobuf",
         "Returns 200. Clients use it to detect the protocol version.",
+    ],
+    [
+        "GET",
+        "/changes",
+        "Streams the [change feed](../change-feed.md). It needs the database's name in the path.",
+    ],
+    [
+        "GET",
+        "/insights",
+        "Returns [query insights](../insights.md). It needs the database's name in the path.",
+    ],
+    [
+        "GET",
+        "/insights/node",
+        "For nodes only: returns this node's part of the query insights.",
+    ],
+    [
+        "POST",
+        "/mcp",
+        "Serves [MCP](../mcp.md). It needs the database's name in the path.",
     ],
     ["GET", "/health", "Returns 200 while the process runs."],
     [

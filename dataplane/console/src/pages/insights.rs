@@ -39,7 +39,7 @@ fn report(insights: &Insights, page: Option<usize>) -> Markup {
         @if insights.sample_rate == 0.0 {
             (notice(
                 Tone::Warn,
-                "Query insights are off. Set a sample rate above 0 in the server's configuration.",
+                "Query insights are off. Set insights.sample_rate above 0 in the server's configuration.",
             ))
         } @else if insights.sample_rate < 1.0 {
             @let percent = format::decimal(insights.sample_rate * 100.0);

@@ -200,12 +200,15 @@ impl Table {
 }
 
 /// Leaves out virtual tables and their shadow tables: those of a full-text index have the keys of its
-/// content.
+/// content. The ids of the change feed could also pass for keys.
 fn tables(sqlite: &Connection) -> Result<Vec<Table>> {
     let mut names = Vec::new();
     sqlite.pragma_query(None, "table_list", |row| {
         let name = name_in(row, "name")?;
-        if name_in(row, "type")? == "table" && !name.starts_with("sqlite_") {
+        if name_in(row, "type")? == "table"
+            && !name.starts_with("sqlite_")
+            && name != super::change_feed::TABLE
+        {
             names.push((name_in(row, "schema")?, name));
         }
         Ok(())

@@ -50,6 +50,9 @@ pub use crate::http::HttpError as Error;
 /// The maximum size of a JSON body. Valid bodies are far smaller.
 pub(super) const BODY_BYTES_MAX: u64 = 64 * 1024;
 
+/// Kubernetes' limit on a ConfigMap, which can hold migrations.
+const CONFIG_MAP_BYTES_MAX: u64 = 1 << 20;
+
 /// The server's side of the admin routes. Every change is idempotent and returns the affected object.
 #[async_trait]
 pub trait Admin: Send + Sync + 'static {
@@ -419,9 +422,12 @@ async fn apply_object(
     headers: HeaderMap,
     sent: Body,
 ) -> Result<(StatusCode, Json<AppliedObject>), Error> {
-    let applied = admin
-        .apply_object(&kind, &name, body(&headers, sent).await?)
-        .await?;
+    let bytes_max = match kind.to_ascii_lowercase().as_str() {
+        "configmap" | "configmaps" => CONFIG_MAP_BYTES_MAX,
+        _ => BODY_BYTES_MAX,
+    };
+    let object = reply::body_within(&headers, sent, bytes_max).await?;
+    let applied = admin.apply_object(&kind, &name, object).await?;
     let status = match applied.outcome {
         Outcome::Created => StatusCode::CREATED,
         Outcome::Configured | Outcome::Unchanged => StatusCode::OK,

@@ -36,7 +36,16 @@ impl<T: Serialize> IntoResponse for Json<T> {
 
 /// Parses the body as JSON regardless of its content type, which curl users often do not set.
 pub(super) async fn body<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, HttpError> {
-    let bytes = bytes(headers, body, BODY_BYTES_MAX).await?;
+    body_within(headers, body, BODY_BYTES_MAX).await
+}
+
+/// Like [`body`], with another limit.
+pub(super) async fn body_within<T: DeserializeOwned>(
+    headers: &HeaderMap,
+    body: Body,
+    bytes_max: u64,
+) -> Result<T, HttpError> {
+    let bytes = bytes(headers, body, bytes_max).await?;
     serde_json::from_slice(&bytes).map_err(|error| invalid(format!("invalid request body: {error}")))
 }
 

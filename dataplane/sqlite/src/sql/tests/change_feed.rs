@@ -298,3 +298,21 @@ fn expired_events_are_deleted_by_later_writes() {
         script(&mut later, "INSERT INTO t VALUES (2)");
     }
 }
+
+#[test]
+fn a_drop_reports_the_rows_that_it_cascades_to() {
+    let (_memory, mut db) = writer();
+    script(
+        &mut db,
+        "CREATE TABLE parent (id INTEGER PRIMARY KEY); CREATE TABLE child (p REFERENCES parent ON DELETE CASCADE);
+         INSERT INTO parent VALUES (0); INSERT INTO child VALUES (0); PRAGMA change_feed = on; DROP TABLE parent",
+    );
+    assert_eq!(
+        events(&mut db),
+        [
+            r#"{"op":"delete","table":"parent","old":{"id":0}}"#,
+            r#"{"op":"delete","table":"child","old":{"rowid":1,"p":0}}"#,
+            r#"{"op":"ddl","tables":["parent"],"sql":"DROP TABLE parent"}"#,
+        ]
+    );
+}
