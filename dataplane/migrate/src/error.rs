@@ -104,6 +104,9 @@ pub enum FileError {
     /// A file lies below a feature's folder.
     #[error("{0} is nested too deeply; migrations belong in the top folder or in one subfolder per feature")]
     Nested(FileName),
+    /// A file has no place in the order. It would run last, and so keep all later files from being applied.
+    #[error("{0} has no number in its name; rename it, as in 001_init.sql, or move it out of the migrations")]
+    Unnumbered(FileName),
     /// There is no migration at all, which suggests the wrong folder.
     #[error("there are no migrations (files named like 001_users.sql)")]
     Empty,

@@ -110,7 +110,8 @@ fn without_undo(text: &str) -> &str {
             .unwrap_or_default()
             .trim()
             .to_ascii_lowercase();
-        UNDO_MARKERS.iter().any(|marker| comment.starts_with(marker))
+        // The npm package `sqlite` uses the bare word.
+        comment == "down" || UNDO_MARKERS.iter().any(|marker| comment.starts_with(marker))
     };
     let kept = text.split_inclusive('\n').take_while(|line| !is_marker(line));
     &text[..kept.map(str::len).sum()]

@@ -36,6 +36,13 @@ impl Migrations {
         if let Some(&nested) = names.iter().find(|name| name.0.matches('/').count() > 1) {
             return Err(FileError::Nested(nested.clone()));
         }
+        let has_number = |name: &FileName| {
+            name.stem()
+                .is_some_and(|it| it.contains(|c: char| c.is_ascii_digit()))
+        };
+        if let Some(&unnumbered) = names.iter().find(|name| !has_number(name)) {
+            return Err(FileError::Unnumbered(unnumbered.clone()));
+        }
         if names.is_empty() {
             return Err(FileError::Empty);
         }

@@ -35,18 +35,22 @@ impl FileName {
     }
 
     /// Whether the file undoes a migration, by the conventions of common tools. `3_scale_down.sql` only does
-    /// if `3_scale_up.sql` exists too.
+    /// if `3_scale_up.sql` or `3_scale.sql` exists too.
     pub(crate) fn is_undo(&self, exists: impl Fn(&FileName) -> bool) -> bool {
         let stem = self.stem().unwrap_or_default();
-        let is_marked = stem
-            .split('.')
-            .any(|part| ["down", "undo", "rollback"].contains(&part));
+        const WORDS: [&str; 3] = ["down", "undo", "rollback"];
+        let is_marked = stem.split('.').any(|part| WORDS.contains(&part));
         let is_of_flyway = matches!(stem.as_bytes(), [b'u', b'0'..=b'9', ..]) && stem.contains("__");
-        let up = self
-            .0
-            .strip_suffix("down.sql")
-            .map(|start| FileName(format!("{start}up.sql")));
-        is_marked || is_of_flyway || up.is_some_and(|up| exists(&up))
+        let has_counterpart = WORDS.iter().filter(|word| stem.ends_with(*word)).any(|word| {
+            let (name, extension) = self.0.split_at(self.0.len() - ".sql".len());
+            let start = &name[..name.len() - word.len()];
+            let plain = start.trim_end_matches(['_', '-']);
+            let names = [(plain, ""), (start, "up"), (start, "Up"), (start, "UP")];
+            names
+                .iter()
+                .any(|(start, up)| exists(&FileName(format!("{start}{up}{extension}"))))
+        });
+        is_marked || is_of_flyway || has_counterpart
     }
 
     /// Files sort by version, then by feature, then by name. The version is the name up to the first letter

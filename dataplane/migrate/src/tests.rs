@@ -25,7 +25,7 @@ fn statements(sql: &str) -> Vec<String> {
 #[test]
 fn files_sort_by_number_and_then_by_feature() {
     for expected in [
-        "1_z.sql 2.sql 003_a.SQL 10_a.sql 99999999999999999999999_a.sql seed.sql",
+        "1_z.sql 2.sql 003_a.SQL 10_a.sql 99999999999999999999999_a.sql",
         "V1__z.sql V1.2__a.sql V1.10__a.sql V2__a.sql",
         "1_z.sql auth/1_users.sql billing/1_invoices.sql auth/2_a.sql",
         "b/2024_01_31_a.sql a/2024_02_01_a.sql",
@@ -38,7 +38,18 @@ fn files_sort_by_number_and_then_by_feature() {
 fn stray_files_and_undo_sections_do_not_run() {
     let keys = "1.up.sql 1.down.sql 2_up.sql 2_down.sql 3_scale_down.sql U1__a.sql a--down.sql ._1.sql 1.sql~ README";
     assert_eq!(order(keys), "1.up.sql 2_up.sql 3_scale_down.sql");
-    for marker in ["-- +goose Down", "-- migrate:down", "--  +migrate Down"] {
+    assert_eq!(
+        order("1_a.sql 1_a_down.sql 1_a-Rollback.sql 2_UP.sql 2_DOWN.sql"),
+        "1_a.sql 2_UP.sql"
+    );
+    let unnumbered = Migrations::from_keys([("reset.sql".to_owned(), Vec::new())]);
+    assert!(matches!(unnumbered, Err(FileError::Unnumbered(_))));
+    for marker in [
+        "-- Down",
+        "-- +goose Down",
+        "-- migrate:down",
+        "--  +migrate Down",
+    ] {
         assert_eq!(
             statements(&format!("SELECT 1;\n{marker}\nDROP TABLE t;")),
             ["1: SELECT 1"]

@@ -166,7 +166,10 @@ async fn migrate_all(
 }
 
 async fn migrate(client: &Client, migrations: &Migrations, options: &Options, report: &mut Report) {
-    let client = client.with_database(report.database.as_str());
+    // The database's own time limit ends a file, and TCP keepalive detects a dead server.
+    let client = client
+        .with_database(report.database.as_str())
+        .within(Duration::from_secs(3600));
     let mut runner = Runner::new(&client, migrations).retrying(RETRY_FOR);
     let result = match options.dry_run {
         true => runner.pending().await,
