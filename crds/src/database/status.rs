@@ -230,3 +230,24 @@ pub mod reason {
     /// The database is being deleted.
     pub const DELETING: &str = "Deleting";
 }
+
+impl DatabaseStatus {
+    /// The phase without regard to migrations and the change feed. A database keeps serving when those fail,
+    /// so its standbys, tokens and history still need attention.
+    pub fn serving_phase(&self) -> Option<Phase> {
+        let ready = crate::condition::find(&self.conditions, condition::READY);
+        let is_about_sql = matches!(
+            ready.map(|ready| ready.reason.as_str()),
+            Some(
+                reason::MIGRATING
+                    | reason::MIGRATION_FAILED
+                    | reason::CHANGE_FEED_PENDING
+                    | reason::CHANGE_FEED_FAILED
+            )
+        );
+        match self.phase {
+            Some(Phase::Degraded) if is_about_sql => Some(Phase::Ready),
+            phase => phase,
+        }
+    }
+}

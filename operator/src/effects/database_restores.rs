@@ -68,7 +68,11 @@ impl Reconciler<'_> {
             &self.shared.kept.histories,
             self.database.uid().unwrap_or_default(),
         );
-        let phase = self.database.status.as_ref().and_then(|status| status.phase);
+        let phase = self
+            .database
+            .status
+            .as_ref()
+            .and_then(|status| status.serving_phase());
         let is_due = phase == Some(Phase::Ready) && !asked.has(&uid, Instant::now());
         let actual = self
             .actual()

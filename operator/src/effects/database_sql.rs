@@ -61,10 +61,11 @@ impl Reconciler<'_> {
         };
         self.shared.writes.next()?;
         if kept.sql_attempts.begin(self.database, task, Instant::now()) {
-            let outcome = match tokio::time::timeout(RUN, self.make_change(&task.change)).await {
-                Ok(result) => result.err().unwrap_or(SqlOutcome::Done),
-                Err(_) => SqlOutcome::interrupted(format!("it took more than {} s", RUN.as_secs())),
-            };
+            let outcome = self
+                .make_change(&task.change)
+                .await
+                .err()
+                .unwrap_or(SqlOutcome::Done);
             kept.sql_attempts.end(self.database, outcome, Instant::now());
         }
         self.observed.sql.attempt = kept.sql_attempts.seen(self.database, Instant::now());
@@ -80,7 +81,17 @@ impl Reconciler<'_> {
                     self.config_map().await.map_err(SqlOutcome::interrupted)?,
                     checksum,
                 )?;
-                Ok(Runner::new(&client, &migrations).run().await?)
+                let mut runner = Runner::new(&client, &migrations);
+                let result = tokio::time::timeout(RUN, runner.run()).await;
+                let limit = RUN.as_secs();
+                match result {
+                    Ok(result) => Ok(result?),
+                    // Prompt retries of such a file would hold the write lock most of the time.
+                    Err(_) if runner.applied().is_empty() => Err(SqlOutcome::Failed(format!(
+                        "no file was completed within {limit} s; apply a longer one with `orion db migrate`"
+                    ))),
+                    Err(_) => Err(SqlOutcome::interrupted(format!("it took more than {limit} s"))),
+                }
             }
         }
     }

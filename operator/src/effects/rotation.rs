@@ -114,7 +114,7 @@ pub(super) fn serves(database: &Database, old: Option<OldKey>) -> bool {
     };
     let accepted = find(&status.conditions, condition::GROUP_ACCEPTED);
     let is_the_groups = accepted.is_some_and(|accepted| accepted.reason == reason::GROUP_NOT_READY);
-    matches!(status.phase, Some(Phase::Ready | Phase::Moving))
+    matches!(status.serving_phase(), Some(Phase::Ready | Phase::Moving))
         || (is_the_groups && old.is_none_or(|old| old.replaced_since.is_none()))
 }
 

@@ -106,6 +106,7 @@ fn a_refused_feed_holds_back_migrations_and_is_retried_less_and_less_often() {
     assert_eq!(sent, [ON, ON, None, ON, None, None, None, ON]);
     let status = world.status();
     assert_eq!((status.phase, status.change_feed), (Some(Phase::Degraded), None));
+    assert_eq!(status.serving_phase(), Some(Phase::Ready));
     assert_eq!(status.conditions[0].reason, reason::CHANGE_FEED_FAILED);
     assert_eq!(
         status.conditions[0].message,

@@ -368,7 +368,8 @@ impl Reconciler {
         let placement = self.see_placement(hosted, &database, made.as_ref());
         let inherited = hosted.placement().standby_targets;
         let standbys = self.see_standbys(&mut database, &inherited);
-        let is_ready = database.status.as_ref().and_then(|status| status.phase) == Some(Phase::Ready);
+        let is_ready =
+            database.status.as_ref().and_then(|status| status.serving_phase()) == Some(Phase::Ready);
         let earliest_ms = match made
             .as_ref()
             .filter(|made| is_ready && recorded_id(&database) == Some(made.id))

@@ -116,7 +116,8 @@ impl Reconciler {
         ) else {
             return Ok(false);
         };
-        let is_ready = database.status.as_ref().and_then(|status| status.phase) == Some(Phase::Ready);
+        let is_ready =
+            database.status.as_ref().and_then(|status| status.serving_phase()) == Some(Phase::Ready);
         if !is_ready {
             return Ok(false);
         }
