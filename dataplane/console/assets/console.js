@@ -133,6 +133,7 @@ async function replaceSession(session) {
         localStorage.removeItem(SESSION);
         return location.assign(`${ROOT}login`);
     }
+    drafts.clear();
     localStorage.setItem(SESSION, session);
     await visit(location.pathname === `${ROOT}login` ? ROOT : location.href, "replaceState");
     if (find("#login") && !find("[role=alert]:not([hidden])")) {

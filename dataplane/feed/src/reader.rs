@@ -230,11 +230,11 @@ impl Reader {
         self.announced = Some(end);
     }
 
-    /// Sends the position without an event. The position of a subscriber to a quiet table would otherwise
-    /// expire.
+    /// Sends the position without a change. The position of a subscriber to a quiet table would otherwise
+    /// expire. The event has data, because some clients ignore an id that comes alone.
     fn announce(&mut self, out: &mut Vec<u8>) {
         if self.announced.replace(self.position) != Some(self.position) {
-            out.extend(format!("id: {}\n\n", self.position).bytes());
+            out.extend(format!("event: position\nid: {}\ndata: {{}}\n\n", self.position).bytes());
         }
     }
 }

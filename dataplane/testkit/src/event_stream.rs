@@ -59,7 +59,7 @@ impl EventStream {
             let (id, name, data) = (field("id: "), field("event: "), field("data: "));
             self.buffer.drain(..end + 2);
             self.last_id = id.or(self.last_id.take());
-            if let Some(data) = data {
+            if let Some(data) = data.filter(|_| name.as_deref() != Some("position")) {
                 return Some(if name.as_deref() == Some("error") {
                     Err(data)
                 } else {

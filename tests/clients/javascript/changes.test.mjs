@@ -1,7 +1,7 @@
 // The change feed with a standard EventSource client.
 
 import assert from "node:assert/strict";
-import { on } from "node:events";
+import { on, once } from "node:events";
 import { test } from "node:test";
 import { EventSource } from "eventsource";
 import { connect } from "./support.mjs";
@@ -12,6 +12,8 @@ test("an EventSource receives each change as a message", { timeout: 60_000 }, as
     const source = new EventSource(new URL("changes?table=t", db.databaseUrl));
     t.after(() => source.close());
     const messages = on(source, "message");
+    const [position] = await once(source, "position");
+    assert.match(position.lastEventId, /^0-\d+$/);
     const [inserted] = await db.batch(["INSERT INTO t VALUES (7, 'a')", "UPDATE t SET v = 0.5"], "write");
     assert.deepEqual([inserted.rowsAffected, inserted.lastInsertRowid], [1, 7n]);
     const events = [];

@@ -356,7 +356,7 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
         Fault::Refused(Refusal::NoTurn) => with(Kind::NeedsTurn, "another connection is writing"),
         Fault::Refused(Refusal::Full) => with(
             Kind::Full,
-            "the database may not grow further; even a DELETE from a full-text index or an R-tree needs free space",
+            "the database may not grow further; even a DELETE from a full-text index or an R-tree needs free space, and any DELETE does while the change feed is on",
         ),
         Fault::Refused(Refusal::TooLarge) => with(Kind::TooLarge, TOO_LARGE),
         Fault::Refused(Refusal::Crowded) => (

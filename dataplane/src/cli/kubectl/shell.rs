@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use orion_api::client::{Client, Trust};
 use std::io::Write;
 
-/// The name that every node's certificate has, whoever has issued it.
+/// The name that every node's certificate has, regardless of its issuer.
 const NODE_NAME: &str = "orion-peer";
 
 /// Options of `kubectl orion shell`.
