@@ -235,7 +235,7 @@ impl DatabaseStatus {
     /// The phase without regard to migrations and the change feed. A database keeps serving when those fail,
     /// so its standbys, tokens and history still need attention.
     pub fn serving_phase(&self) -> Option<Phase> {
-        let ready = crate::condition::find(&self.conditions, condition::READY);
+        let ready = crate::condition::find(&self.conditions, super::condition::READY);
         let is_about_sql = matches!(
             ready.map(|ready| ready.reason.as_str()),
             Some(
