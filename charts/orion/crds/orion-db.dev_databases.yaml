@@ -52,7 +52,9 @@ spec:
                 - message: "adopt: must be the id of a database (see orion db list), or Existing"
                   rule: "self == 'Existing' || self.matches('^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$')"
               changeFeed:
-                description: Turns the change feed on or off. Turning it off deletes its events. Omit it to leave the feed as it is.
+                description: |-
+                  Turns the change feed on or off. Turning it off deletes its events. Omit it to leave the feed as
+                  it is.
                 type: boolean
               connection:
                 default: {}

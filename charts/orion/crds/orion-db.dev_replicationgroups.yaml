@@ -67,6 +67,15 @@ spec:
                     maxProperties: 64
                     type: object
                 type: object
+              audit:
+                description: The audit log of admin actions and refused tokens.
+                properties:
+                  enabled:
+                    description: Whether the nodes write the audit log to their standard output.
+                    type: boolean
+                required:
+                - enabled
+                type: object
               auth:
                 default: {}
                 description: Token authentication and key rotation.
@@ -315,6 +324,18 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              insights:
+                description: Query insights, which are statistics about the statements of each database.
+                properties:
+                  sampleRate:
+                    description: The fraction of statements that are recorded, from 0 (off) to 1.
+                    format: double
+                    maximum: 1.0
+                    minimum: 0.0
+                    type: number
+                required:
+                - sampleRate
+                type: object
               limits:
                 default: {}
                 description: Limits of the group.
@@ -391,6 +412,15 @@ spec:
                     x-kubernetes-validations:
                     - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
+                type: object
+              mcp:
+                description: The Model Context Protocol endpoint of each database.
+                properties:
+                  allowWrites:
+                    description: Whether the endpoint offers a tool that writes. It needs a token that may write.
+                    type: boolean
+                required:
+                - allowWrites
                 type: object
               memberSets:
                 description: The members of the group, in sets with identical settings.
@@ -859,6 +889,44 @@ spec:
                   rule: "!has(self.clients) || self.clients == 'Disabled' || !has(self.peers) || self.peers == 'Required'"
                 - message: "tls: clients cannot change, because that would change the URL that applications use; create a new group"
                   rule: "!has(self.clients) || !has(oldSelf.clients) || self.clients == oldSelf.clients"
+              traces:
+                description: The export of OpenTelemetry traces.
+                properties:
+                  endpoint:
+                    description: The URL of a collector that accepts OTLP over HTTP, usually on port 4318.
+                    maxLength: 512
+                    type: string
+                    x-kubernetes-validations:
+                    - message: "endpoint: must be an http:// or https:// URL without a user or a query"
+                      rule: "self.matches('^https?://([-_.a-zA-Z0-9]+|\\\\[[0-9a-fA-F:]+\\\\])(:[0-9]{1,5})?(/[^ ?#]*)?$')"
+                  headersSecret:
+                    description: |-
+                      A Secret's entry with headers for the collector, as `name=value,name=value`. A pod reads it when it
+                      starts.
+                    properties:
+                      key:
+                        description: The key in the object's data.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - key
+                    - name
+                    type: object
+                  sampleRate:
+                    description: "The fraction of requests without a `traceparent` header that are traced. Defaults to 1."
+                    format: double
+                    maximum: 1.0
+                    minimum: 0.0
+                    type: number
+                required:
+                - endpoint
+                type: object
               update:
                 default: {}
                 description: How updates are rolled out.
