@@ -5,7 +5,7 @@
 
 use orion_api::client::{self, Client, SqlOptions};
 use orion_api::hrana::{Batch, Condition, PipelineRequest, Plain, Request, Statement, StatementResult, Step};
-use orion_api::{Code, Value};
+use orion_api::{Kind, Value};
 use orion_sqlite::sql::{quoted, words};
 use serde_json::{Value as Json, json};
 
@@ -88,7 +88,7 @@ impl Database {
         let limited = format!("SELECT * FROM ({inner}\n) LIMIT {}", limit + 1);
         let result = match self.read(&limited, args.clone()).await {
             // A pragma cannot be a subquery, and an error should be about the caller's own text.
-            Err(error) if error.code() == Some(Code::SqlParseError) => self.read(sql, args).await,
+            Err(error) if error.kind() == Kind::Invalid => self.read(sql, args).await,
             result => result,
         };
         Ok(grid(&result?, limit))
