@@ -223,7 +223,7 @@ impl Connection {
         };
         let written = self.counters.total_changes(&self.inner) - changes_before;
         // Otherwise `changes()` would count a module's internal writes.
-        let has_changed_rows = written > 0 && writes && !facts.is_command;
+        let has_changed_rows = written > 0 && writes && !facts.is_command && !facts.may_drop_table();
         let scanned = u64::try_from(statement.get_status(StatementStatus::FullscanStep)).unwrap_or(0);
         Ok(StatementResult {
             cols,
