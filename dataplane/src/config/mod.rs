@@ -46,6 +46,10 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// Where HTTP is served.
     pub listen: SocketAddr,
+    /// Where the PostgreSQL protocol is served. `None` disables it.
+    pub postgres_listen: Option<SocketAddr>,
+    /// Where the Redis protocol is served. `None` disables it.
+    pub redis_listen: Option<SocketAddr>,
     /// The URL that is advertised to clients, if it differs from the listen address.
     pub public_url: Option<Url>,
     /// The server certificate. With it the server speaks HTTPS, otherwise HTTP.

@@ -55,6 +55,8 @@ pub(super) struct Config {
     upgrade: RawUpgrade,
     insights: RawInsights,
     mcp: RawMcp,
+    postgres: RawPort,
+    redis: RawPort,
     log: RawLog,
     traces: super::telemetry::RawTraces,
     audit: super::telemetry::RawAudit,
@@ -174,6 +176,23 @@ struct RawInsights {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+struct RawPort {
+    listen: Option<String>,
+}
+
+impl RawPort {
+    fn check(&self, key: &'static str) -> Result<Option<SocketAddr>, Error> {
+        self.listen.as_deref().map(|text| address(key, text)).transpose()
+    }
+}
+
+fn address(key: &'static str, text: &str) -> Result<SocketAddr, Error> {
+    text.parse()
+        .map_err(|error| Error::value(key, format!("{text:?} is not address:port: {error}")))
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
 struct RawMcp {
     allow_writes: bool,
 }
@@ -217,10 +236,7 @@ impl Config {
 
     pub(super) fn check(self) -> Result<super::Config, Error> {
         let data_dir = self.data_dir.unwrap_or_else(|| defaults::DATA_DIR.into());
-        let listen = self.listen.as_deref().unwrap_or(defaults::LISTEN);
-        let listen: SocketAddr = listen
-            .parse()
-            .map_err(|error| Error::value("listen", format!("{listen:?} is not address:port: {error}")))?;
+        let listen = address("listen", self.listen.as_deref().unwrap_or(defaults::LISTEN))?;
         let public_url = self
             .public_url
             .map(|text| http_url("public_url", &text))
@@ -244,6 +260,8 @@ impl Config {
         let http = self.http.check(node_wide, limits.result_bytes)?;
         Ok(super::Config {
             listen,
+            postgres_listen: self.postgres.check("postgres.listen")?,
+            redis_listen: self.redis.check("redis.listen")?,
             public_url,
             certificate,
             default_database,

@@ -291,6 +291,16 @@ insights:
   # The fraction of statements that query insights record, from 0 to 1. Use 0 to disable them.
   sample_rate: 0
 
+# PostgreSQL's wire protocol, for its drivers and tools. The SQL is still SQLite's.
+postgres:
+  # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
+  # listen: 127.0.0.1:5432
+
+# Redis's protocol. Its data is stored in tables of the selected database.
+redis:
+  # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
+  # listen: 127.0.0.1:6379
+
 # The Model Context Protocol endpoint of each database, for AI assistants.
 mcp:
   # Whether /{{database}}/mcp offers a tool that writes. It needs a token that may write.

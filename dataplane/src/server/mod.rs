@@ -8,6 +8,7 @@ mod add_ons;
 mod admin;
 mod console;
 mod descriptors;
+mod front_ends;
 mod history;
 mod imports;
 mod jobs;
@@ -20,8 +21,9 @@ use crate::config::{self, Config, Live};
 use crate::metrics;
 use crate::placement::{ClientTransport, Placement};
 use admin::NodeAdmin;
-use futures::StreamExt;
+use front_ends::{FrontEnds, Listeners};
 use futures::future::{self, OptionFuture};
+use futures::{FutureExt, StreamExt};
 use leaders::NodeLeaders;
 pub(crate) use manifests::check_is_for_here;
 use manifests::{Manifests, Reconciler, Scripts};
@@ -37,6 +39,7 @@ use orion_http::hrana::{Service, StreamLimits};
 use orion_http::http;
 use orion_http::http::admin::Admin;
 use orion_http::http::connections::{self, Connections, Loops};
+use orion_http::http::gateway::{Gateway, Port};
 use orion_http::http::{Dispatcher, Encrypted, Http, HttpSettings, Loopback};
 use orion_storage::store::{ConfigError, Kind};
 use orion_telemetry::Telemetry;
@@ -195,17 +198,12 @@ impl std::fmt::Debug for Server {
 
 impl Server {
     /// Starts and listens.
-    pub async fn start(config: Config, stop: CancellationToken) -> Result<Server, Error> {
-        let address = config.listen;
+    pub async fn start(mut config: Config, stop: CancellationToken) -> Result<Server, Error> {
         let descriptors = descriptors::raise();
         let most = descriptors::connections(config.http.connections_max, descriptors)?;
         // First, so that a second server on the same address does not get as far as the data.
-        let listener = TcpListener::bind(address)
-            .await
-            .map_err(|source| Error::Listen { address, source })?;
-        let address = listener
-            .local_addr()
-            .map_err(|source| Error::Listen { address, source })?;
+        let (listener, address) = bind(config.listen).await?;
+        let listeners = Listeners::bind(&mut config).await?;
         let telemetry = Arc::new(Telemetry {
             audit: config.audit.as_ref().map(AuditLog::open).transpose()?,
             tracer: config.traces.as_ref().map(Tracer::start).transpose()?,
@@ -267,11 +265,20 @@ impl Server {
             future::ready(())
         });
         tokio::spawn(stop.clone().run_until_cancelled_owned(reconcile));
+        let loopback = Loopback::new();
+        let port = Port {
+            gateway: Gateway::new(Arc::clone(&loopback)),
+            certificate: config.certificate.clone(),
+            connections: Arc::clone(&connections),
+            loops: Arc::clone(&loops),
+        };
+        let front_ends = FrontEnds::start(&node, &config, &port.gateway, &stop);
         let front = front(
             &node,
             &config,
             (admin, auth.clone(), &url),
             (&connections, most),
+            (&loopback, &front_ends),
             &telemetry,
             &stop,
         );
@@ -287,6 +294,8 @@ impl Server {
                 tokio::spawn(connections::serve(listener, front, connections, home, until))
             }
         };
+        let other_ports = front_ends.serve(listeners, port, stop.clone());
+        let serving = tokio::spawn(future::join(serving, other_ports).map(drop));
         Ok(Server {
             node,
             config,
@@ -303,6 +312,16 @@ impl Server {
     /// Where it listens.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Where it serves the PostgreSQL protocol.
+    pub fn postgres_address(&self) -> Option<SocketAddr> {
+        self.config.postgres_listen
+    }
+
+    /// Where it serves the Redis protocol.
+    pub fn redis_address(&self) -> Option<SocketAddr> {
+        self.config.redis_listen
     }
 
     /// The node behind it.
@@ -324,6 +343,12 @@ impl Server {
         println!("Orion {} {state}", env!("CARGO_PKG_VERSION"));
         println!("  endpoint      {url}");
         println!("  console       {url}/_orion/console/");
+        if let Some(address) = self.postgres_address() {
+            println!("  postgres      {address}");
+        }
+        if let Some(address) = self.redis_address() {
+            println!("  redis         {address}");
+        }
         println!("  data          {}", self.config.data_dir.display());
         println!("  object store  {}", self.config.object_store.url);
         match &self.config.cluster {
@@ -379,6 +404,14 @@ impl Server {
     }
 }
 
+/// Returns a listener and its address, which differs from `address` if that has port 0.
+async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
+    let failed = |source| Error::Listen { address, source };
+    let listener = TcpListener::bind(address).await.map_err(failed)?;
+    let address = listener.local_addr().map_err(failed)?;
+    Ok((listener, address))
+}
+
 /// Only a restart ends a stuck statement. The failing probe makes Kubernetes send SIGTERM, on which the node
 /// hands over its leadership and exits without waiting for those threads.
 fn liveness(node: Arc<Node>, stuck_max: usize) -> http::Readiness {
@@ -395,6 +428,7 @@ fn front(
     config: &Config,
     (admin, auth, url): (Arc<dyn Admin>, SharedAuth, &str),
     (connections, most): (&Arc<Connections>, usize),
+    (loopback, front_ends): (&Arc<Loopback<Arc<Databases>>>, &FrontEnds),
     telemetry: &Arc<Telemetry>,
     stop: &CancellationToken,
 ) -> Arc<Dispatcher<Arc<Databases>>> {
@@ -479,7 +513,7 @@ fn front(
     let others = shared.guard_admin(admin).merge(metrics).merge(transfers);
     let others = others.merge(http::replica::router(Arc::clone(&shared)));
     let others = others.merge(http::insights::router(Arc::clone(&shared), Arc::clone(node)));
-    let loopback = Loopback::new();
+    let others = others.merge(front_ends.router());
     let add_ons = add_ons::router(node, config, loopback.client(), most, stop);
     let others = others.merge(shared.guard_pages(add_ons));
     let others = others.merge(console::router(node, &shared, loopback.client()));

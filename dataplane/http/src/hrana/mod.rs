@@ -39,7 +39,7 @@ pub(crate) use service::{Batons, BlobRequest, BlobResult, BlobStream};
 pub use streams::StreamLimits;
 pub use target::{Databases, StreamTarget, Target};
 pub use texts::Texts;
-pub(crate) use unit::ERROR_TEXT_BYTES;
+pub(crate) use unit::{ERROR_TEXT_BYTES, pool_exhausted};
 pub use unit::{Placement, Unit};
 
 use orion_api::Code;

@@ -446,7 +446,7 @@ impl Work for Unit {
 }
 
 /// The error message for an exhausted memory pool for replies.
-pub(super) fn pool_exhausted(pool: &MemoryPool) -> String {
+pub(crate) fn pool_exhausted(pool: &MemoryPool) -> String {
     format!(
         "this was not done: unread replies have used up this node's {} bytes (limits.reply_bytes_total) or this database's half of them; fetch fewer rows at a time, or retry later",
         pool.limit()

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const READ_POLICY: HeaderName = HeaderName::from_static("x-orion-read-policy");
-const SESSION_TOKEN: HeaderName = HeaderName::from_static("x-orion-session-token");
+pub(super) const SESSION_TOKEN: HeaderName = HeaderName::from_static("x-orion-session-token");
 const MIN_APPLIED: HeaderName = HeaderName::from_static("x-orion-min-applied-index");
 const READ_TIMEOUT: HeaderName = HeaderName::from_static("x-orion-read-timeout-ms");
 const MAX_STALENESS: HeaderName = HeaderName::from_static("x-orion-max-staleness-ms");

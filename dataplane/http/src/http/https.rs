@@ -75,6 +75,13 @@ impl Certificate {
         certificates::follow("clients", move || self.reload(), stop).await;
     }
 
+    /// Returns an acceptor with the current certificate, for a protocol other than HTTP.
+    pub(super) fn acceptor(&self, alpn: Option<&[u8]>) -> TlsAcceptor {
+        let mut config = ServerConfig::clone(&self.0.current.load().config);
+        config.alpn_protocols = alpn.into_iter().map(<[u8]>::to_vec).collect();
+        TlsAcceptor::from(Arc::new(config))
+    }
+
     /// Reloads the files. Returns whether they changed.
     fn reload(&self) -> Result<bool, CertificateError> {
         let Shared {

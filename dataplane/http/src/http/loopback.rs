@@ -32,6 +32,11 @@ impl<D: Databases> Loopback<D> {
         self.dispatcher.get_or_init(|| Arc::downgrade(dispatcher));
     }
 
+    pub(super) fn dispatcher(&self) -> Result<Arc<Dispatcher<D>>, HttpError> {
+        let dispatcher = self.dispatcher.get().and_then(Weak::upgrade);
+        dispatcher.ok_or_else(|| HttpError::new(Code::Unavailable, "the server is starting or stopping"))
+    }
+
     /// Returns a client without a token.
     pub fn client(self: &Arc<Self>) -> Client {
         Client::in_process(Arc::clone(self) as _)
@@ -46,13 +51,11 @@ impl<D: Databases> std::fmt::Debug for Loopback<D> {
 
 impl<D: Databases> Handler for Loopback<D> {
     fn handle(&self, request: Request<Full<Bytes>>) -> PendingReply {
-        let dispatcher = self.dispatcher.get().and_then(Weak::upgrade);
+        let dispatcher = self.dispatcher();
         Box::pin(async move {
             let response = match dispatcher {
-                Some(dispatcher) => dispatcher.answer(request.map(Body::new)).await,
-                None => {
-                    HttpError::new(Code::Unavailable, "the server is starting or stopping").into_response()
-                }
+                Ok(dispatcher) => dispatcher.answer(request.map(Body::new)).await,
+                Err(error) => error.into_response(),
             };
             response.map(|body| body.map_err(std::io::Error::other).boxed_unsync())
         })

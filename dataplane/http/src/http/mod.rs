@@ -11,7 +11,8 @@
 //! There is no middleware, because every layer adds a measurable cost to a short request. For the same
 //! reason, pipelines bypass the router (`dispatch`) unless a web page sent them (`cors`).
 //!
-//! A WebSocket (`socket`) takes the same steps for each of its requests.
+//! A WebSocket (`socket`) takes the same steps for each of its requests, and so do the other protocols
+//! (`gateway`).
 //!
 //! The admin API (`admin`) and the metrics are separate routers, which [`router`] merges. Most routes of this
 //! file also exist under `/{database}`. Some clients join `base_url` and the path with two slashes, so those
@@ -21,6 +22,7 @@ mod add_on;
 pub mod admin;
 mod blob;
 mod body;
+mod client;
 mod cohort;
 pub mod connections;
 mod cors;
@@ -29,6 +31,7 @@ mod dispatch;
 mod dump;
 mod fair_queue;
 mod forward;
+pub mod gateway;
 mod headers;
 mod health;
 mod https;

@@ -3,7 +3,8 @@
 use super::busy_poll::BusyPoll;
 use super::load_shedding::LoadShedder;
 use super::loops::Loops;
-use super::served::{self, ClientRoutes, Routes};
+use super::served::Routes;
+use super::service::{Admission, HttpService, Service};
 use super::table::{Connections, count};
 use orion_core::listener::{PAUSE, is_of_the_connection};
 use std::future::Future;
@@ -66,14 +67,25 @@ impl Accept for TcpListener {
 /// Serves `routes` on `loops` until `stop`. Then lets the requests in progress finish, and returns when the
 /// last connection has closed.
 pub async fn serve<A: Accept, R: Routes>(
-    mut listener: A,
+    listener: A,
     routes: R,
     connections: Arc<Connections>,
     loops: Arc<Loops>,
     stop: CancellationToken,
 ) {
+    accept_all(listener, HttpService(routes), connections, loops, stop).await;
+}
+
+/// Like [`serve`], for any protocol.
+pub(in crate::http) async fn accept_all<A: Accept>(
+    mut listener: A,
+    service: impl Service<A::Io>,
+    connections: Arc<Connections>,
+    loops: Arc<Loops>,
+    stop: CancellationToken,
+) {
     let acceptor = Acceptor {
-        routes,
+        service,
         tasks: TaskTracker::new(),
         shedder: LoadShedder::new(connections.limits),
         connections,
@@ -106,34 +118,41 @@ pub async fn serve<A: Accept, R: Routes>(
     acceptor.close(checks).await;
 }
 
-struct Acceptor<R> {
-    routes: R,
+struct Acceptor<S> {
+    service: S,
     connections: Arc<Connections>,
     tasks: TaskTracker,
     shedder: LoadShedder,
     loops: Arc<Loops>,
 }
 
-impl<R: Routes> Acceptor<R> {
-    fn open<A: Accept>(&self, new: A::New) {
+impl<S> Acceptor<S> {
+    fn open<A: Accept>(&self, new: A::New)
+    where
+        S: Service<A::Io>,
+    {
+        let (service, limits) = (self.service.clone(), self.connections.limits);
         let counters = self.connections.counters();
         let Some(place) = self.connections.enter(Instant::now()) else {
             count(&counters.refused);
             return match A::settle(new) {
-                Ok(io) => self.shedder.reject(io, &self.tasks),
+                Ok(io) => self.shedder.reject(service.refuse(io, limits), &self.tasks),
                 Err(error) => tracing::debug!(%error, "a connection was lost before it was refused"),
             };
         };
         count(&counters.accepted);
-        let routes = ClientRoutes(self.routes.clone(), A::client(&new));
-        let limits = self.connections.limits;
-        let busy_poll = BusyPoll::new(Arc::clone(&self.connections.answered));
+        let admission = Admission {
+            client: A::client(&new),
+            slot: Arc::clone(&place.slot),
+            busy_poll: BusyPoll::new(Arc::clone(&self.connections.answered)),
+            limits,
+        };
         self.loops.spawn(&self.tasks, async move {
             let io = match A::settle(new) {
                 Ok(io) => io,
                 Err(error) => return tracing::debug!(%error, "a connection was lost before it was served"),
             };
-            let end = served::serve(io, routes, Arc::clone(&place.slot), busy_poll, limits).await;
+            let end = service.serve(io, admission).await;
             place.leave(end);
         });
     }

@@ -13,7 +13,6 @@ use crate::http::HttpError;
 use axum::response::{IntoResponse, Response};
 use http::Request;
 use hyper::body::Incoming;
-use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use orion_api::Code;
@@ -32,43 +31,36 @@ const DROPPED_BYTES: u64 = 1 << 20;
 /// Rejects connections that exceed the limit.
 pub(super) struct LoadShedder {
     places: Arc<Semaphore>,
-    builder: Builder,
-    most: usize,
 }
 
 impl LoadShedder {
     pub(super) fn new(limits: Limits) -> LoadShedder {
-        let mut builder = builder(&limits);
-        builder.keep_alive(false);
         LoadShedder {
             places: Arc::new(Semaphore::new(limits.leaving())),
-            builder,
-            most: limits.most,
         }
     }
 
-    pub(super) fn reject<Io>(&self, io: Io, tasks: &TaskTracker)
-    where
-        Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    {
+    pub(super) fn reject(&self, refusal: impl Future<Output = ()> + Send + 'static, tasks: &TaskTracker) {
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
             return;
         };
-        let (builder, most) = (self.builder.clone(), self.most);
         tasks.spawn(async move {
             let _place = place;
             // A client that is too slow does not get the reply.
-            let _ = tokio::time::timeout(TIME, refuse(io, builder, most)).await;
+            let _ = tokio::time::timeout(TIME, refusal).await;
         });
     }
 }
 
-async fn refuse<Io>(io: Io, builder: Builder, most: usize)
+pub(super) async fn refuse<Io>(io: Io, limits: Limits)
 where
     Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
+    let most = limits.most;
     let service = service_fn(|_: Request<Incoming>| async move { Ok::<_, Infallible>(refusal(most)) });
-    let connection = builder.serve_connection(TokioIo::new(io), service);
+    let connection = builder(&limits)
+        .keep_alive(false)
+        .serve_connection(TokioIo::new(io), service);
     if let Ok(parts) = connection.without_shutdown().await {
         let mut io = parts.io.into_inner();
         let _ = io.shutdown().await;
@@ -77,8 +69,11 @@ where
 }
 
 fn refusal(most: usize) -> Response {
-    let message = format!(
+    HttpError::new(Code::Overloaded, message(most)).into_response()
+}
+
+pub(super) fn message(most: usize) -> String {
+    format!(
         "all {most} connections of this node are busy; retry later, use fewer connections, or raise limits.connections_max"
-    );
-    HttpError::new(Code::Overloaded, message).into_response()
+    )
 }

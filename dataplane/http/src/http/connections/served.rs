@@ -26,7 +26,7 @@ use tower::ServiceExt;
 
 /// How a connection ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub(in crate::http) enum End {
     /// The server, the client or the network closed it normally.
     Closed,
     /// It was idle, and timed out or was evicted.

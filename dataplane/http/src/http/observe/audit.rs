@@ -130,7 +130,7 @@ fn describe(observation: &Observation, facts: &Facts) -> Request {
         target: facts.target.as_deref().map(shortened),
         path: shortened(match observation.source {
             // A socket's head is that of the pipelines which it runs.
-            Source::Socket(_) => path.trim_end_matches("v3/pipeline"),
+            Source::Socket(..) => path.trim_end_matches("v3/pipeline"),
             _ => path,
         }),
         outcome: facts.reply.map_or(Outcome::Unknown, outcome),

@@ -85,10 +85,11 @@ impl Observer {
             .await
     }
 
-    /// Observes the `work` for one kind of `message` on a WebSocket. `head` has the socket's current token.
+    /// Observes the `work` for one kind of `message` on a socket. `head` has the socket's current token.
     pub(super) async fn message<T>(
         self: &Arc<Self>,
         message: &'static str,
+        protocol: &'static str,
         head: &Parts,
         client: Option<IpAddr>,
         work: impl Future<Output = Result<T, hrana::Error>>,
@@ -98,7 +99,7 @@ impl Observer {
             status: None,
             code: result.as_ref().err().map(code_of),
         };
-        Observation::begin(self, Source::Socket(message), head, client)
+        Observation::begin(self, Source::Socket(message, protocol), head, client)
             .run(work, reply_of)
             .await
     }

@@ -31,8 +31,8 @@ pub(super) enum Source {
     Loopback(Arc<Observation>),
     /// Forwarded by another member.
     Peer(NodeId),
-    /// As this kind of message on a WebSocket.
-    Socket(&'static str),
+    /// As this kind of message of this protocol, on a long-lived connection.
+    Socket(&'static str, &'static str),
 }
 
 /// What the handlers have found out.
@@ -115,7 +115,7 @@ impl Observation {
     /// Names the kind of request. The name has no text that the client has chosen.
     pub(super) fn name(&self, facts: &Facts) -> String {
         match (&self.source, &facts.route) {
-            (Source::Socket(message), _) => format!("WebSocket {message}"),
+            (Source::Socket(message, protocol), _) => format!("{protocol} {message}"),
             (_, Some(route)) => format!("{} {route}", self.method_name()),
             (_, None) => self.method_name().to_owned(),
         }

@@ -18,7 +18,7 @@ pub(super) fn begin(tracer: &Tracer, source: &Source, head: &Parts) -> Option<Sp
         Source::Client | Source::Peer(_) => Parent::Remote(&head.headers),
         Source::Loopback(outer) => Parent::Local(outer.span.as_ref()?),
         // A socket outlives the operation that opened it.
-        Source::Socket(_) => Parent::Linked(&head.headers),
+        Source::Socket(..) => Parent::Linked(&head.headers),
     };
     Some(tracer.span(parent))
 }
@@ -40,7 +40,7 @@ fn describe_request(span: &Span, observation: &Observation, facts: &Facts) {
     if let Source::Peer(node) = observation.source {
         span.set("orion.forwarded_from", node.to_string());
     }
-    if !matches!(observation.source, Source::Socket(_)) {
+    if !matches!(observation.source, Source::Socket(..)) {
         span.set("http.request.method", observation.method_name());
         if let Some(route) = &facts.route {
             span.set("http.route", route.clone());

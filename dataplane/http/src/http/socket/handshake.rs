@@ -3,9 +3,9 @@
 //! The handshake does not look at the database. Browsers cannot send a token in it, so the token arrives with
 //! `hello`, and a client without a token must not learn which databases exist.
 
-use super::client::Client;
 use super::session;
 use crate::hrana::Databases;
+use crate::http::client::Client;
 use crate::http::connections::Upgrade;
 use crate::http::headers::IDEMPOTENCY_KEY;
 use crate::http::{Dispatcher, HttpError};

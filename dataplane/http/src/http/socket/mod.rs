@@ -8,7 +8,6 @@
 //! queues them in `streams`, runs them through `client`, and puts the responses into `outbox`. `cursors`
 //! keeps the results of cursors, and `stored_sql` resolves the ids of stored SQL texts.
 
-mod client;
 mod cursors;
 mod handshake;
 mod outbox;

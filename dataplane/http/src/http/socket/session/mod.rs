@@ -15,12 +15,12 @@
 mod requests;
 
 use super::Closing;
-use super::client::{Client, Reply};
 use super::handshake::Subprotocol;
 use super::outbox::Outbox;
 use super::reader::{Reader, Received, Terms};
 use super::streams::Streams;
 use crate::hrana::{Databases, Texts};
+use crate::http::client::{Client, Reply};
 use crate::http::connections::{Activity, Presence, Upgraded};
 use crate::wire::frames::close_payload;
 use crate::wire::{ClientMessage, ServerMessage};

@@ -3,7 +3,7 @@
 
 use super::{Done, Session, lost_stream};
 use crate::hrana::Databases;
-use crate::http::socket::client::Reply;
+use crate::http::client::Reply;
 use crate::http::socket::cursors::Cursor;
 use crate::http::socket::reader::Cost;
 use crate::http::socket::streams::{Action, Job, Ticket};

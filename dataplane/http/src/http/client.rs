@@ -1,4 +1,4 @@
-//! Runs a socket's requests as pipelines.
+//! Runs the requests of a long-lived connection: a WebSocket, or a session of another protocol.
 //!
 //! A [`Client`] holds the head of the HTTP request that would have carried them: the headers of the
 //! handshake, and the token of the latest `hello`. A pipeline runs on this node without being encoded. If it
@@ -8,11 +8,13 @@
 //! working on open sockets too. Tested by `a_socket_loses_its_access_with_its_token`.
 
 use crate::hrana::{Batons, Databases, Target, is_stateless, token};
+use crate::http::headers::SESSION_TOKEN;
 use crate::http::observe::current;
 use crate::http::replay::Replay;
 use crate::http::state::{Admitted, Http, json, parse};
 use crate::http::{Dispatcher, HttpError, cohort, fair_queue, pipeline};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use futures::FutureExt;
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, header};
@@ -21,7 +23,7 @@ use orion_api::hrana::{Error, Outcome, PipelineReply, PipelineRequest, ReadPolic
 use orion_api::{Code, DatabaseId};
 use orion_core::contention;
 use orion_core::memory_pool::Reservation;
-use orion_engine::database::Position;
+use orion_engine::database::{ForwardTo, Position};
 use orion_raft::peer::OF_CONNECTION;
 use parking_lot::Mutex;
 use std::net::IpAddr;
@@ -34,6 +36,10 @@ pub(super) struct Client<D: Databases> {
     /// The database in the path of the handshake.
     path: Option<Arc<str>>,
     head: Arc<Parts>,
+    /// The protocol's name, for traces and the audit log.
+    protocol: &'static str,
+    /// Whether requests are relayed after the database has moved to other nodes.
+    follows_moves: bool,
     /// Known only while requests are observed.
     address: Option<IpAddr>,
     /// The newest state that the socket has seen under the read policy `session`.
@@ -46,6 +52,8 @@ impl<D: Databases> Clone for Client<D> {
             dispatcher: Arc::clone(&self.dispatcher),
             path: self.path.clone(),
             head: Arc::clone(&self.head),
+            protocol: self.protocol,
+            follows_moves: self.follows_moves,
             address: self.address,
             seen: Arc::clone(&self.seen),
         }
@@ -53,9 +61,10 @@ impl<D: Databases> Clone for Client<D> {
 }
 
 /// The result of a pipeline.
-pub(super) struct Reply {
+pub struct Reply {
     /// `None` if the stream is closed or has no state.
     pub baton: Option<String>,
+    /// One for each request.
     pub outcomes: Vec<Outcome>,
     /// Covers the outcomes.
     pub reservation: Reservation,
@@ -74,9 +83,36 @@ impl<D: Databases> Client<D> {
             dispatcher,
             path: path.strip_prefix('/').map(Arc::from),
             head: Arc::new(head),
+            protocol: "WebSocket",
+            follows_moves: true,
             address: current::client(),
             seen: Arc::default(),
         })
+    }
+
+    pub(super) fn of_protocol(self, protocol: &'static str, address: Option<IpAddr>) -> Client<D> {
+        Client {
+            protocol,
+            address,
+            ..self
+        }
+    }
+
+    /// Makes requests fail with `ORION_MOVED` once the database leaves this node, unless it has already left.
+    pub(super) async fn ending_with_a_move(self) -> Client<D> {
+        let follows_moves = self.admit().await.is_err_and(|error| has_moved(&error));
+        Client {
+            follows_moves,
+            ..self
+        }
+    }
+
+    pub(super) fn dispatcher(&self) -> &Arc<Dispatcher<D>> {
+        &self.dispatcher
+    }
+
+    pub(super) fn head(&self) -> &Parts {
+        &self.head
     }
 
     pub(super) fn http(&self) -> &Http<D> {
@@ -124,7 +160,7 @@ impl<D: Databases> Client<D> {
     }
 
     /// Reports the `work` for a message to traces and the audit log, if they are enabled.
-    fn observed<'a, T: Send + 'a>(
+    pub(super) fn observed<'a, T: Send + 'a>(
         &'a self,
         message: &'static str,
         work: impl Future<Output = Result<T, Error>> + Send + 'a,
@@ -132,7 +168,7 @@ impl<D: Databases> Client<D> {
         match self.dispatcher.observer() {
             None => work.left_future(),
             Some(observer) => observer
-                .message(message, &self.head, self.address, work)
+                .message(message, self.protocol, &self.head, self.address, work)
                 .boxed()
                 .right_future(),
         }
@@ -154,29 +190,38 @@ impl<D: Databases> Client<D> {
         }
     }
 
-    async fn admit(&self) -> Result<Admitted<D::Database>, HttpError> {
-        self.http().admit(&self.head, self.path.as_deref()).await
+    pub(super) async fn admit(&self) -> Result<Admitted<D::Database>, HttpError> {
+        match self.http().admit(&self.head, self.path.as_deref()).await {
+            Err(error) if !self.follows_moves && has_moved(&error) => Err(HttpError::new(
+                Code::Moved,
+                "the database has moved to other nodes; nothing was done; connect again",
+            )),
+            admitted => admitted,
+        }
+    }
+
+    /// Completes the options of a request of `bytes` bytes, and waits in the fair queue.
+    pub(super) async fn line_up(&self, admitted: &mut Admitted<D::Database>, bytes: u64) {
+        let (database, options) = (admitted.database.id(), &mut admitted.asked.options);
+        fair_queue::line_up(database).await;
+        options.body_bytes = bytes;
+        if options.read_policy == ReadPolicy::Session {
+            let seen = self.seen.lock().filter(|seen| seen.database == database);
+            options.session = seen.or(options.session);
+        }
     }
 
     async fn run_here(&self, pipeline: PipelineRequest, bytes: u64) -> Result<Reply, HttpError> {
         let (http, mut admitted) = (self.http(), self.admit().await?);
-        let (database, options) = (&admitted.database, &mut admitted.asked.options);
-        fair_queue::line_up(database.id()).await;
-        options.body_bytes = bytes;
-        let is_session = options.read_policy == ReadPolicy::Session;
-        if is_session {
-            let seen = self.seen.lock().filter(|seen| seen.database == database.id());
-            options.session = seen.or(options.session);
-        }
+        self.line_up(&mut admitted, bytes).await;
+        let (database, options) = (&admitted.database, &admitted.asked.options);
         let _permit = http.permit(database, pipeline.baton.as_deref())?;
         let running = http
             .service
             .pipeline_with(database, pipeline, options, Batons::ForState);
         let answer = cohort::stage(pin!(running)).await?;
         http.note_answer(&admitted, &answer);
-        if is_session {
-            self.remember(answer.seen);
-        }
+        self.remember(&admitted, answer.seen);
         Ok(Reply {
             baton: answer.baton,
             outcomes: pipeline::outcomes(answer.outcomes)?,
@@ -184,7 +229,11 @@ impl<D: Databases> Client<D> {
         })
     }
 
-    fn remember(&self, position: Position) {
+    /// Records what a request has seen, if its read policy is `session`.
+    pub(super) fn remember(&self, admitted: &Admitted<D::Database>, position: Position) {
+        if admitted.asked.options.read_policy != ReadPolicy::Session {
+            return;
+        }
         let order = |position: Position| (position.epoch, position.version);
         let seen = &mut *self.seen.lock();
         if seen.is_none_or(|seen| seen.database != position.database || order(seen) < order(position)) {
@@ -192,22 +241,58 @@ impl<D: Databases> Client<D> {
         }
     }
 
-    /// Forwards a pipeline that failed here with `error`, if another node or a retry can help.
-    async fn forward(&self, error: HttpError, pipeline: PipelineRequest) -> Result<Reply, Error> {
-        let (http, mut response) = (self.http(), error.into_response());
-        if self.dispatcher.must_forward(&response) {
-            let (mut body, mut reservation) = (Vec::new(), Reservation::of(&http.bodies));
-            json(&mut body, &pipeline).map_err(told)?;
-            drop(pipeline);
-            reservation.cover(body.len() as u64);
-            let replay = Replay::of_whole(&http.bodies, body.into(), reservation);
-            response = self.dispatcher.forward(&self.head, &replay, response).await;
+    /// The next read may run on this node, and must see what the leader has just written.
+    async fn remember_token(&self, text: &str) {
+        if let Ok(admitted) = self.admit().await
+            && let Ok(position) = token::decode(text, admitted.database.id(), admitted.database.secret())
+        {
+            self.remember(&admitted, position);
         }
-        http.errors.count(&response);
-        self.reply_of(response).await
     }
 
-    async fn reply_of(&self, response: Response) -> Result<Reply, Error> {
+    /// Forwards a pipeline that failed here with `error`, if another node or a retry can help.
+    async fn forward(&self, error: HttpError, pipeline: PipelineRequest) -> Result<Reply, Error> {
+        let encode = move || {
+            let mut body = Vec::new();
+            json(&mut body, &pipeline).map(|()| body.into())
+        };
+        let (body, reservation) = self.forward_body(error, &self.head, encode).await?;
+        let reply = contention::block_in_place_if(!reservation.is_free(), || parse(&body, "a reply"));
+        let reply: PipelineReply = reply.map_err(told)?;
+        if let Some(envelope) = reply.orion.filter(|it| it.read_policy == ReadPolicy::Session)
+            && let Some(text) = envelope.session_token
+        {
+            self.remember_token(&text).await;
+        }
+        Ok(Reply {
+            baton: reply.baton.filter(|baton| !is_stateless(baton)),
+            outcomes: reply.results,
+            reservation,
+        })
+    }
+
+    /// Forwards any request that failed here with `error`. Returns the reply's body and the memory for it.
+    pub(super) async fn forward_body(
+        &self,
+        error: HttpError,
+        head: &Parts,
+        encode: impl FnOnce() -> Result<Bytes, HttpError>,
+    ) -> Result<(Bytes, Reservation), Error> {
+        let (http, mut response) = (self.http(), error.into_response());
+        if self.dispatcher.must_forward(&response) {
+            let (body, mut reservation) = (encode().map_err(told)?, Reservation::of(&http.bodies));
+            reservation.cover(body.len() as u64);
+            let replay = Replay::of_whole(&http.bodies, body, reservation);
+            response = self.dispatcher.forward(head, &replay, response).await;
+        }
+        http.errors.count(&response);
+        if let Some(token) = response.headers_mut().remove(SESSION_TOKEN) {
+            self.remember_token(token.to_str().unwrap_or_default()).await;
+        }
+        self.body_of(response).await
+    }
+
+    async fn body_of(&self, response: Response) -> Result<(Bytes, Reservation), Error> {
         let status = response.status();
         // The size limit for results bounds the body.
         let Ok(body) = axum::body::to_bytes(response.into_body(), usize::MAX).await else {
@@ -230,24 +315,14 @@ impl<D: Databases> Client<D> {
         }
         let mut reservation = Reservation::of(self.http().service.replies());
         reservation.cover(body.len() as u64);
-        let reply = contention::block_in_place_if(!reservation.is_free(), || parse(&body, "a reply"));
-        let reply: PipelineReply = reply.map_err(told)?;
-        // The next read may run on this node, and must see what the leader has just written.
-        if let Some(envelope) = reply.orion.filter(|it| it.read_policy == ReadPolicy::Session)
-            && let Some(text) = envelope.session_token
-            && let Ok(Admitted { database, .. }) = self.admit().await
-            && let Ok(position) = token::decode(&text, database.id(), database.secret())
-        {
-            self.remember(position);
-        }
-        Ok(Reply {
-            baton: reply.baton.filter(|baton| !is_stateless(baton)),
-            outcomes: reply.results,
-            reservation,
-        })
+        Ok((body, reservation))
     }
 }
 
-fn told(error: HttpError) -> Error {
+fn has_moved(error: &HttpError) -> bool {
+    matches!(error.elsewhere, Some(ForwardTo::Moved(_)))
+}
+
+pub(super) fn told(error: HttpError) -> Error {
     Error::new(error.code, error.message)
 }

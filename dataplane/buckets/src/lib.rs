@@ -1,0 +1,17 @@
+//! Registers, sets and counters that converge between databases.
+#![allow(missing_docs)]
+use orion_http::http::gateway::*;
+use std::sync::Arc;
+pub struct Server;
+impl Server {
+    pub fn start(
+        _: Gateway,
+        _: Arc<orion_engine::node::Node>,
+        _: tokio_util::sync::CancellationToken,
+    ) -> Arc<Server> {
+        Arc::new(Server)
+    }
+    pub fn router(self: &Arc<Self>) -> axum::Router {
+        axum::Router::new()
+    }
+}

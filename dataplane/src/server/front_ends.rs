@@ -1,0 +1,80 @@
+//! Connects the PostgreSQL protocol, the Redis protocol and buckets to the server.
+
+use super::{Error, bind};
+use crate::config::Config;
+use axum::Router;
+use futures::future::join_all;
+use orion_engine::node::Node;
+use orion_http::http::gateway::{Gateway, Port, Protocol};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+/// The ports that the configuration enables.
+pub(super) struct Listeners {
+    postgres: Option<TcpListener>,
+    redis: Option<TcpListener>,
+}
+
+impl Listeners {
+    /// Binds the ports, and replaces their addresses in `config` with the bound ones.
+    pub(super) async fn bind(config: &mut Config) -> Result<Listeners, Error> {
+        let bind = async |address: &mut Option<SocketAddr>| {
+            let Some(address) = address else { return Ok(None) };
+            let listener;
+            (listener, *address) = bind(*address).await?;
+            Ok::<_, Error>(Some(listener))
+        };
+        Ok(Listeners {
+            postgres: bind(&mut config.postgres_listen).await?,
+            redis: bind(&mut config.redis_listen).await?,
+        })
+    }
+}
+
+/// The front ends of a node. They exist even without their ports, because other nodes forward to them.
+pub(super) struct FrontEnds {
+    postgres: Arc<orion_postgres::Server>,
+    redis: Arc<orion_redis::Server>,
+    buckets: Arc<orion_buckets::Server>,
+}
+
+impl FrontEnds {
+    pub(super) fn start(
+        node: &Arc<Node>,
+        _config: &Config,
+        gateway: &Gateway,
+        stop: &CancellationToken,
+    ) -> FrontEnds {
+        let postgres = orion_postgres::Server::new(gateway.clone(), Arc::clone(node));
+
+        let redis = orion_redis::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
+
+        let buckets = orion_buckets::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
+
+        FrontEnds {
+            postgres,
+            redis,
+            buckets,
+        }
+    }
+
+    pub(super) fn router(&self) -> Router {
+        self.postgres
+            .router()
+            .merge(self.redis.router())
+            .merge(self.buckets.router())
+    }
+
+    /// Serves the ports until `stop`, and returns when their last connection has closed.
+    pub(super) async fn serve(self, listeners: Listeners, port: Port, stop: CancellationToken) {
+        let ports: [(_, Arc<dyn Protocol>); 2] =
+            [(listeners.postgres, self.postgres), (listeners.redis, self.redis)];
+        let mut serving = Vec::new();
+        for (listener, protocol) in ports {
+            serving.extend(listener.map(|listener| port.clone().serve(listener, protocol, stop.clone())));
+        }
+        join_all(serving).await;
+    }
+}
