@@ -1,21 +1,83 @@
-//! PostgreSQL's wire protocol for Orion's databases.
-#![allow(missing_docs)]
-use orion_http::http::gateway::*;
+//! PostgreSQL's wire protocol for Orion's databases. The SQL is SQLite's.
+//!
+//! - `wire` reads and writes messages, and `startup` negotiates TLS and logs the client in.
+//! - `connection` handles simple and extended queries. `prepared` holds their statements and portals.
+//! - `sql` classifies a statement, translates the PostgreSQL syntax that drivers generate, and infers types.
+//! - `executor` keeps the transaction state and the `settings`. It runs statements as Hrana pipelines on a
+//!   `stream`, so they are authorized, limited and forwarded like those of any other client.
+//! - `values` converts values, `rows` describes and encodes results, and `catalog` emulates `pg_catalog`.
+//!
+//! The crate uses pgwire's messages and value formats, but not its server loop. That loop owns the socket, so
+//! the node's limits could not apply. It also cannot look ahead for a Sync, which is how a single statement
+//! avoids an explicit transaction and shares its commit with other clients.
+
+mod cancel;
+mod catalog;
+mod connection;
+mod error;
+mod executor;
+mod prepared;
+mod rows;
+mod settings;
+mod sql;
+mod startup;
+mod stream;
+mod values;
+mod wire;
+
+use axum::Router;
+use cancel::Registry;
+use error::{Error, state};
+use futures::future::BoxFuture;
+use orion_engine::node::Node;
+use orion_http::http::gateway::{Gateway, Protocol, Socket};
 use std::sync::Arc;
-pub struct Server;
+use wire::Wire;
+
+/// The PostgreSQL front end of a node.
+pub struct Server {
+    gateway: Gateway,
+    registry: Arc<Registry>,
+}
+
 impl Server {
-    pub fn new(_: Gateway, _: Arc<orion_engine::node::Node>) -> Arc<Server> {
-        Arc::new(Server)
+    /// Creates the front end.
+    pub fn new(gateway: Gateway, node: &Arc<Node>) -> Arc<Server> {
+        let registry = Registry::new(node);
+        Arc::new(Server { gateway, registry })
     }
-    pub fn router(self: &Arc<Self>) -> axum::Router {
-        axum::Router::new()
+
+    /// Returns the route on which other nodes pass on cancel requests.
+    pub fn router(&self) -> Router {
+        self.registry.router()
+    }
+
+    async fn run(&self, wire: &mut Wire) -> Result<(), Error> {
+        let Some(startup) = startup::negotiate(wire, &self.registry).await? else {
+            return Ok(());
+        };
+        let executor = startup::log_in(wire, startup, self).await?;
+        connection::serve(wire, executor).await
     }
 }
+
 impl Protocol for Server {
-    fn serve(self: Arc<Self>, _: Socket) -> futures::future::BoxFuture<'static, ()> {
-        Box::pin(async {})
+    fn serve(self: Arc<Self>, socket: Socket) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut wire = Wire::new(socket);
+            let ended = self.run(&mut wire).await;
+            wire.close(ended.err()).await;
+        })
     }
-    fn refuse(self: Arc<Self>, _: Socket, _: String) -> futures::future::BoxFuture<'static, ()> {
-        Box::pin(async {})
+
+    fn refuse(self: Arc<Self>, socket: Socket, message: String) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut wire = Wire::new(socket);
+            let error = match startup::negotiate(&mut wire, &self.registry).await {
+                Ok(startup) => startup.map(|_| Error::new(state::TOO_MANY_CONNECTIONS, message)),
+                Err(error) => Some(error),
+            };
+            wire.close(error).await;
+        })
     }
 }

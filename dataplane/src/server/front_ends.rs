@@ -47,7 +47,7 @@ impl FrontEnds {
         gateway: &Gateway,
         stop: &CancellationToken,
     ) -> FrontEnds {
-        let postgres = orion_postgres::Server::new(gateway.clone(), Arc::clone(node));
+        let postgres = orion_postgres::Server::new(gateway.clone(), node);
 
         let redis = orion_redis::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
 

@@ -1,0 +1,288 @@
+//! Runs commands, and keeps the state of the connection's transaction.
+//!
+//! SQLite's transaction begins only with the first statement that needs it. Under READ COMMITTED that is the
+//! first write: each earlier read sees the newest state, and holds no snapshot that could conflict or expire.
+//!
+//! Several statements in one Query, or before one Sync, form an *implicit* transaction at READ COMMITTED.
+//!
+//! INVARIANT: after an error in a transaction nothing runs until a rollback, as in PostgreSQL. So the rest of
+//! a lost transaction never runs outside it. Tested by `a_transaction_does_not_outlive_its_leader`.
+
+use crate::error::{Error, state};
+use crate::rows::Output;
+use crate::settings::Settings;
+use crate::sql::{Command, Effect, Lock, Modes, Query};
+use crate::stream::{Options, Stream};
+use orion_api::Value;
+use orion_api::hrana::Statement;
+use pgwire::messages::response::TransactionStatus;
+
+pub(crate) struct Executor {
+    pub stream: Stream,
+    pub settings: Settings,
+    transaction: Option<Transaction>,
+    last_insert_rowid: i64,
+}
+
+#[derive(Default)]
+struct Transaction {
+    is_explicit: bool,
+    /// Whether SQLite was told to begin.
+    has_begun: bool,
+    has_savepoints: bool,
+    has_failed: bool,
+}
+
+impl Executor {
+    pub fn new(stream: Stream, settings: Settings) -> Executor {
+        Executor {
+            stream,
+            settings,
+            transaction: None,
+            last_insert_rowid: 0,
+        }
+    }
+
+    pub fn status(&self) -> TransactionStatus {
+        match &self.transaction {
+            Some(transaction) if transaction.has_failed => TransactionStatus::Error,
+            Some(transaction) if transaction.is_explicit => TransactionStatus::Transaction,
+            _ => TransactionStatus::Idle,
+        }
+    }
+
+    /// Fails if the transaction has failed, unless `command` can end that state.
+    pub fn check_allowed(&self, command: &Command) -> Result<(), Error> {
+        let recovers = matches!(
+            command,
+            Command::Commit | Command::Rollback | Command::RollbackTo(_) | Command::Empty
+        );
+        match self.status() {
+            TransactionStatus::Error if !recovers => Err(Error::new(
+                state::IN_FAILED_SQL_TRANSACTION,
+                "current transaction is aborted, commands ignored until end of transaction block",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Runs a command. `is_last` says that no other follows before [`Executor::end_implicit`]. After an error,
+    /// the caller must call [`Executor::fail`].
+    pub async fn run(&mut self, command: &Command, args: Vec<Value>, is_last: bool) -> Result<Output, Error> {
+        self.check_allowed(command)?;
+        match command {
+            Command::Query(query) => self.query(query, args, is_last).await,
+            _ => Box::pin(self.control(command)).await,
+        }
+    }
+
+    async fn control(&mut self, command: &Command) -> Result<Output, Error> {
+        let (mut output, status) = (Output::done(command.tag()), self.status());
+        let is_idle = status == TransactionStatus::Idle;
+        let no_transaction = || {
+            Error::new(
+                state::NO_ACTIVE_SQL_TRANSACTION,
+                "there is no transaction in progress",
+            )
+        };
+        let in_transaction = || {
+            Error::new(
+                state::ACTIVE_SQL_TRANSACTION,
+                "there is already a transaction in progress",
+            )
+        };
+        match command {
+            Command::Begin(..) if !is_idle => output.warning = Some(in_transaction()),
+            Command::Begin(modes, lock) => self.begin(*modes, *lock).await?,
+            Command::Commit if status != TransactionStatus::Error => {
+                output.warning = is_idle.then(no_transaction);
+                self.commit().await?;
+            }
+            Command::Commit | Command::Rollback => {
+                (output.tag, output.warning) = (Command::Rollback.tag(), is_idle.then(no_transaction));
+                self.roll_back().await?;
+            }
+            Command::Savepoint(_) | Command::Release(_) | Command::RollbackTo(_) if is_idle => {
+                return Err(no_transaction());
+            }
+            Command::Savepoint(sql) | Command::Release(sql) | Command::RollbackTo(sql) => {
+                self.savepoint(sql).await?
+            }
+            Command::SetTransaction(modes) => {
+                output.warning = is_idle.then(no_transaction);
+                self.set_modes(*modes)?;
+            }
+            Command::SetCharacteristics(modes) => self.settings.set_default_modes(*modes)?,
+            Command::Set {
+                name,
+                value,
+                duration,
+            } => self.settings.set(name, value.as_deref(), *duration)?,
+            Command::Reset(name) => self.settings.reset(name.as_deref())?,
+            Command::Show(name) => output.result = self.settings.show(name.as_deref())?,
+            Command::DiscardAll if self.transaction.is_some() => return Err(in_transaction()),
+            Command::DiscardAll => {
+                self.settings.reset(None)?;
+                self.stream.close().await;
+            }
+            Command::Empty
+            | Command::Deallocate(_)
+            | Command::CloseAll
+            | Command::Unlisten
+            | Command::Query(_) => {}
+        }
+        Ok(output)
+    }
+
+    async fn query(&mut self, query: &Query, mut args: Vec<Value>, is_last: bool) -> Result<Output, Error> {
+        let is_explicit = self.status() != TransactionStatus::Idle;
+        let is_read_only = self.settings.is_read_only();
+        let needs_transaction = match query.effect {
+            Effect::Reads => is_explicit && self.settings.is_serializable(),
+            // Some of these fail or do nothing in a transaction.
+            Effect::Maintains => is_explicit || is_read_only,
+            Effect::Locks | Effect::Writes => is_explicit || is_read_only || !is_last,
+        };
+        let lock = if query.effect == Effect::Locks {
+            Lock::Immediate
+        } else {
+            Lock::Deferred
+        };
+        let begin = needs_transaction.then(|| self.begin_statement(lock)).flatten();
+        if query.needs_settings {
+            args.push(Value::Text(self.settings.to_json(self.last_insert_rowid)));
+        }
+        let options = Options {
+            stays_open: self.has_begun(),
+            pins: query.pins,
+            may_commit: !self.has_begun() && query.effect != Effect::Reads,
+            timeout: self.settings.statement_timeout(),
+            bytes: query.sql.len() + args.iter().map(crate::values::size).sum::<usize>(),
+        };
+        let statement = Statement::new(query.sql.as_str()).with_args(args);
+        let (result, reservation) = self.stream.execute(begin, statement, options).await?;
+        self.last_insert_rowid = result
+            .last_insert_rowid
+            .filter(|id| *id != 0)
+            .unwrap_or(self.last_insert_rowid);
+        Ok(Output::of_query(
+            query.tag,
+            result,
+            reservation,
+            options.may_commit,
+        ))
+    }
+
+    fn has_begun(&self) -> bool {
+        self.transaction
+            .as_ref()
+            .is_some_and(|transaction| transaction.has_begun)
+    }
+
+    /// Returns the statement that begins SQLite's transaction, unless it has begun. The caller must run it.
+    fn begin_statement(&mut self, lock: Lock) -> Option<&'static str> {
+        let had_begun = std::mem::replace(&mut self.transaction.get_or_insert_default().has_begun, true);
+        (!had_begun).then(|| match lock {
+            _ if self.settings.is_read_only() => "BEGIN TRANSACTION READONLY",
+            Lock::Deferred => "BEGIN",
+            Lock::Immediate => "BEGIN IMMEDIATE",
+        })
+    }
+
+    async fn begin(&mut self, modes: Modes, lock: Lock) -> Result<(), Error> {
+        self.set_modes(modes)?;
+        self.transaction.get_or_insert_default().is_explicit = true;
+        match (lock == Lock::Immediate)
+            .then(|| self.begin_statement(lock))
+            .flatten()
+        {
+            Some(sql) => self.execute_within(None, sql).await,
+            None => Ok(()),
+        }
+    }
+
+    fn set_modes(&mut self, modes: Modes) -> Result<(), Error> {
+        if self.has_begun() && modes != Modes::default() {
+            let message = "the transaction's modes must be set before its first statement";
+            return Err(Error::new(state::ACTIVE_SQL_TRANSACTION, message));
+        }
+        self.settings.set_modes(modes);
+        Ok(())
+    }
+
+    async fn savepoint(&mut self, sql: &str) -> Result<(), Error> {
+        if self.has_begun() && !self.stream.is_open() {
+            let message = "the savepoint is gone, because the whole transaction was rolled back";
+            return Err(Error::new(state::INVALID_SAVEPOINT_SPECIFICATION, message));
+        }
+        let begin = self.begin_statement(Lock::Deferred);
+        self.execute_within(begin, sql).await?;
+        if let Some(transaction) = &mut self.transaction {
+            (transaction.has_savepoints, transaction.has_failed) = (true, false);
+        }
+        Ok(())
+    }
+
+    async fn execute_within(&mut self, begin: Option<&str>, sql: &str) -> Result<(), Error> {
+        let options = Options {
+            stays_open: true,
+            timeout: self.settings.statement_timeout(),
+            ..Options::default()
+        };
+        self.stream
+            .execute(begin, Statement::new(sql), options)
+            .await
+            .map(drop)
+    }
+
+    /// Forgets the transaction. Returns whether SQLite's had begun.
+    fn end(&mut self) -> bool {
+        self.settings.end_transaction();
+        self.transaction
+            .take()
+            .is_some_and(|transaction| transaction.has_begun)
+    }
+
+    async fn commit(&mut self) -> Result<(), Error> {
+        if !self.end() {
+            return Ok(());
+        }
+        let options = Options {
+            may_commit: true,
+            ..Options::default()
+        };
+        let committed = Box::pin(self.stream.execute(None, Statement::new("COMMIT"), options)).await;
+        if committed.is_err() {
+            // SQLite keeps the transaction open after a deferred constraint fails.
+            Box::pin(self.stream.roll_back()).await?;
+        }
+        committed.map(drop)
+    }
+
+    async fn roll_back(&mut self) -> Result<(), Error> {
+        match self.end() {
+            true => self.stream.roll_back().await,
+            false => Ok(()),
+        }
+    }
+
+    /// Commits the implicit transaction, if there is one.
+    pub async fn end_implicit(&mut self) -> Result<(), Error> {
+        match self.status() {
+            TransactionStatus::Idle => self.commit().await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Records an error. The write lock is released at once, unless a savepoint can save the transaction.
+    pub async fn fail(&mut self) -> Result<(), Error> {
+        let Some(transaction) = self.transaction.as_mut().filter(|it| it.is_explicit) else {
+            return self.roll_back().await;
+        };
+        transaction.has_failed = true;
+        match transaction.has_begun && !transaction.has_savepoints {
+            true => self.stream.roll_back().await,
+            false => Ok(()),
+        }
+    }
+}

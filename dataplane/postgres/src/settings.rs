@@ -1,0 +1,347 @@
+//! The settings of a connection, for SET, SHOW and `current_setting()`.
+//!
+//! Drivers set many things that mean nothing to SQLite, so an unknown setting is stored and has no effect. A
+//! setting is refused if ignoring it would change what text means or what the client may do.
+
+use crate::error::{Error, state};
+use crate::sql::{Modes, SetDuration};
+use orion_api::Value;
+use orion_api::hrana::{Column, StatementResult};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The version whose catalog is emulated. Clients choose their catalog queries by it.
+const SERVER_VERSION: &str = concat!("14.0 (Orion ", env!("CARGO_PKG_VERSION"), ")");
+
+const ISOLATION: &str = "default_transaction_isolation";
+const READ_ONLY: &str = "default_transaction_read_only";
+const STATEMENT_TIMEOUT: &str = "statement_timeout";
+
+/// Settings that SET can only give the value that they have.
+const FIXED: [(&str, &str); 9] = [
+    ("in_hot_standby", "off"),
+    ("integer_datetimes", "on"),
+    ("is_superuser", "off"),
+    ("max_identifier_length", "63"),
+    ("role", "none"),
+    ("server_encoding", "UTF8"),
+    ("server_version", SERVER_VERSION),
+    ("server_version_num", "140000"),
+    ("standard_conforming_strings", "on"),
+];
+
+const DEFAULTS: [(&str, &str); 10] = [
+    ("application_name", ""),
+    ("client_encoding", "UTF8"),
+    ("datestyle", "ISO, MDY"),
+    (ISOLATION, "serializable"),
+    (READ_ONLY, "off"),
+    ("extra_float_digits", "1"),
+    ("intervalstyle", "postgres"),
+    ("search_path", "public"),
+    (STATEMENT_TIMEOUT, "0"),
+    ("timezone", "UTC"),
+];
+
+/// The settings that the server announces, spelled as clients expect them.
+const REPORTED: [&str; 13] = [
+    "application_name",
+    "client_encoding",
+    "DateStyle",
+    READ_ONLY,
+    "in_hot_standby",
+    "integer_datetimes",
+    "IntervalStyle",
+    "is_superuser",
+    "server_encoding",
+    "server_version",
+    "session_authorization",
+    "standard_conforming_strings",
+    "TimeZone",
+];
+
+/// LIMIT: the size of all names and values of a connection.
+const BYTES_MAX: usize = 16 << 10;
+
+type Values = BTreeMap<String, String>;
+
+pub(crate) struct Settings {
+    database: String,
+    pid: i32,
+    /// The values after the startup, to which RESET returns.
+    initial: Values,
+    session: Values,
+    /// The values of SET LOCAL.
+    local: Values,
+    /// The modes that the current transaction has asked for.
+    modes: Modes,
+    reported: [Option<String>; REPORTED.len()],
+    has_changed: bool,
+}
+
+impl Settings {
+    pub fn new(user: String, database: String, pid: i32, mut startup: Values) -> Result<Settings, Error> {
+        let known = FIXED.iter().chain(&DEFAULTS);
+        let mut initial: Values = known
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect();
+        initial.insert("session_authorization".to_owned(), user);
+        let mut settings = Settings {
+            database,
+            pid,
+            session: initial.clone(),
+            initial,
+            local: Values::new(),
+            modes: Modes::default(),
+            reported: Default::default(),
+            has_changed: true,
+        };
+        let options = startup.remove("options").unwrap_or_default();
+        for (name, value) in parse_options(&options).into_iter().chain(startup) {
+            settings.set(&name.to_lowercase(), Some(&value), SetDuration::Session)?;
+        }
+        settings.initial = settings.session.clone();
+        Ok(settings)
+    }
+
+    fn get(&self, name: &str) -> Option<&str> {
+        self.local
+            .get(name)
+            .or_else(|| self.session.get(name))
+            .map(String::as_str)
+    }
+
+    /// Changes a setting. Without a value, it returns to its initial one.
+    pub fn set(&mut self, name: &str, value: Option<&str>, duration: SetDuration) -> Result<(), Error> {
+        let value = match value {
+            Some(value) => normalized(name, value)?,
+            None => self.initial.get(name).cloned().unwrap_or_default(),
+        };
+        let others = self
+            .session
+            .iter()
+            .chain(&self.local)
+            .filter(|(other, _)| *other != name);
+        if others
+            .map(|(name, value)| name.len() + value.len())
+            .sum::<usize>()
+            + name.len()
+            + value.len()
+            > BYTES_MAX
+        {
+            let message = format!("the settings of a connection can have at most {BYTES_MAX} bytes");
+            return Err(Error::new(state::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        self.local.remove(name);
+        match duration {
+            SetDuration::Session => self.session.insert(name.to_owned(), value),
+            SetDuration::Transaction => self.local.insert(name.to_owned(), value),
+        };
+        self.has_changed = true;
+        Ok(())
+    }
+
+    /// Resets one setting, or all.
+    pub fn reset(&mut self, name: Option<&str>) -> Result<(), Error> {
+        if let Some(name) = name {
+            return self.set(name, None, SetDuration::Session);
+        }
+        (self.session, self.local, self.has_changed) = (self.initial.clone(), Values::new(), true);
+        Ok(())
+    }
+
+    pub fn set_modes(&mut self, modes: Modes) {
+        self.modes.is_serializable = modes.is_serializable.or(self.modes.is_serializable);
+        self.modes.is_read_only = modes.is_read_only.or(self.modes.is_read_only);
+    }
+
+    pub fn set_default_modes(&mut self, modes: Modes) -> Result<(), Error> {
+        let values = [
+            (ISOLATION, modes.is_serializable.map(level)),
+            (READ_ONLY, modes.is_read_only.map(switch)),
+        ];
+        let mut given = values.into_iter().filter(|(_, value)| value.is_some());
+        given.try_for_each(|(name, value)| self.set(name, value, SetDuration::Session))
+    }
+
+    pub fn end_transaction(&mut self) {
+        self.has_changed |= !self.local.is_empty();
+        (self.local, self.modes) = (Values::new(), Modes::default());
+    }
+
+    pub fn is_serializable(&self) -> bool {
+        self.modes
+            .is_serializable
+            .unwrap_or_else(|| self.get(ISOLATION) == Some(level(true)))
+    }
+
+    pub fn is_read_only(&self) -> bool {
+        self.modes
+            .is_read_only
+            .unwrap_or_else(|| self.get(READ_ONLY) == Some(switch(true)))
+    }
+
+    pub fn statement_timeout(&self) -> Option<Duration> {
+        parse_duration(self.get(STATEMENT_TIMEOUT)?).filter(|time| !time.is_zero())
+    }
+
+    /// Returns the announced settings that have changed since the last call.
+    pub fn take_changes(&mut self) -> Vec<(String, String)> {
+        let mut changes = Vec::new();
+        if std::mem::take(&mut self.has_changed) {
+            for (index, name) in REPORTED.into_iter().enumerate() {
+                let value = self.get(&name.to_lowercase()).unwrap_or_default().to_owned();
+                if self.reported[index].replace(value.clone()).as_ref() != Some(&value) {
+                    changes.push((name.to_owned(), value));
+                }
+            }
+        }
+        changes
+    }
+
+    fn all(&self) -> BTreeMap<&str, &str> {
+        let modes = [
+            ("transaction_isolation", level(self.is_serializable())),
+            ("transaction_read_only", switch(self.is_read_only())),
+        ];
+        let stored = self.session.iter().chain(&self.local);
+        stored
+            .map(|(name, value)| (name.as_str(), value.as_str()))
+            .chain(modes)
+            .collect()
+    }
+
+    /// Returns the result of SHOW for one setting, or for all.
+    pub fn show(&self, name: Option<&str>) -> Result<StatementResult, Error> {
+        let (all, text) = (self.all(), |text: &str| Value::Text(text.to_owned()));
+        let (names, rows) = match name {
+            None => (
+                vec!["name", "setting"],
+                all.iter()
+                    .map(|(name, value)| vec![text(name), text(value)])
+                    .collect(),
+            ),
+            Some(name) => {
+                let unknown = || {
+                    Error::new(
+                        state::UNDEFINED_OBJECT,
+                        format!("unrecognized configuration parameter \"{name}\""),
+                    )
+                };
+                let title = REPORTED
+                    .into_iter()
+                    .find(|title| title.eq_ignore_ascii_case(name));
+                (
+                    vec![title.unwrap_or(name)],
+                    vec![vec![text(all.get(name).ok_or_else(unknown)?)]],
+                )
+            }
+        };
+        let column = |name: &str| Column {
+            name: Some(name.to_owned()),
+            decltype: None,
+        };
+        Ok(StatementResult {
+            cols: names.into_iter().map(column).collect(),
+            rows,
+            ..StatementResult::default()
+        })
+    }
+
+    /// Returns the value of `:session` in the catalog's definitions.
+    pub fn to_json(&self, last_insert_rowid: i64) -> String {
+        let (database, pid, settings) = (&self.database, self.pid, self.all());
+        serde_json::json!({"database": database, "pid": pid, "rowid": last_insert_rowid, "settings": settings}).to_string()
+    }
+}
+
+fn level(is_serializable: bool) -> &'static str {
+    if is_serializable {
+        "serializable"
+    } else {
+        "read committed"
+    }
+}
+
+fn switch(is_on: bool) -> &'static str {
+    if is_on { "on" } else { "off" }
+}
+
+/// Checks a new value, and returns it as SHOW prints it.
+fn normalized(name: &str, value: &str) -> Result<String, Error> {
+    let invalid = |expected: &str| {
+        Error::new(
+            state::INVALID_PARAMETER_VALUE,
+            format!("invalid value \"{value}\" for {name}; use {expected}"),
+        )
+    };
+    let fixed = || {
+        Error::new(
+            state::CANT_CHANGE_RUNTIME_PARAM,
+            format!("{name} cannot be changed"),
+        )
+    };
+    let lower = value.to_lowercase();
+    let value = match name {
+        "client_encoding" => match lower.replace(['-', '_', '\''], "").as_str() {
+            "utf8" | "unicode" => "UTF8",
+            // This means no conversion. psql asks for it in the C locale.
+            "sqlascii" => "SQL_ASCII",
+            _ => return Err(invalid("UTF8")),
+        },
+        "datestyle" if lower.contains("iso") => "ISO, MDY",
+        "datestyle" => return Err(invalid("ISO")),
+        ISOLATION => match lower.as_str() {
+            "serializable" | "repeatable read" => level(true),
+            "read committed" | "read uncommitted" => level(false),
+            _ => return Err(invalid("serializable or read committed")),
+        },
+        READ_ONLY => switch(crate::values::parse_boolean(value).ok_or_else(|| invalid("on or off"))?),
+        STATEMENT_TIMEOUT if parse_duration(value).is_none() => {
+            return Err(invalid("a time such as 500ms or 5s"));
+        }
+        "transaction_isolation" | "transaction_read_only" => {
+            return Err(Error::unsupported(format!(
+                "use SET TRANSACTION to change {name}"
+            )));
+        }
+        "replication" => return Err(Error::unsupported("replication connections are not supported")),
+        "session_authorization" => return Err(fixed()),
+        _ => match FIXED.iter().find(|(fixed, _)| *fixed == name) {
+            Some((_, only)) if only.eq_ignore_ascii_case(value) => only,
+            Some(_) => return Err(fixed()),
+            None => value,
+        },
+    };
+    Ok(value.to_owned())
+}
+
+fn parse_duration(text: &str) -> Option<Duration> {
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let seconds = match unit {
+        "" | "ms" => 0.001,
+        "s" => 1.0,
+        "min" => 60.0,
+        "h" => 3600.0,
+        "d" => 86400.0,
+        _ => return None,
+    };
+    Duration::try_from_secs_f64(number.trim().parse::<f64>().ok()? * seconds).ok()
+}
+
+/// Parses the startup parameter `options`: `-c name=value` and `--name=value`, with `\ ` for a space.
+fn parse_options(options: &str) -> Vec<(String, String)> {
+    // A startup parameter cannot contain a zero byte.
+    let options = options.replace("\\ ", "\0");
+    let pairs = options
+        .split_whitespace()
+        .filter_map(|option| option.split_once('='));
+    let setting = |(name, value): (&str, &str)| {
+        let name = name
+            .strip_prefix("--")
+            .or_else(|| name.strip_prefix("-c"))
+            .unwrap_or(name);
+        (name.replace('-', "_"), value.replace('\0', " "))
+    };
+    pairs.map(setting).collect()
+}

@@ -1,0 +1,297 @@
+//! Recognizes the statements that the front end handles itself: transaction control and settings.
+
+use super::columns::Hints;
+use super::query::Query;
+use super::tokens::{Node, Token, string, take};
+use crate::error::Error;
+use crate::values::Kind;
+
+/// PostgreSQL's commands that SQLite would report only as a syntax error, and what to use instead.
+const UNSUPPORTED: [(&[&str], &str); 7] = [
+    (
+        &["COPY"],
+        "use INSERT or SELECT, or import a file with the orion command",
+    ),
+    (&["LISTEN", "NOTIFY"], "use the change feed"),
+    (
+        &["DECLARE", "FETCH", "MOVE", "CLOSE"],
+        "use LIMIT, or the driver's fetch size",
+    ),
+    (&["PREPARE", "EXECUTE"], "use the driver's prepared statements"),
+    (&["TRUNCATE"], "use DELETE"),
+    (&["LOCK"], "use BEGIN IMMEDIATE"),
+    (&["GRANT", "REVOKE"], "access is controlled by tokens"),
+];
+
+pub(crate) enum Command {
+    Empty,
+    /// A statement for SQLite.
+    Query(Query),
+    Begin(Modes, Lock),
+    Commit,
+    Rollback,
+    /// This and the next two hold their SQL.
+    Savepoint(String),
+    Release(String),
+    RollbackTo(String),
+    SetTransaction(Modes),
+    SetCharacteristics(Modes),
+    Set {
+        name: String,
+        value: Option<String>,
+        duration: SetDuration,
+    },
+    /// In this and the next two, `None` means ALL.
+    Reset(Option<String>),
+    Show(Option<String>),
+    Deallocate(Option<String>),
+    DiscardAll,
+    CloseAll,
+    /// Pools send this to reset a connection.
+    Unlisten,
+}
+
+/// The transaction modes that a statement names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Modes {
+    pub is_serializable: Option<bool>,
+    pub is_read_only: Option<bool>,
+}
+
+/// When a transaction takes the write lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lock {
+    Deferred,
+    Immediate,
+}
+
+/// How long a SET lasts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SetDuration {
+    Session,
+    Transaction,
+}
+
+impl Command {
+    pub fn tag(&self) -> &'static str {
+        match self {
+            Command::Empty => "",
+            Command::Query(query) => query.tag,
+            Command::Begin(..) => "BEGIN",
+            Command::Commit => "COMMIT",
+            Command::Rollback | Command::RollbackTo(_) => "ROLLBACK",
+            Command::Savepoint(_) => "SAVEPOINT",
+            Command::Release(_) => "RELEASE",
+            Command::SetTransaction(_) | Command::SetCharacteristics(_) | Command::Set { .. } => "SET",
+            Command::Reset(_) => "RESET",
+            Command::Show(_) => "SHOW",
+            Command::Deallocate(None) => "DEALLOCATE ALL",
+            Command::Deallocate(_) => "DEALLOCATE",
+            Command::DiscardAll => "DISCARD ALL",
+            Command::CloseAll => "CLOSE CURSOR ALL",
+            Command::Unlisten => "UNLISTEN",
+        }
+    }
+
+    pub fn query(&self) -> Option<&Query> {
+        match self {
+            Command::Query(query) => Some(query),
+            _ => None,
+        }
+    }
+
+    pub fn parameters(&self) -> usize {
+        self.query().map_or(0, |query| query.parameters)
+    }
+
+    /// The approximate memory that it needs.
+    pub fn size(&self) -> usize {
+        self.query()
+            .map_or(0, |query| query.sql.len() + query.hints.size())
+    }
+
+    pub fn hints(&self) -> &Hints {
+        self.query().map_or(const { &Hints::NONE }, |query| &query.hints)
+    }
+}
+
+pub(super) fn parse(nodes: &[Node<'_>], parameters: &[Option<Kind>]) -> Result<Command, Error> {
+    let Some((first, mut rest)) = nodes.split_first() else {
+        return Ok(Command::Empty);
+    };
+    let (keyword, rest) = (first.text.to_ascii_uppercase(), &mut rest);
+    let command = match keyword.as_str() {
+        "BEGIN" | "START" => begin(rest),
+        "COMMIT" | "END" => {
+            skip(rest, &["WORK", "TRANSACTION"]);
+            Command::Commit
+        }
+        "ROLLBACK" | "ABORT" => {
+            skip(rest, &["WORK", "TRANSACTION"]);
+            match take(rest, &["TO"]) {
+                true => Command::RollbackTo(savepoint("ROLLBACK TO", rest)?),
+                false => Command::Rollback,
+            }
+        }
+        "SAVEPOINT" => Command::Savepoint(savepoint("SAVEPOINT", rest)?),
+        "RELEASE" => Command::Release(savepoint("RELEASE", rest)?),
+        "SET" => set(rest)?,
+        "RESET" => Command::Reset(all_or(rest, setting)?),
+        "SHOW" => Command::Show(all_or(rest, setting)?),
+        "DEALLOCATE" => {
+            skip(rest, &["PREPARE"]);
+            Command::Deallocate(all_or(rest, identifier)?)
+        }
+        "DISCARD" if take(rest, &["ALL"]) => Command::DiscardAll,
+        "CLOSE" if take(rest, &["ALL"]) => Command::CloseAll,
+        "UNLISTEN" => return Ok(Command::Unlisten),
+        _ => {
+            return match UNSUPPORTED.iter().find(|(words, _)| first.is_any(words)) {
+                Some((_, advice)) => Err(Error::unsupported(format!(
+                    "{keyword} is not supported; {advice}"
+                ))),
+                None => Query::new(nodes, parameters).map(Command::Query),
+            };
+        }
+    };
+    match rest.is_empty() {
+        true => Ok(command),
+        false => Err(unexpected(rest)),
+    }
+}
+
+fn unexpected(rest: &[Node<'_>]) -> Error {
+    match rest.first() {
+        Some(node) => Error::syntax(format!("near \"{}\": syntax error", node.text)),
+        None => Error::syntax("incomplete input"),
+    }
+}
+
+/// Removes the next word if it is one of `words`.
+fn skip(rest: &mut &[Node<'_>], words: &[&str]) -> bool {
+    words.iter().any(|word| take(rest, &[word]))
+}
+
+/// Accepts the forms of both PostgreSQL and SQLite.
+fn begin(rest: &mut &[Node<'_>]) -> Command {
+    let lock = if skip(rest, &["IMMEDIATE", "EXCLUSIVE"]) {
+        Lock::Immediate
+    } else {
+        Lock::Deferred
+    };
+    skip(rest, &["DEFERRED"]);
+    skip(rest, &["WORK", "TRANSACTION"]);
+    Command::Begin(modes(rest), lock)
+}
+
+fn modes(rest: &mut &[Node<'_>]) -> Modes {
+    let mut modes = Modes::default();
+    loop {
+        let mut any = |phrases: &[&[&str]]| phrases.iter().any(|words| take(rest, words));
+        if any(&[&["SERIALIZABLE"], &["REPEATABLE", "READ"]]) {
+            modes.is_serializable = Some(true);
+        } else if any(&[&["READ", "COMMITTED"], &["READ", "UNCOMMITTED"]]) {
+            modes.is_serializable = Some(false);
+        } else if any(&[&["READ", "ONLY"], &["READONLY"]]) {
+            modes.is_read_only = Some(true);
+        } else if any(&[&["READ", "WRITE"]]) {
+            modes.is_read_only = Some(false);
+        } else if !any(&[
+            &["ISOLATION", "LEVEL"],
+            &[","],
+            &["DEFERRABLE"],
+            &["NOT", "DEFERRABLE"],
+        ]) {
+            return modes;
+        }
+    }
+}
+
+fn savepoint(verb: &str, rest: &mut &[Node<'_>]) -> Result<String, Error> {
+    if rest.len() > 1 {
+        skip(rest, &["SAVEPOINT"]);
+    }
+    Ok(format!("{verb} \"{}\"", identifier(rest)?.replace('"', "\"\"")))
+}
+
+fn identifier(rest: &mut &[Node<'_>]) -> Result<String, Error> {
+    let name = match rest.first() {
+        Some(node) if node.token == Token::Word => node.name(),
+        Some(node) if matches!(node.token, Token::Quoted | Token::String) => node.unquoted(),
+        _ => return Err(unexpected(rest)),
+    };
+    *rest = &rest[1..];
+    Ok(name.into_owned())
+}
+
+fn all_or(
+    rest: &mut &[Node<'_>],
+    name: fn(&mut &[Node<'_>]) -> Result<String, Error>,
+) -> Result<Option<String>, Error> {
+    (!take(rest, &["ALL"])).then(|| name(rest)).transpose()
+}
+
+/// Reads the name of a setting.
+fn setting(rest: &mut &[Node<'_>]) -> Result<String, Error> {
+    let phrases: [(&[&str], &str); 6] = [
+        (&["TIME", "ZONE"], "timezone"),
+        (&["TRANSACTION", "ISOLATION", "LEVEL"], "transaction_isolation"),
+        (&["SESSION", "AUTHORIZATION"], "session_authorization"),
+        (&["AUTHORIZATION"], "session_authorization"),
+        (&["NAMES"], "client_encoding"),
+        (&["SCHEMA"], "search_path"),
+    ];
+    if let Some((_, name)) = phrases.into_iter().find(|(words, _)| take(rest, words)) {
+        return Ok(name.to_owned());
+    }
+    let mut name = identifier(rest)?;
+    while take(rest, &["."]) {
+        name = name + "." + &identifier(rest)?;
+    }
+    Ok(name.to_lowercase())
+}
+
+fn set(rest: &mut &[Node<'_>]) -> Result<Command, Error> {
+    let duration = if take(rest, &["LOCAL"]) {
+        SetDuration::Transaction
+    } else {
+        SetDuration::Session
+    };
+    skip(rest, &["SESSION"]);
+    if take(rest, &["TRANSACTION"]) {
+        return Ok(Command::SetTransaction(modes(rest)));
+    }
+    if take(rest, &["CHARACTERISTICS", "AS", "TRANSACTION"]) {
+        return Ok(Command::SetCharacteristics(modes(rest)));
+    }
+    if take(rest, &["CONSTRAINTS"]) {
+        return Err(Error::unsupported(
+            "SET CONSTRAINTS is not supported; use PRAGMA defer_foreign_keys",
+        ));
+    }
+    let name = setting(rest)?;
+    skip(rest, &["TO", "="]);
+    if rest.is_empty()
+        || rest
+            .iter()
+            .any(|node| matches!(node.token, Token::Group | Token::Parameter))
+    {
+        return Err(unexpected(rest));
+    }
+    let mut value = None;
+    if !take(rest, &["DEFAULT"]) {
+        let pieces = std::mem::take(rest).iter().map(|node| {
+            if node.is(",") {
+                Ok(", ".into())
+            } else {
+                string(node)
+            }
+        });
+        value = Some(pieces.collect::<Result<String, Error>>()?);
+    }
+    Ok(Command::Set {
+        name,
+        value,
+        duration,
+    })
+}

@@ -1,0 +1,74 @@
+//! Turns a client's SQL into [`Command`]s.
+//!
+//! This is no parser: SQLite decides what is valid. `tokens` splits the text and nests its parentheses.
+//! `command` recognizes the statements that the front end handles itself. `translate` rewrites the few
+//! PostgreSQL constructs that drivers and tools generate, and leaves all other text as it was written.
+//! `scope`, `columns` and `parameters` infer the types that SQLite does not report.
+
+mod casts;
+mod columns;
+mod command;
+mod parameters;
+mod query;
+mod scope;
+#[cfg(test)]
+mod tests;
+pub(crate) mod tokens;
+mod translate;
+
+pub(crate) use columns::Hints;
+pub(crate) use command::{Command, Lock, Modes, SetDuration};
+pub(crate) use query::{Effect, Query};
+pub(crate) use scope::{Names, Schema, aliases};
+
+use crate::error::Error;
+use crate::values::Kind;
+use orion_core::contention::block_in_place_if;
+use scope::Scope;
+use tokens::{Node, Statements};
+
+/// Longer SQL takes so long to process that it would delay the other connections of the event loop.
+const LARGE_BYTES: usize = 32 << 10;
+
+/// Parses the statements of a simple query, one at a time.
+pub(crate) fn parse_all(text: &str) -> impl Iterator<Item = Result<Command, Error>> + Send {
+    let mut statements = Statements::new(text);
+    std::iter::from_fn(move || {
+        let parse = || statements.next().map(|nodes| command::parse(&nodes?, &[]));
+        block_in_place_if(text.len() > LARGE_BYTES, parse)
+    })
+}
+
+/// Parses a prepared statement. `parameters` has the types that the client has declared.
+pub(crate) fn parse_one(text: &str, parameters: &[Option<Kind>]) -> Result<Command, Error> {
+    with_statement(text, |nodes| command::parse(nodes, parameters))?
+}
+
+/// Returns the names that a statement uses as tables.
+pub(crate) fn tables(text: &str) -> Result<Vec<String>, Error> {
+    with_statement(text, scope::table_names)
+}
+
+/// Fills in the types of parameters that have none, and returns what is known about the result's columns.
+pub(crate) fn infer(text: &str, schema: &Schema, parameters: &mut Vec<Option<Kind>>) -> Result<Hints, Error> {
+    with_statement(text, |nodes| {
+        let mut scope = Scope::new(nodes, schema, std::mem::take(parameters));
+        parameters::infer(nodes, &mut scope);
+        let hints = Hints::new(nodes, &scope);
+        *parameters = scope.parameters;
+        hints
+    })
+}
+
+fn with_statement<T>(text: &str, work: impl FnOnce(&[Node<'_>]) -> T) -> Result<T, Error> {
+    block_in_place_if(text.len() > LARGE_BYTES, || {
+        let mut statements = Statements::new(text);
+        let nodes = statements.next().transpose()?.unwrap_or_default();
+        match statements.next() {
+            None => Ok(work(&nodes)),
+            Some(_) => Err(Error::syntax(
+                "cannot insert multiple commands into a prepared statement",
+            )),
+        }
+    })
+}

@@ -1,0 +1,240 @@
+//! The Hrana stream of a connection.
+//!
+//! A stream is open only during a transaction. Other statements run on the database's shared connections, so
+//! they share commits, followers can answer reads, and the connection survives a change of leader.
+//!
+//! A temporary table or a pragma lives in one SQLite connection, and so *pins* the stream until `DISCARD ALL`.
+//!
+//! INVARIANT: if a pinned stream is lost, the connection ends. Otherwise a statement that was meant for a
+//! temporary table could change a permanent one with the same name.
+
+use crate::cancel::Registration;
+use crate::error::{Error, state};
+use orion_api::hrana::{
+    self, Batch, Condition, DescribeResult, Outcome, PipelineRequest, Request, Response, Statement,
+    StatementResult, Step,
+};
+use orion_core::memory_pool::Reservation;
+use orion_http::http::gateway::{Reply, Session};
+use std::pin::pin;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// How long a cancelled write may still finish. A write that is committing cannot be taken back.
+const COMMIT_GRACE: Duration = Duration::from_secs(1);
+
+/// A stream that cannot be closed in this time is left to expire.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How a request runs.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Options {
+    /// Whether a transaction is open afterwards.
+    pub stays_open: bool,
+    /// Whether it may leave state in the SQLite connection.
+    pub pins: bool,
+    /// Whether it may commit a change.
+    pub may_commit: bool,
+    pub timeout: Option<Duration>,
+    /// The size of the request, for the CPU quota.
+    pub bytes: usize,
+}
+
+pub(crate) struct Stream {
+    session: Session,
+    registration: Registration,
+    baton: Option<String>,
+    is_pinned: bool,
+}
+
+impl Stream {
+    pub fn new(session: Session, registration: Registration) -> Stream {
+        Stream {
+            session,
+            registration,
+            baton: None,
+            is_pinned: false,
+        }
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.baton.is_some()
+    }
+
+    /// How often an idle connection must call [`Stream::keep_alive`], if at all.
+    pub fn keep_alive_interval(&self) -> Option<Duration> {
+        self.is_pinned.then(|| self.session.stream_idle_timeout() / 8)
+    }
+
+    pub async fn keep_alive(&mut self) -> Result<(), Error> {
+        self.run(vec![Request::GetAutocommit], Options::default())
+            .await
+            .map(drop)
+    }
+
+    /// Runs a statement. If `begin` is given, that runs first and must succeed.
+    pub async fn execute(
+        &mut self,
+        begin: Option<&str>,
+        statement: Statement,
+        options: Options,
+    ) -> Result<(StatementResult, Reservation), Error> {
+        let step = |condition, stmt| Step { condition, stmt };
+        let mut requests = Vec::with_capacity(2);
+        requests.push(match begin {
+            None => Request::Execute(statement),
+            Some(begin) => Request::Batch(Batch {
+                steps: vec![
+                    step(None, Statement::new(begin)),
+                    step(Some(Condition::Ok(0)), statement),
+                ],
+            }),
+        });
+        let reply = self.run(requests, options).await?;
+        let result = match reply.outcomes.into_iter().next() {
+            Some(Outcome::Error(error)) => return Err(error.into()),
+            Some(Outcome::Ok(Response::Execute(result))) => Some(result),
+            Some(Outcome::Ok(Response::Batch(mut batch))) => {
+                match batch.step_errors.into_iter().flatten().next() {
+                    Some(error) => return Err(error.into()),
+                    None => batch.step_results.pop().flatten(),
+                }
+            }
+            _ => None,
+        };
+        Ok((result.ok_or_else(no_result)?, reply.reservation))
+    }
+
+    /// Describes statements without running them.
+    pub async fn describe(
+        &mut self,
+        texts: Vec<String>,
+    ) -> Result<Vec<Result<DescribeResult, Error>>, Error> {
+        let options = Options {
+            stays_open: self.is_open(),
+            bytes: texts.iter().map(String::len).sum(),
+            ..Options::default()
+        };
+        let count = texts.len();
+        let requests = texts.into_iter().map(|sql| Request::Describe {
+            sql: Some(sql),
+            sql_id: None,
+        });
+        let outcomes = self.run(requests.collect(), options).await?.outcomes;
+        let described = outcomes.into_iter().take(count).map(|outcome| match outcome {
+            Outcome::Ok(Response::Describe(description)) => Ok(description),
+            Outcome::Ok(_) => Err(no_result()),
+            Outcome::Error(error) => Err(error.into()),
+        });
+        Ok(described.collect())
+    }
+
+    /// Rolls back the transaction, if one is open.
+    pub async fn roll_back(&mut self) -> Result<(), Error> {
+        if !self.is_pinned {
+            self.close().await;
+            return Ok(());
+        }
+        let requests = vec![
+            Request::Execute(Statement::new("ROLLBACK")),
+            Request::GetAutocommit,
+        ];
+        match self.run(requests, Options::default()).await?.outcomes.last() {
+            Some(Outcome::Ok(Response::GetAutocommit { is_autocommit: true })) => Ok(()),
+            _ => Err(Error::new(state::INTERNAL_ERROR, "cannot roll back; connect again").fatal()),
+        }
+    }
+
+    /// Ends the stream with its transaction, its temporary tables and its pragmas.
+    pub async fn close(&mut self) {
+        self.is_pinned = false;
+        if let Some(baton) = self.baton.take() {
+            Box::pin(close(self.session.clone(), baton)).await;
+        }
+    }
+
+    /// Runs a pipeline. After an error the stream is closed.
+    async fn run(&mut self, mut requests: Vec<Request>, options: Options) -> Result<Reply, Error> {
+        let is_pinned = self.is_pinned || options.pins;
+        if !options.stays_open && !is_pinned {
+            requests.push(Request::Close);
+        }
+        let baton = self.baton.clone();
+        let mut error = match self
+            .run_until_cancelled(PipelineRequest { baton, requests }, options)
+            .await
+        {
+            Ok(mut reply) => {
+                self.baton = reply.baton.take();
+                self.is_pinned = is_pinned && self.is_open();
+                return Ok(reply);
+            }
+            Err(error) => error,
+        };
+        if error.state == state::TRANSACTION_RESOLUTION_UNKNOWN && !options.may_commit {
+            let message = "the leader did not respond, and nothing was committed; retry the transaction";
+            error = Error::new(state::SERIALIZATION_FAILURE, message);
+        }
+        if self.is_pinned && !error.is_fatal {
+            error.message += "; the connection has lost its temporary tables and pragmas, so connect again";
+            error.is_fatal = true;
+        }
+        self.close().await;
+        Err(error)
+    }
+
+    /// Dropping a pipeline interrupts its statement and ends its stream, on another node too.
+    async fn run_until_cancelled(&self, pipeline: PipelineRequest, options: Options) -> Result<Reply, Error> {
+        let mut running = pin!(self.session.pipeline(pipeline, options.bytes as u64));
+        let expired = async { sleep(options.timeout.unwrap_or_default()).await };
+        let cause = tokio::select! {
+            biased;
+            reply = &mut running => return reply.map_err(of_pipeline),
+            () = self.registration.cancelled.notified() => "user request",
+            () = expired, if options.timeout.is_some() => "statement timeout",
+        };
+        let message = format!("canceling statement due to {cause}");
+        if !options.may_commit {
+            return Err(Error::new(state::QUERY_CANCELED, message));
+        }
+        let message = message + "; the write was undone unless it was already committing";
+        let reply = timeout(COMMIT_GRACE, running).await;
+        reply
+            .map_err(|_| Error::new(state::TRANSACTION_RESOLUTION_UNKNOWN, message))?
+            .map_err(of_pipeline)
+    }
+}
+
+/// A transaction must not keep the write lock after its connection has ended.
+impl Drop for Stream {
+    fn drop(&mut self) {
+        if let (Some(baton), Ok(runtime)) = (self.baton.take(), tokio::runtime::Handle::try_current()) {
+            runtime.spawn(close(self.session.clone(), baton));
+        }
+    }
+}
+
+async fn close(session: Session, baton: String) {
+    let (baton, requests) = (Some(baton), vec![Request::Close]);
+    let _ = timeout(
+        CLOSE_TIMEOUT,
+        session.pipeline(PipelineRequest { baton, requests }, 0),
+    )
+    .await;
+}
+
+/// Replaces the errors about batons, which mean nothing to this client.
+fn of_pipeline(error: hrana::Error) -> Error {
+    use orion_api::Code::{HranaProtoError, StreamExpired};
+    match error.known_code() {
+        Some(StreamExpired | HranaProtoError) => Error::new(
+            state::SERIALIZATION_FAILURE,
+            "the transaction was rolled back after a long pause, a change of leader or a move",
+        ),
+        _ => error.into(),
+    }
+}
+
+pub(crate) fn no_result() -> Error {
+    Error::new(state::INTERNAL_ERROR, "the reply has no result")
+}

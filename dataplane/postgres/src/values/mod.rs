@@ -1,0 +1,202 @@
+//! The PostgreSQL types that clients see, and their conversion from and to SQLite's values.
+//!
+//! Booleans are stored as 0 and 1. Dates, times, UUIDs and JSON are stored as the text that SQLite's own
+//! functions understand.
+
+mod decode;
+mod encode;
+mod numeric;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use decode::{ParameterType, decode, parse_boolean, parse_bytes};
+pub(crate) use encode::{encode, fits};
+
+use crate::error::{Error, state};
+use orion_api::Value;
+use pgwire::types::FromSqlText;
+use pgwire::types::format::FormatOptions;
+use postgres_types::Type;
+use std::sync::LazyLock;
+
+static TEXT_FORMAT: LazyLock<FormatOptions> = LazyLock::new(FormatOptions::default);
+
+/// The type of a column or a parameter. The order is that of [`TYPES`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Integer,
+    Text,
+    Bytes,
+    Float,
+    Boolean,
+    Numeric,
+    TimestampTz,
+    Timestamp,
+    Date,
+    Time,
+    Json,
+    Uuid,
+}
+
+/// How PostgreSQL and SQLite name a [`Kind`].
+pub(crate) struct TypeInfo {
+    pub kind: Kind,
+    pub oid: u32,
+    /// The size of a value, or -1 if it varies.
+    pub length: i16,
+    pub sql_name: &'static str,
+    /// A declared type has the first kind of which it contains one of these.
+    pub patterns: &'static [&'static str],
+}
+
+/// The first four follow SQLite's rules for column affinity.
+pub(crate) static TYPES: [TypeInfo; 12] = [
+    info(Kind::Integer, 20, 8, "bigint", &["INT"]),
+    info(Kind::Text, 25, -1, "text", &["TEXT", "CHAR", "CLOB"]),
+    info(Kind::Bytes, 17, -1, "bytea", &["BLOB", "BYTEA"]),
+    info(Kind::Float, 701, 8, "double precision", &["REAL", "FLOA", "DOUB"]),
+    info(Kind::Boolean, 16, 1, "boolean", &["BOOL"]),
+    info(Kind::Numeric, 1700, -1, "numeric", &["NUMERIC", "DECIMAL"]),
+    info(
+        Kind::TimestampTz,
+        1184,
+        8,
+        "timestamp with time zone",
+        &["TIMESTAMPTZ", "TIMESTAMP WITH TIME"],
+    ),
+    info(
+        Kind::Timestamp,
+        1114,
+        8,
+        "timestamp without time zone",
+        &["TIMESTAMP", "DATETIME"],
+    ),
+    info(Kind::Date, 1082, 4, "date", &["DATE"]),
+    info(Kind::Time, 1083, 8, "time without time zone", &["TIME"]),
+    info(Kind::Json, 114, -1, "json", &["JSON"]),
+    info(Kind::Uuid, 2950, 16, "uuid", &["UUID"]),
+];
+
+const fn info(
+    kind: Kind,
+    oid: u32,
+    length: i16,
+    sql_name: &'static str,
+    patterns: &'static [&'static str],
+) -> TypeInfo {
+    TypeInfo {
+        kind,
+        oid,
+        length,
+        sql_name,
+        patterns,
+    }
+}
+
+impl Kind {
+    pub fn info(self) -> &'static TypeInfo {
+        &TYPES[self as usize]
+    }
+
+    pub fn postgres_type(self) -> Type {
+        Type::from_oid(self.info().oid).unwrap_or(Type::TEXT)
+    }
+
+    /// The kind of a type name in CREATE TABLE or in a cast.
+    pub fn of_declared(name: &str) -> Option<Kind> {
+        let name = name.to_ascii_uppercase();
+        // These contain "INT" by accident.
+        if ["INTERVAL", "POINT"].contains(&name.as_str()) {
+            return None;
+        }
+        let found = TYPES
+            .iter()
+            .find(|info| info.patterns.iter().any(|pattern| name.contains(pattern)));
+        found.map(|info| info.kind)
+    }
+
+    pub fn of_type(declared: &Type) -> Option<Kind> {
+        match *declared {
+            Type::INT2 | Type::INT4 | Type::OID => Some(Kind::Integer),
+            Type::VARCHAR | Type::BPCHAR | Type::NAME | Type::CHAR => Some(Kind::Text),
+            Type::FLOAT4 => Some(Kind::Float),
+            Type::JSONB => Some(Kind::Json),
+            _ => TYPES
+                .iter()
+                .find(|info| info.oid == declared.oid())
+                .map(|info| info.kind),
+        }
+    }
+
+    /// The narrowest kind that holds all of `values`.
+    pub fn of_values<'a>(values: impl Iterator<Item = &'a Value> + Clone) -> Kind {
+        let kinds = values.clone().filter_map(|value| match value {
+            Value::Null => None,
+            Value::Integer(_) => Some(Kind::Integer),
+            Value::Real(_) => Some(Kind::Float),
+            Value::Text(_) => Some(Kind::Text),
+            Value::Blob(_) => Some(Kind::Bytes),
+        });
+        match kinds.reduce(|a, b| a.unify(b).unwrap_or(Kind::Text)) {
+            Some(Kind::Float) if !values.into_iter().all(|value| fits(value, Kind::Float)) => Kind::Numeric,
+            kind => kind.unwrap_or(Kind::Text),
+        }
+    }
+
+    pub fn is_number(self) -> bool {
+        matches!(self, Kind::Integer | Kind::Float | Kind::Numeric)
+    }
+
+    /// The kind that holds the values of both, if there is one.
+    pub fn unify(self, other: Kind) -> Option<Kind> {
+        match (self, other) {
+            _ if self == other => Some(self),
+            (Kind::Integer, Kind::Boolean) | (Kind::Boolean, Kind::Integer) => Some(Kind::Integer),
+            _ if !self.is_number() || !other.is_number() => None,
+            (Kind::Numeric, _) | (_, Kind::Numeric) => Some(Kind::Numeric),
+            _ => Some(Kind::Float),
+        }
+    }
+}
+
+/// The format of a value on the wire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Format {
+    Text = 0,
+    Binary = 1,
+}
+
+impl Format {
+    /// The format of one value. No code means text, and a single code applies to all values.
+    pub fn at(codes: &[i16], index: usize) -> Format {
+        match codes.get(if codes.len() == 1 { 0 } else { index }) {
+            Some(1) => Format::Binary,
+            _ => Format::Text,
+        }
+    }
+
+    /// Checks the codes, and their number if the number of values is known.
+    pub fn check(codes: &[i16], values: Option<usize>) -> Result<(), Error> {
+        let is_complete = codes.len() <= 1 || values.is_none_or(|values| values == codes.len());
+        match is_complete && codes.iter().all(|code| matches!(code, 0 | 1)) {
+            true => Ok(()),
+            false => Err(Error::new(
+                state::PROTOCOL_VIOLATION,
+                "bind message has invalid format codes",
+            )),
+        }
+    }
+}
+
+/// The length of a text or a blob.
+pub(crate) fn size(value: &Value) -> usize {
+    match value {
+        Value::Text(text) => text.len(),
+        Value::Blob(bytes) => bytes.len(),
+        _ => 0,
+    }
+}
+
+fn from_text<'a, T: FromSqlText<'a>>(text: &'a str, of: &Type) -> Option<T> {
+    T::from_sql_text(of, text.as_bytes(), &TEXT_FORMAT).ok()
+}
