@@ -12,6 +12,7 @@
 //!
 //! CRASH: an ingestion is atomic, so a segment exists whole or not at all.
 
+use super::metadata;
 use super::queue::Segment;
 use super::record::{self, Location, Record};
 use fjall::compaction::Fifo;
@@ -48,6 +49,8 @@ pub(super) struct Budget {
 pub(super) enum Error {
     #[error(transparent)]
     Fjall(#[from] fjall::Error),
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
     #[error("the files are damaged or have an unknown format")]
     Damaged,
 }
@@ -64,6 +67,7 @@ fn guarded<T>(work: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
 impl Generation {
     /// Opens or creates the generation in `directory`.
     pub(super) fn open(directory: &Path, budget: Budget) -> Result<Generation, Error> {
+        metadata::verify(directory)?;
         let options = || {
             KeyspaceCreateOptions::default()
                 .compaction_strategy(Arc::new(Fifo::new(u64::MAX, None)))

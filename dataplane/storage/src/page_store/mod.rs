@@ -26,6 +26,7 @@
 
 mod generation;
 mod index;
+mod metadata;
 mod queue;
 mod record;
 #[cfg(test)]

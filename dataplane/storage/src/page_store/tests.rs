@@ -110,7 +110,6 @@ fn a_store_of_another_history_serves_no_wrong_page() {
     assert_eq!(served(&writer, &later), []);
 }
 
-/// With other seeds, rare damage makes Fjall abort the process while it opens. The next test covers that.
 #[test]
 fn damage_to_any_file_serves_no_wrong_page() {
     let (mut random, rounds) = orion_testkit::seed::seeded(orion_testkit::tier::pick(60, 600));
@@ -151,6 +150,58 @@ fn damage_to_any_file_serves_no_wrong_page() {
         assert_eq!(served(&writer, &second)[..2], [(1, 2), (2, 2)], "{path:?}");
     }
     assert!(errors > 0);
+}
+
+/// Damages one file of each of Fjall's two keyspaces in turn, and expects the generation to be dropped.
+fn assert_dropped(file: impl Fn(&Path) -> PathBuf, damage: impl Fn(&mut [u8])) {
+    for keyspace in ["0", "1"] {
+        let (dir, at) = (tempfile::tempdir().expect("a folder"), checkpoint(1));
+        put(&mut open(dir.path(), 64 * MIB), &at, 1..=3);
+        let path = file(&dir.path().join("pages/0/keyspaces").join(keyspace));
+        let mut bytes = fs::read(&path).expect("read");
+        damage(&mut bytes);
+        fs::write(&path, bytes).expect("written");
+        let writer = open(dir.path(), 64 * MIB);
+        assert_eq!(served(&writer, &at), [], "{path:?}");
+        assert_eq!(writer.store().counts().errors, 1, "{path:?}");
+    }
+}
+
+#[test]
+fn damaged_counts_do_not_abort_the_process() {
+    let manifest = |keyspace: &Path| {
+        let version = fs::read(keyspace.join("current")).expect("read")[0];
+        keyspace.join(format!("v{version}"))
+    };
+    let table = |keyspace: &Path| files(&keyspace.join("tables")).remove(0);
+    let six_levels = |bytes: &mut [u8]| {
+        // The manifest states its seven levels twice. Fjall reads the second count.
+        *bytes
+            .iter_mut()
+            .filter(|byte| **byte == 7)
+            .nth(1)
+            .expect("a count") = 6;
+    };
+    let billions_of_sections = |bytes: &mut [u8]| {
+        let list = bytes
+            .windows(4)
+            .rposition(|it| it == b"TOC!")
+            .expect("a section list");
+        bytes[list + 4..][..4].fill(0xff);
+    };
+    assert_dropped(manifest, six_levels);
+    assert_dropped(manifest, billions_of_sections);
+    assert_dropped(table, billions_of_sections);
+}
+
+#[test]
+fn a_table_that_a_crash_cut_short_costs_no_other_pages() {
+    let (dir, at) = (tempfile::tempdir().expect("a folder"), checkpoint(1));
+    put(&mut open(dir.path(), 64 * MIB), &at, 1..=2);
+    for length in [0, 4096] {
+        fs::write(dir.path().join("pages/0/keyspaces/1/tables/99"), vec![1; length]).expect("written");
+        assert_eq!(served(&open(dir.path(), 64 * MIB), &at), [(1, 1), (2, 1)]);
+    }
 }
 
 #[test]
