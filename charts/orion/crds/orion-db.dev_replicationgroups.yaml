@@ -174,6 +174,21 @@ spec:
                 x-kubernetes-validations:
                 - message: "bootstrap: dropLost needs policy Recover"
                   rule: "!has(self.dropLost) || self.dropLost.size() == 0 || self.policy == 'Recover'"
+              buckets:
+                description: Settings for the key-value buckets in the group's databases.
+                properties:
+                  peerUrls:
+                    description: The URL prefixes under which a bucket may name peers. Without any, buckets cannot have peers.
+                    items:
+                      maxLength: 512
+                      type: string
+                      x-kubernetes-validations:
+                      - message: "peerUrls: each must be an http:// or https:// URL without a user or a query"
+                        rule: "self.matches('^https?://([-_.a-zA-Z0-9]+|\\\\[[0-9a-fA-F:]+\\\\])(:[0-9]{1,5})?(/[^ ?#]*)?$')"
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-type: atomic
+                type: object
               cache:
                 description: Each node's cache of the object store.
                 properties:
@@ -754,6 +769,20 @@ spec:
                 default: true
                 description: Whether to create a PodDisruptionBudget that protects the quorum.
                 type: boolean
+              protocols:
+                description: The client protocols that the nodes serve besides HTTP.
+                properties:
+                  postgres:
+                    default: false
+                    description: |-
+                      Whether to serve the PostgreSQL protocol on port 5432, and add `DATABASE_URL` to the Secrets of
+                      Databases.
+                    type: boolean
+                  redis:
+                    default: false
+                    description: "Whether to serve the Redis protocol on port 6379, and add `REDIS_URL` to the Secrets of Databases."
+                    type: boolean
+                type: object
               schedulable:
                 default: true
                 description: Whether Databases may be created here, and whether databases may move here.

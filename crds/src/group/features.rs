@@ -1,8 +1,8 @@
 //! Optional features of a group's nodes. Each is off by default, and a change restarts the pods one by one.
 
 use crate::reference::KeyRef;
-use crate::schema::{Rule, rule};
-use schemars::JsonSchema;
+use crate::schema::{Rule, rule, text_schema};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 /// Query insights, which are statistics about the statements of each database.
@@ -22,8 +22,11 @@ pub struct Mcp {
     pub allow_writes: bool,
 }
 
+const IS_HTTP_URL: &str =
+    r"self.matches('^https?://([-_.a-zA-Z0-9]+|\\[[0-9a-fA-F:]+\\])(:[0-9]{1,5})?(/[^ ?#]*)?$')";
+
 const ENDPOINT_RULES: [Rule; 1] = [rule(
-    r"self.matches('^https?://([-_.a-zA-Z0-9]+|\\[[0-9a-fA-F:]+\\])(:[0-9]{1,5})?(/[^ ?#]*)?$')",
+    IS_HTTP_URL,
     "endpoint: must be an http:// or https:// URL without a user or a query",
 )];
 
@@ -49,4 +52,31 @@ pub struct Traces {
 pub struct Audit {
     /// Whether the nodes write the audit log to their standard output.
     pub enabled: bool,
+}
+
+/// The client protocols that the nodes serve besides HTTP.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Protocols {
+    /// Whether to serve the PostgreSQL protocol on port 5432, and add `DATABASE_URL` to the Secrets of
+    /// Databases.
+    #[serde(default)]
+    pub postgres: bool,
+    /// Whether to serve the Redis protocol on port 6379, and add `REDIS_URL` to the Secrets of Databases.
+    #[serde(default)]
+    pub redis: bool,
+}
+
+/// Settings for the key-value buckets in the group's databases.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Buckets {
+    /// The URL prefixes under which a bucket may name peers. Without any, buckets cannot have peers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "peer_urls")]
+    pub peer_urls: Vec<String>,
+}
+
+fn peer_urls(_: &mut SchemaGenerator) -> Schema {
+    let message = "peerUrls: each must be an http:// or https:// URL without a user or a query";
+    json_schema!({ "type": "array", "maxItems": 32, "items": text_schema(512, rule(IS_HTTP_URL, message)) })
 }

@@ -6,7 +6,7 @@ mod settings;
 mod status;
 mod store;
 
-pub use features::{Audit, Insights, Mcp, Traces};
+pub use features::{Audit, Buckets, Insights, Mcp, Protocols, Traces};
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
 pub use settings::{
     AllowedNamespaces, Auth, AuthMode, Automation, Bootstrap, BootstrapPolicy, Cache, Failover, From,
@@ -162,6 +162,12 @@ pub struct ReplicationGroupSpec {
     /// The audit log of admin actions and refused tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit: Option<Audit>,
+    /// The client protocols that the nodes serve besides HTTP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protocols: Option<Protocols>,
+    /// Settings for the key-value buckets in the group's databases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub buckets: Option<Buckets>,
     /// How updates are rolled out.
     #[serde(default)]
     pub update: Update,

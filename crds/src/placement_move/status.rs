@@ -157,6 +157,8 @@ pub mod reason {
     pub const OTHER_ROOT: &str = "OtherRoot";
     /// The groups differ in `auth.mode` or `tls.clients`.
     pub const OTHER_AUTH: &str = "OtherAuth";
+    /// The target does not serve one of the source's `protocols`.
+    pub const PROTOCOL_MISSING: &str = "ProtocolMissing";
     /// One of the two groups writes a format level without moves.
     pub const FORMAT_PENDING: &str = "FormatPending";
     /// Another move of the database is running, or has taken it elsewhere.

@@ -54,6 +54,19 @@ async fn groups_are_accepted_or_refused_with_a_message() {
             spec(json!({"insights": {"sampleRate": 0.25}, "mcp": {"allowWrites": true}})),
             None,
         ),
+        (
+            spec(json!({"protocols": {"postgres": true}, "buckets": {}})),
+            None,
+        ),
+        (spec(json!({"protocols": {"redis": "yes"}})), Some("boolean")),
+        (
+            spec(json!({"buckets": {"peerUrls": ["http://eu.prod.svc:8091/", "https://db.example.com"]}})),
+            None,
+        ),
+        (
+            spec(json!({"buckets": {"peerUrls": ["eu.prod.svc:8091"]}})),
+            Some("peerUrls: each must be"),
+        ),
         (spec(json!({"insights": {"sampleRate": 1.5}})), Some("sampleRate")),
         (
             spec(json!({"traces": {"endpoint": "https://otel.monitoring:4318/otlp", "sampleRate": 1}})),

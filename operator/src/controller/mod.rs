@@ -17,7 +17,7 @@ use kube::Client;
 use orion_api::client::Downloads;
 use orion_crds::Database;
 use orion_crds::database::Phase;
-use orion_crds::group::{AllowedNamespaces, Auth, ReplicationGroup};
+use orion_crds::group::{AllowedNamespaces, Auth, Protocols, ReplicationGroup};
 use orion_plan::migrations_config_map;
 use queue::{Outcome, Queue};
 use std::collections::BTreeMap;
@@ -217,7 +217,9 @@ impl Controller {
 
 /// What each group asked of its databases when it was last seen.
 #[derive(Default)]
-struct Terms(Mutex<BTreeMap<ObjectKey, (AllowedNamespaces, Auth)>>);
+struct Terms(Mutex<BTreeMap<ObjectKey, GroupTerms>>);
+
+type GroupTerms = (AllowedNamespaces, Auth, Option<Protocols>);
 
 impl Terms {
     /// Notes them; true if they are not what they were, or the group is gone.
@@ -227,7 +229,11 @@ impl Terms {
             known.remove(key);
             return true;
         };
-        let now = (group.spec.allowed_namespaces.clone(), group.spec.auth.clone());
+        let now = (
+            group.spec.allowed_namespaces.clone(),
+            group.spec.auth.clone(),
+            group.spec.protocols,
+        );
         known.insert(key.clone(), now.clone()) != Some(now)
     }
 }

@@ -566,13 +566,14 @@ impl<'a> Reconciler<'a> {
     /// INVARIANT: no Secret sends a token to a Service of another owner. Tested by
     /// `a_secret_names_the_own_service_only_if_that_belongs_to_the_database`.
     fn home(&self) -> Option<Home<'_>> {
-        let group = &self.group.as_ref()?.metadata;
+        let group = self.group.as_ref()?;
         Some(Home {
-            group: group.name.as_deref()?,
-            namespace: group.namespace.as_deref()?,
+            group: group.metadata.name.as_deref()?,
+            namespace: group.metadata.namespace.as_deref()?,
             domain: &self.shared.domain,
             authority: self.transport.authority(),
             own_service: service_name(self.database).filter(|name| self.owns_service(name)),
+            protocols: group.spec.protocols,
         })
     }
 

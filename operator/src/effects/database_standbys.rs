@@ -180,6 +180,7 @@ impl Reconciler<'_> {
             domain: &self.shared.domain,
             authority: reader.authority.as_deref(),
             own_service: reader.service.as_deref().filter(|name| self.owns_service(name)),
+            protocols: None,
         }
     }
 

@@ -33,13 +33,14 @@ const AGAIN_MOVING: Duration = Duration::from_millis(500);
 pub(super) const AGAIN_WAITING: Duration = Duration::from_secs(2);
 
 /// Reasons for which a target refuses every database.
-const OF_THE_TARGET: [&str; 7] = [
+const OF_THE_TARGET: [&str; 8] = [
     reason::GROUP_MISSING,
     reason::GROUP_CLOSED,
     reason::GROUP_NOT_READY,
     reason::NO_ROOM,
     reason::OTHER_ROOT,
     reason::OTHER_AUTH,
+    reason::PROTOCOL_MISSING,
     reason::FORMAT_PENDING,
 ];
 

@@ -3,6 +3,7 @@
 
 use super::home::admits_namespace;
 use super::locate::shares_store;
+use super::moves::check_protocols;
 use super::{Error, Shared};
 use crate::cache::{ObjectKey, group_ref, key_of_group};
 use crate::plan::{
@@ -24,7 +25,8 @@ pub(super) async fn observe(shared: &Shared, group: &ReplicationGroup) -> Result
     let standbys = standbys_of(group);
     for standby in &standbys {
         let seen = match check_standby(shared, &own, standby).await? {
-            Ok(()) => followed(shared, &own, standby),
+            // A missing protocol is only reported. The standby still follows, and can take over.
+            Ok(()) => check_protocols(shared, &own, standby).and_then(|()| followed(shared, &own, standby)),
             Err(obstacle) => Err(obstacle),
         };
         let name = standby.name.clone();

@@ -6,7 +6,7 @@ use super::locate::shares_store;
 use super::{Error, Shared, secrets};
 use crate::cache::{ObjectKey, key_of_group};
 use crate::plan::{Obstacle, Seen, TargetSeen, name_in_group, present_group};
-use crate::render::group_url;
+use crate::render::{Protocol, group_url};
 use orion_api::admin::{CancelOperation, CopyOptions, Operation, OperationId, StartMove};
 use orion_api::client::{Client, Error as NodeError, Started};
 use orion_api::{Code, DatabaseName, Kind};
@@ -91,6 +91,26 @@ pub(super) fn check_name(
     Err(Obstacle::passing(reason::NAMESPACE_REFUSED, message))
 }
 
+/// Checks that `target` serves every protocol that the applications of `source` may use.
+pub(super) fn check_protocols(shared: &Shared, source: &GroupRef, target: &GroupRef) -> Result<(), Obstacle> {
+    let [Some(from), Some(to)] = [source, target].map(|group| shared.caches.groups.get(&key_of_group(group)))
+    else {
+        return Ok(());
+    };
+    let missing: Vec<&str> = Protocol::enabled(from.spec.protocols)
+        .filter(|needed| !Protocol::enabled(to.spec.protocols).any(|served| served == *needed))
+        .map(Protocol::name)
+        .collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let (source, target, missing) = (&source.name, &target.name, missing.join(" and "));
+    let message = format!(
+        "{target} does not serve all protocols of {source}; turn on {missing} in spec.protocols of {target}"
+    );
+    Err(Obstacle::passing(reason::PROTOCOL_MISSING, message))
+}
+
 /// What the object of `target` says about a database of `namespace`.
 pub(super) async fn see_target(
     shared: &Shared,
@@ -126,7 +146,9 @@ impl Move<'_> {
         target: &GroupRef,
         request: StartMove,
     ) -> Result<Result<Operation, Obstacle>, Error> {
-        if let Err(obstacle) = check_name(self.shared, self.name, (source_group, target)) {
+        let checked = check_name(self.shared, self.name, (source_group, target))
+            .and_then(|()| check_protocols(self.shared, source_group, target));
+        if let Err(obstacle) = checked {
             return Ok(Err(obstacle));
         }
         let Some((client, transport)) = connect(self.shared, target).await? else {

@@ -311,24 +311,32 @@ pub(super) fn holds(found: &Value, wanted: &Value) -> bool {
     }
 }
 
-/// The merge patch that removes labels and annotations which the operator wrote earlier and no longer wants.
-/// Those of other field managers stay.
+/// The merge patch that removes the labels, annotations and Secret entries which the operator wrote earlier
+/// and no longer wants. Those of other field managers stay.
 fn left_behind(found: &Value, wanted: &Value) -> Option<Value> {
     let managers = found["metadata"]["managedFields"].as_array()?;
-    let ours = managers.iter().filter(|entry| entry["manager"] == MANAGER);
-    let mut patch = Map::new();
-    for fields in ours.map(|entry| &entry["fieldsV1"]["f:metadata"]) {
-        for kind in ["labels", "annotations"] {
-            let (found, wanted) = (&found["metadata"][kind], &wanted["metadata"][kind]);
-            let written = fields[format!("f:{kind}")].as_object().into_iter().flatten();
+    let data = (wanted["kind"] == "Secret").then_some("/data");
+    let mut patch = Value::Null;
+    for ours in managers.iter().filter(|entry| entry["manager"] == MANAGER) {
+        for map in ["/metadata/labels", "/metadata/annotations"]
+            .into_iter()
+            .chain(data)
+        {
+            let has =
+                |object: &Value, name: &str| object.pointer(map).is_some_and(|it| it.get(name).is_some());
+            let written = ours["fieldsV1"].pointer(&map.replace('/', "/f:"));
+            let written = written.and_then(Value::as_object).into_iter().flatten();
             let names = written.filter_map(|(field, _)| field.strip_prefix("f:"));
-            for name in names.filter(|name| found.get(name).is_some() && wanted.get(name).is_none()) {
-                let of_kind = patch.entry(kind).or_insert_with(|| json!({}));
-                of_kind[name] = Value::Null;
+            for name in names.filter(|name| has(found, name) && !has(wanted, name)) {
+                let removals = map
+                    .split('/')
+                    .skip(1)
+                    .fold(&mut patch, |part, key| &mut part[key]);
+                removals[name] = Value::Null;
             }
         }
     }
-    (!patch.is_empty()).then(|| json!({ "metadata": patch }))
+    (!patch.is_null()).then_some(patch)
 }
 
 /// The merge patch for those parts of a spec in which more is as wrong as less, if they differ: a selector

@@ -1,7 +1,7 @@
 //! Renders the configuration file of one node. The group's ConfigMap holds one file per member, under the
 //! member's name.
 
-use super::Context;
+use super::{Context, Protocol};
 use crate::names::{HTTP_PORT, MemberName, PEER_PORT};
 use orion_api::admin::POLICY_FORMAT;
 use orion_crds::group::{AuthMode, Automation, GroupLimits, Log, TlsPolicy};
@@ -187,6 +187,12 @@ fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
     }
     if spec.audit.as_ref().is_some_and(|audit| audit.enabled) {
         config["audit"] = json!({ "output": "stdout" });
+    }
+    for protocol in Protocol::enabled(spec.protocols) {
+        config[protocol.name()] = json!({ "listen": format!("0.0.0.0:{}", protocol.port()) });
+    }
+    if let Some(buckets) = spec.buckets.as_ref().filter(|it| !it.peer_urls.is_empty()) {
+        config["buckets"] = json!({ "peer_urls": buckets.peer_urls });
     }
 }
 

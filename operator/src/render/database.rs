@@ -1,9 +1,11 @@
 //! Renders the Secrets and the Service of a Database.
 
+use super::protocol::{Login, Protocol};
 use super::{encoded, owner};
 use crate::names::{self, HTTP_PORT};
 use orion_crds::Database;
 use orion_crds::database::DatabaseService;
+use orion_crds::group::{Protocols, TlsPolicy};
 use orion_plan::keys_secret_name;
 use serde_json::{Value, json};
 
@@ -38,6 +40,8 @@ pub struct Home<'a> {
     pub authority: Option<&'a str>,
     /// The Database's own Service, if that exists and belongs to the Database.
     pub own_service: Option<&'a str>,
+    /// The protocols that the Secrets have URLs for, besides HTTP.
+    pub protocols: Option<Protocols>,
 }
 
 impl Home<'_> {
@@ -92,7 +96,17 @@ pub fn database_objects(
             ("LIBSQL_URL", &uri),
             ("LIBSQL_AUTH_TOKEN", token.token),
         ];
-        let data = encoded(data.into_iter().chain(authority.map(|pem| ("ca.crt", pem))));
+        let login = Login {
+            host: &host,
+            database: name,
+            token: token.token,
+            tls: authority.map_or(TlsPolicy::Disabled, |_| TlsPolicy::Required),
+        };
+        let urls = Vec::from_iter(Protocol::enabled(home.protocols).map(|it| it.secret_entry(login)));
+        let data = data
+            .into_iter()
+            .chain(urls.iter().map(|(key, url)| (*key, url.as_str())));
+        let data = encoded(data.chain(authority.map(|pem| ("ca.crt", pem))));
         let body = json!({ "type": "servicebinding.io/libsql", "data": data });
         object(database, "Secret", token.secret, body)
     });

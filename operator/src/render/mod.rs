@@ -11,6 +11,7 @@
 mod config;
 mod database;
 mod group;
+mod protocol;
 mod recovery;
 mod services;
 mod statefulset;
@@ -21,6 +22,7 @@ pub use database::{
     read_service, read_service_name, service_name,
 };
 pub use group::{GroupObjects, authority_secret, claim_growth, group_objects, keys_secret, peers_secret};
+pub(crate) use protocol::Protocol;
 pub use recovery::{recovery_hash, recovery_pod};
 pub use services::certificate_names;
 pub use statefulset::{MemberTemplate, statefulset, template_hash};
@@ -67,6 +69,12 @@ impl Context<'_> {
             Some(secret) => secret.name.clone(),
             None => format!("{}-peers", self.name()),
         }
+    }
+
+    /// The names and numbers of the ports for clients.
+    fn client_ports(&self) -> impl Iterator<Item = (&'static str, u16)> {
+        let optional = Protocol::enabled(self.group.spec.protocols).map(|it| (it.name(), it.port()));
+        std::iter::once(("http", names::HTTP_PORT)).chain(optional)
     }
 
     fn labels(&self) -> Value {

@@ -2,7 +2,7 @@
 //! to the group's nodes.
 
 use super::{Context, merge};
-use crate::names::{self, HTTP_PORT, PEER_PORT};
+use crate::names::{self, PEER_PORT};
 use orion_crds::ReplicationGroup;
 use orion_crds::group::{ServiceSettings, ServiceType, TlsPolicy};
 use serde_json::{Value, json};
@@ -38,6 +38,10 @@ pub(super) fn services(context: &Context<'_>, has_followers: bool) -> Vec<Value>
 fn for_clients(context: &Context<'_>, name: &str, spec: &ServiceSettings, narrower: Value) -> Value {
     let mut selector = context.selector();
     merge(&mut selector, narrower);
+    // The target is a name, so during a rolling restart a new port leads only to the pods that have it.
+    let ports = context
+        .client_ports()
+        .map(|(name, port)| json!({ "name": name, "port": port, "targetPort": name, "protocol": "TCP" }));
     let mut service = context.object(
         "v1",
         "Service",
@@ -45,7 +49,7 @@ fn for_clients(context: &Context<'_>, name: &str, spec: &ServiceSettings, narrow
         json!({"spec": {
             "type": spec.type_,
             "selector": selector,
-            "ports": [{ "name": "http", "port": HTTP_PORT, "targetPort": "http", "protocol": "TCP" }]
+            "ports": Value::from_iter(ports)
         }}),
     );
     if !spec.annotations.is_empty() {
@@ -65,14 +69,17 @@ fn for_peers(context: &Context<'_>) -> Value {
     context.object("v1", "Service", &format!("{}-peers", context.name()), body)
 }
 
-/// Restricts the peer port to the group's nodes, because any client of it could impersonate a node. The HTTP
-/// port is open, since its clients have tokens.
+/// Restricts the peer port to the group's nodes, because any client of it could impersonate a node. The
+/// other ports are open, since their clients have tokens.
 pub(super) fn network_policy(context: &Context<'_>) -> Value {
+    let open = context
+        .client_ports()
+        .map(|(_, port)| json!({ "port": port, "protocol": "TCP" }));
     let body = json!({"spec": {
         "podSelector": { "matchLabels": context.selector() },
         "policyTypes": ["Ingress"],
         "ingress": [
-            { "ports": [{ "port": HTTP_PORT, "protocol": "TCP" }] },
+            { "ports": Value::from_iter(open) },
             {
                 "from": [{ "podSelector": { "matchLabels": context.selector() } }],
                 "ports": [{ "port": PEER_PORT, "protocol": "TCP" }]

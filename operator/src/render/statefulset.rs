@@ -8,7 +8,7 @@
 
 use super::config::{CONFIG, CREDENTIALS, DATA, PEERS, STORE_CA};
 use super::{Context, NodeConfig, merge, restart_hash};
-use crate::names::{self, HTTP_PORT, MemberName, PEER_PORT};
+use crate::names::{self, MemberName, PEER_PORT};
 use orion_crds::group::{AntiAffinity, MemberSet, OnScaleDown, TlsPolicy, Traces};
 use serde_json::{Map, Value, json};
 
@@ -213,15 +213,14 @@ fn container(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
             "periodSeconds": period, "timeoutSeconds": 3, "failureThreshold": failures
         })
     };
+    let ports = context.client_ports().chain([("peers", PEER_PORT)]);
+    let ports = ports.map(|(name, port)| json!({ "name": name, "containerPort": port, "protocol": "TCP" }));
     let mut container = json!({
         "name": names::CONTAINER,
         "image": context.image,
         "imagePullPolicy": spec.image_pull_policy,
         "args": ["server", "--config", format!("{CONFIG}/config.yaml")],
-        "ports": [
-            { "name": "http", "containerPort": HTTP_PORT, "protocol": "TCP" },
-            { "name": "peers", "containerPort": PEER_PORT, "protocol": "TCP" }
-        ],
+        "ports": Value::from_iter(ports),
         // The operator tells people why a node ended: its last line, where it wrote no other message.
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "livenessProbe": probe("/livez", 10, 6),

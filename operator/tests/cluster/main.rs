@@ -27,6 +27,7 @@ mod other_roots;
 mod others;
 mod pause;
 mod program;
+mod protocols;
 mod reconcile;
 mod restores;
 mod roles;

@@ -6,7 +6,7 @@
 use crate::world::member;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use orion_crds::group::TlsPolicy;
+use orion_crds::group::{Protocols, TlsPolicy};
 use orion_crds::schema::yaml;
 use orion_crds::{Database, ReplicationGroup};
 use orion_operator::names;
@@ -143,9 +143,12 @@ fn optional_features_change_a_node_only_when_they_are_on() {
     let off =
         json!({"insights": {"sampleRate": 0}, "mcp": {"allowWrites": false}, "audit": {"enabled": false}});
     assert_eq!(render(off), plain);
+    let off = json!({"protocols": {"postgres": false}, "buckets": {"peerUrls": []}});
+    assert_eq!(render(off), plain);
 
     let (config, hash, set) = render(json!({
         "insights": {"sampleRate": 0.5}, "mcp": {"allowWrites": true}, "audit": {"enabled": true},
+        "protocols": {"postgres": true, "redis": true}, "buckets": {"peerUrls": ["http://eu:8091/"]},
         "traces": {
             "endpoint": "http://otel:4318", "sampleRate": 0.25, "headersSecret": {"name": "s", "key": "k"}
         }
@@ -156,6 +159,9 @@ fn optional_features_change_a_node_only_when_they_are_on() {
         "audit:\n  output: stdout",
         "http://otel:4318",
         "sample_rate: 0.25",
+        "postgres:\n  listen: \"0.0.0.0:5432\"",
+        "redis:\n  listen: \"0.0.0.0:6379\"",
+        "buckets:\n  peer_urls:\n  - \"http://eu:8091/\"",
     ] {
         assert!(config.contains(text), "{text} is not in {config}");
     }
@@ -335,14 +341,96 @@ fn certificates_of_cert_manager_are_rendered_as_before() {
     assert!(wanted(&group).is_empty(), "nobody needs one");
 }
 
-#[test]
-fn databases_are_rendered_as_before() {
-    let database: Database = serde_json::from_value(json!({
+fn database() -> Database {
+    serde_json::from_value(json!({
         "apiVersion": "orion-db.dev/v1alpha1", "kind": "Database",
         "metadata": {"name": "app", "namespace": "web", "uid": "5d0f5b6e-0000-4000-8000-000000000002"},
         "spec": {"groupRef": {"name": "main", "namespace": "prod"}}
     }))
-    .expect("a database");
+    .expect("a database")
+}
+
+#[test]
+fn a_protocol_opens_its_port_in_the_pods_the_client_services_and_the_policy() {
+    let first = member("a", 0);
+    let numbers = |ports: &Value, key: &str| {
+        Value::from_iter(
+            ports
+                .as_array()
+                .expect("ports")
+                .iter()
+                .map(|port| port[key].clone()),
+        )
+    };
+    for (name, port) in [("postgres", 5432), ("redis", 6379)] {
+        let mut group = small();
+        group.spec.protocols = serde_json::from_value(json!({ name: true })).expect("protocols");
+        let set = statefulset(&context(&group), template(&group, &first));
+        let ports = &set["spec"]["template"]["spec"]["containers"][0]["ports"];
+        assert_eq!(numbers(ports, "containerPort"), json!([8091, port, 8191]));
+        assert_eq!(ports[1]["name"], name);
+        let objects = group_objects(&context(&group), &[], 3).wanted;
+        let spec = |kind: &str, name: &str| {
+            let found = objects
+                .iter()
+                .find(|it| it["kind"] == kind && it["metadata"]["name"] == name);
+            &found.expect("it is rendered")["spec"]
+        };
+        for service in ["main", "main-rw", "main-ro"] {
+            let ports = &spec("Service", service)["ports"];
+            assert_eq!(numbers(ports, "port"), json!([8091, port]));
+            assert_eq!(ports[1]["targetPort"], name);
+        }
+        let open = &spec("NetworkPolicy", "main")["ingress"][0]["ports"];
+        assert_eq!(numbers(open, "port"), json!([8091, port]));
+    }
+}
+
+#[test]
+fn a_secret_has_a_url_for_each_protocol() {
+    let urls = |authority, token| {
+        let home = Home {
+            group: "main",
+            namespace: "prod",
+            domain: "cluster.local",
+            authority,
+            own_service: Some("app"),
+            protocols: Some(Protocols {
+                postgres: true,
+                redis: true,
+            }),
+        };
+        let tokens = [TokenSecret {
+            secret: "app-db",
+            token,
+        }];
+        let objects = database_objects(&database(), home, "web.app", &tokens);
+        ["DATABASE_URL", "REDIS_URL"].map(|key| {
+            let data = objects.secrets[0]["data"][key].as_str().expect("it is there");
+            String::from_utf8(STANDARD.decode(data).expect("base64")).expect("text")
+        })
+    };
+    assert_eq!(
+        urls(Some("PEM"), "a.b-_.c"),
+        [
+            "postgresql://orion:a.b-_.c@main.prod.svc:5432/web.app?sslmode=verify-full",
+            "rediss://web.app:a.b-_.c@main.prod.svc:6379"
+        ]
+    );
+    for (token, password) in [("a.b.c", "a.b.c"), ("", "none"), ("@:/%+ ", "%40%3A%2F%25%2B%20")] {
+        assert_eq!(
+            urls(None, token),
+            [
+                format!("postgresql://orion:{password}@app.web.svc:5432/web.app?sslmode=disable"),
+                format!("redis://web.app:{password}@app.web.svc:6379")
+            ]
+        );
+    }
+}
+
+#[test]
+fn databases_are_rendered_as_before() {
+    let database = database();
     let tokens = [TokenSecret {
         secret: "app-db",
         token: "a.b.c",
@@ -353,6 +441,7 @@ fn databases_are_rendered_as_before() {
         domain: "cluster.local",
         authority: None,
         own_service: Some("app"),
+        protocols: None,
     };
     let objects = database_objects(&database, home, "web.app", &tokens);
     let all: Vec<Value> = objects.secrets.into_iter().chain(objects.service).collect();

@@ -1,0 +1,80 @@
+//! The optional client protocols of a group: their ports, and their URLs in a Database's Secrets.
+
+use orion_crds::group::{Protocols, TlsPolicy};
+use url::form_urlencoded::byte_serialize;
+
+/// The password for a group without tokens, which accepts any. Without a password, a Redis client would not
+/// send the `AUTH` command that selects the database.
+const ANY_PASSWORD: &str = "none";
+
+/// A protocol that `spec.protocols` can turn on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    Postgres,
+    Redis,
+}
+
+/// What a client needs to connect to a database.
+#[derive(Clone, Copy)]
+pub(super) struct Login<'a> {
+    pub(super) host: &'a str,
+    pub(super) database: &'a str,
+    /// Empty if the group requires no tokens.
+    pub(super) token: &'a str,
+    pub(super) tls: TlsPolicy,
+}
+
+impl Protocol {
+    /// The protocols that are on.
+    pub(crate) fn enabled(protocols: Option<Protocols>) -> impl Iterator<Item = Protocol> {
+        let Protocols { postgres, redis } = protocols.unwrap_or_default();
+        [
+            postgres.then_some(Protocol::Postgres),
+            redis.then_some(Protocol::Redis),
+        ]
+        .into_iter()
+        .flatten()
+    }
+
+    /// The name of its field in the spec, of its section in a node's configuration, and of its port.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Protocol::Postgres => "postgres",
+            Protocol::Redis => "redis",
+        }
+    }
+
+    pub(super) fn port(self) -> u16 {
+        match self {
+            Protocol::Postgres => 5432,
+            Protocol::Redis => 6379,
+        }
+    }
+
+    /// The key and the URL for a Secret.
+    pub(super) fn secret_entry(self, login: Login<'_>) -> (&'static str, String) {
+        let (address, database) = (format!("{}:{}", login.host, self.port()), escaped(login.database));
+        let password = escaped(if login.token.is_empty() {
+            ANY_PASSWORD
+        } else {
+            login.token
+        });
+        // With `sslmode=require`, libpq would send the token to a server that it has not verified.
+        let (sslmode, redis) = match login.tls {
+            TlsPolicy::Required => ("verify-full", "rediss"),
+            TlsPolicy::Disabled => ("disable", "redis"),
+        };
+        match self {
+            Protocol::Postgres => (
+                "DATABASE_URL",
+                format!("postgresql://orion:{password}@{address}/{database}?sslmode={sslmode}"),
+            ),
+            Protocol::Redis => ("REDIS_URL", format!("{redis}://{database}:{password}@{address}")),
+        }
+    }
+}
+
+/// Percent-encodes one part of a URL. Only forms may write a space as `+`.
+fn escaped(text: &str) -> String {
+    String::from_iter(byte_serialize(text.as_bytes())).replace('+', "%20")
+}
