@@ -11,6 +11,7 @@ mod outcome;
 mod sample;
 mod scenarios;
 mod stage;
+mod wire;
 
 use anyhow::{Context, Result, bail};
 use outcome::Outcome;
@@ -43,6 +44,7 @@ const SCENARIOS: &[Scenario] = scenarios![
     group::an_application_elsewhere_uses_secret_and_service,
     plugin::kubectl_orion_shows_the_status_and_opens_a_shell,
     moves::a_database_moves_and_no_request_fails,
+    protocols::postgres_and_redis_clients_use_the_urls_of_the_secret,
     moves::an_application_outlasts_moves_a_drain_and_its_group,
     group::the_readme_holds,
     secrets::tokens_are_renewed_and_no_request_fails,
@@ -81,6 +83,7 @@ const SHORT: &[Scenario] = scenarios![
     group::an_application_elsewhere_uses_secret_and_service,
     plugin::kubectl_orion_shows_the_status_and_opens_a_shell,
     moves::a_database_moves_and_no_request_fails,
+    protocols::postgres_and_redis_clients_use_the_urls_of_the_secret,
     install::the_operator_was_refused_nothing,
 ];
 

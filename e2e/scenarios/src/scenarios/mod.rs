@@ -9,6 +9,7 @@ pub mod install;
 pub mod members;
 pub mod moves;
 pub mod plugin;
+pub mod protocols;
 pub mod restores;
 pub mod secrets;
 pub mod wrong;

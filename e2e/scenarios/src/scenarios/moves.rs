@@ -8,7 +8,7 @@ use kube::Api;
 use kube::api::PostParams;
 use orion_crds::PlacementMove;
 
-const NAMESPACE: &str = "moves";
+pub(super) const NAMESPACE: &str = "moves";
 
 /// The sample `two-groups`, and its PlacementMove.
 pub async fn a_database_moves_and_no_request_fails(stage: &Stage) -> Result<String> {
