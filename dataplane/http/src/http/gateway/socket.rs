@@ -12,7 +12,7 @@ use bytes::{BufMut, BytesMut};
 use orion_core::memory_pool::Reservation;
 use std::net::IpAddr;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout, timeout_at};
 
 /// The size of the read buffer, and the size limit for messages before the login.
@@ -225,6 +225,41 @@ impl Socket {
         Ok(())
     }
 
+    /// Like [`Socket::send`], and reads ahead up to the size limit while the write waits. A client that
+    /// writes a whole pipeline before it reads would otherwise wait for the server while the server waits for
+    /// it. Check the input for complete messages afterwards.
+    pub async fn send_reading_ahead(&mut self, bytes: &[u8]) -> Result<(), Ended> {
+        self.presence.show(Activity::Writing);
+        let bytes_max = self.bytes_max();
+        let (mut reader, mut writer) = tokio::io::split(&mut self.io);
+        let write = async {
+            writer.write_all(bytes).await?;
+            writer.flush().await
+        };
+        let read_ahead = async {
+            loop {
+                let length = self.input.len();
+                let uncovered = length.saturating_sub(self.reserved);
+                if length >= bytes_max || !self.reservation.try_take(uncovered as u64) {
+                    break;
+                }
+                self.reserved += uncovered;
+                if !read(&mut reader, &mut self.input).await {
+                    break;
+                }
+                self.filled += self.input.len() - length;
+            }
+            std::future::pending().await
+        };
+        let written = tokio::select! {
+            biased;
+            written = write => written,
+            never = read_ahead => never,
+        };
+        self.presence.show(Activity::Working);
+        written.map_err(|_| Ended::Closed)
+    }
+
     /// Sends `last`, and closes the connection. It briefly discards further input, because closing a socket
     /// with unread input would reset it, and the client might never see the error.
     pub async fn close(mut self, last: &[u8]) {
@@ -245,7 +280,7 @@ impl Socket {
 }
 
 /// Reads once. Returns false at the end of the input.
-async fn read(io: &mut Box<dyn Transport>, input: &mut BytesMut) -> bool {
+async fn read(io: &mut (impl AsyncRead + Unpin), input: &mut BytesMut) -> bool {
     let bytes = input.len().clamp(BUFFER_BYTES, READ_BYTES_MAX);
     if input.capacity() - input.len() < bytes / 4 {
         input.reserve(bytes);
