@@ -1,25 +1,77 @@
 //! Redis's protocol for Orion's databases.
-#![allow(missing_docs)]
-use orion_http::http::gateway::*;
+//!
+//! A `connection` parses requests (`resp`), and collects the data commands that have arrived into a `batch`.
+//! A batch is one SQL transaction, in which the `commands` work on ordinary tables (`store`). If it must run
+//! on another node, it is posted to that node's `routes`. Messages (`pubsub`) are not stored.
+
+mod batch;
+mod commands;
+mod connection;
+mod error;
+mod expiry;
+mod glob;
+mod number;
+mod pubsub;
+mod resp;
+mod routes;
+mod store;
+
+use connection::Connection;
+use error::Error;
+use expiry::Sweeper;
+use futures::future::BoxFuture;
+use orion_engine::node::Node;
+use orion_http::http::gateway::{Gateway, Protocol, Socket};
+use pubsub::{Hub, Members};
 use std::sync::Arc;
-pub struct Server;
+use std::sync::atomic::AtomicI64;
+use std::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// A node's Redis front end.
+pub struct Server {
+    gateway: Gateway,
+    hub: Arc<Hub>,
+    members: Arc<Members>,
+    sweeper: Arc<Sweeper>,
+    next_client_id: AtomicI64,
+    started: Instant,
+}
+
 impl Server {
-    pub fn start(
-        _: Gateway,
-        _: Arc<orion_engine::node::Node>,
-        _: tokio_util::sync::CancellationToken,
-    ) -> Arc<Server> {
-        Arc::new(Server)
+    /// Creates the front end. It starts tasks only once it is used, and they end at `stop`.
+    pub fn start(gateway: Gateway, node: Arc<Node>, stop: CancellationToken) -> Arc<Server> {
+        Arc::new(Server {
+            gateway,
+            hub: Arc::default(),
+            sweeper: Sweeper::new(Arc::clone(&node.databases), stop.clone()),
+            members: Members::new(node, stop),
+            next_client_id: AtomicI64::new(1),
+            started: Instant::now(),
+        })
     }
+
+    /// The routes to which other nodes forward commands and messages.
     pub fn router(self: &Arc<Self>) -> axum::Router {
-        axum::Router::new()
+        routes::router().with_state(Arc::clone(self))
     }
 }
+
 impl Protocol for Server {
-    fn serve(self: Arc<Self>, _: Socket) -> futures::future::BoxFuture<'static, ()> {
-        Box::pin(async {})
+    fn serve(self: Arc<Self>, mut socket: Socket) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if socket.start_tls(None).await.is_ok() {
+                Connection::new(self, socket).serve().await;
+            }
+        })
     }
-    fn refuse(self: Arc<Self>, _: Socket, _: String) -> futures::future::BoxFuture<'static, ()> {
-        Box::pin(async {})
+
+    fn refuse(self: Arc<Self>, mut socket: Socket, message: String) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if socket.start_tls(None).await.is_ok() {
+                let error = Error::new(format!("max number of clients reached: {message}"));
+                Connection::new(self, socket).close(error.into()).await;
+            }
+        })
     }
 }

@@ -1,0 +1,139 @@
+//! A connection's side of publish and subscribe.
+
+use super::{Close, Connection};
+use crate::batch::Batch;
+use crate::commands::Command;
+use crate::commands::arguments::keyword;
+use crate::error::Error;
+use crate::pubsub::{self, Message, Subscriber, Topic};
+use crate::resp::{Reply, Version};
+use crate::{glob, number, routes};
+use bytes::Bytes;
+use orion_api::{Code, DatabaseId};
+use std::time::Duration;
+
+/// How often an idle subscriber checks that its token is valid and its database is still here.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Connection {
+    /// Checks the token, and that this node has the database. Other nodes get none of its messages.
+    async fn local_database(&mut self) -> Result<DatabaseId, Error> {
+        let session = self.session().await?;
+        let error = match session.authorize().await {
+            Ok(authorized) => return Ok(authorized.database().id()),
+            Err(error) => error,
+        };
+        // An empty batch waits for a move that is in progress, and fails with any lasting error.
+        Box::pin(session.forward(error, routes::BATCH, Batch::new([], Version::Resp2).encode())).await?;
+        let elsewhere = |_| {
+            Error::orion(
+                Code::Moved,
+                "the database is on other nodes; connect again, to one of them",
+            )
+        };
+        Ok(session.authorize().await.map_err(elsewhere)?.database().id())
+    }
+
+    /// Waits for input, and delivers the messages that arrive first.
+    pub(super) async fn listen(&mut self) -> Result<(), Close> {
+        if let Some(subscriber) = &self.subscriber {
+            tokio::select! {
+                filled = self.socket.fill() => filled?,
+                _ = tokio::time::timeout(CHECK_INTERVAL, subscriber.mailbox.wait()) => {}
+            }
+        }
+        self.deliver_messages().await
+    }
+
+    /// INVARIANT: the token is checked after a message has arrived and before it is sent. Tested by
+    /// `a_revoked_token_stops_commands_and_messages`.
+    pub(super) async fn deliver_messages(&mut self) -> Result<(), Close> {
+        let Some(subscriber) = &self.subscriber else {
+            return Ok(());
+        };
+        let (mut mail, database) = (subscriber.mailbox.take()?, subscriber.database);
+        if self.local_database().await? != database {
+            return Err(Error::new("the subscriptions are for another database; connect again").into());
+        }
+        for message in mail.messages.drain(..) {
+            self.reply(Ok(message)).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn subscribe(&mut self, topic: Topic, command: &Command) -> Result<Reply, Error> {
+        let database = self.local_database().await?;
+        let new = || Subscriber::new(&self.server.hub, database, self.id, self.socket.new_reservation());
+        let counts = self.subscriber.get_or_insert_with(new).add(topic, command.args());
+        self.subscriber.take_if(|subscriber| subscriber.count() == 0);
+        let confirm = |(name, count)| confirmation(command, Some(name), count);
+        Ok(Reply::Several(
+            command.args().iter().zip(counts?).map(confirm).collect(),
+        ))
+    }
+
+    pub(super) fn unsubscribe(&mut self, topic: Topic, command: &Command) -> Reply {
+        let names = match (command.args(), &self.subscriber) {
+            ([], Some(subscriber)) => &subscriber.names(topic),
+            (names, _) => names,
+        };
+        if names.is_empty() {
+            return confirmation(
+                command,
+                None,
+                self.subscriber.as_ref().map_or(0, Subscriber::count),
+            );
+        }
+        let replies = Vec::from_iter(names.iter().map(|name| {
+            let count = self
+                .subscriber
+                .as_mut()
+                .map_or(0, |subscriber| subscriber.remove(topic, name));
+            confirmation(command, Some(name), count)
+        }));
+        self.subscriber.take_if(|subscriber| subscriber.count() == 0);
+        Reply::Several(replies)
+    }
+
+    pub(super) async fn publish(&mut self, args: &[Bytes]) -> Result<Reply, Error> {
+        let (message, session) = (Message::new(args)?, self.session().await?.clone());
+        let body = message.encode();
+        let request = || session.request(routes::DELIVER, body.clone());
+        let here = match session.authorize().await {
+            Ok(mut authorized) => pubsub::publish(&self.server, &mut authorized, &message, request).await,
+            Err(error) => Err(error),
+        };
+        Ok(Reply::Integer(match here {
+            Ok(receivers) => receivers,
+            Err(error) => {
+                let (reply, _) = Box::pin(session.forward(error, routes::PUBLISH, body)).await?;
+                number::integer(&reply).unwrap_or(0)
+            }
+        }))
+    }
+
+    /// As in a Redis cluster, this describes the subscriptions on one node.
+    pub(super) async fn pubsub(&mut self, args: &[Bytes]) -> Result<Reply, Error> {
+        let (database, hub) = (self.local_database().await?, &self.server.hub);
+        match (keyword(&args[0]).as_str(), &args[1..]) {
+            ("channels", []) => Ok(Reply::array(hub.names(database, Topic::Channel))),
+            ("channels", [pattern]) => Ok(Reply::array(hub.channels(database, glob::check(pattern)?))),
+            ("numpat", []) => Ok(hub.names(database, Topic::Pattern).len().into()),
+            ("numsub", channels) => Ok(Reply::array(channels.iter().flat_map(|name| {
+                [
+                    Reply::Bulk(name.clone()),
+                    hub.mailboxes(database, Topic::Channel, name).len().into(),
+                ]
+            }))),
+            _ => Err(Error::subcommand("pubsub", &args[0])),
+        }
+    }
+}
+
+fn confirmation(command: &Command, name: Option<&Bytes>, count: usize) -> Reply {
+    Reply::Push(vec![
+        Reply::text(command.spec.name),
+        name.cloned().into(),
+        count.into(),
+    ])
+}

@@ -1,0 +1,93 @@
+//! Sends messages to the other members of a group.
+//!
+//! A publisher waits for each member's reply, which keeps its messages in order.
+//!
+//! INVARIANT: a member that stops answering delays a publisher only once. It is then skipped until it answers
+//! a probe. Tested by `messages_cross_nodes_and_pass_a_frozen_member`.
+
+use crate::number;
+use axum::body::{Body, to_bytes};
+use axum::extract::Request;
+use axum::http::Uri;
+use futures::future::join_all;
+use orion_api::NodeId;
+use orion_engine::node::Node;
+use orion_raft::peer::forward_request;
+use parking_lot::Mutex;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// LIMIT: probes end after this time, because the member may have left. The next message tries it again.
+const PROBE_TIME_MAX: Duration = Duration::from_secs(600);
+
+/// More than a count or an error takes.
+const REPLY_BYTES_MAX: usize = 16 << 10;
+
+pub(crate) struct Members {
+    node: Arc<Node>,
+    unreachable: Mutex<HashSet<NodeId>>,
+    stop: CancellationToken,
+}
+
+impl Members {
+    pub(crate) fn new(node: Arc<Node>, stop: CancellationToken) -> Arc<Members> {
+        Arc::new(Members {
+            node,
+            unreachable: Mutex::default(),
+            stop,
+        })
+    }
+
+    /// Returns the number of receivers on the other members.
+    pub(super) async fn send(
+        self: &Arc<Self>,
+        mut members: Vec<NodeId>,
+        request: impl Fn() -> Request,
+    ) -> i64 {
+        members.retain(|member| *member != self.node.id() && !self.unreachable.lock().contains(member));
+        let counts = join_all(members.iter().map(|member| self.ask(*member, request()))).await;
+        for (member, count) in members.into_iter().zip(&counts) {
+            if count.is_none() && self.unreachable.lock().insert(member) {
+                tokio::spawn(
+                    self.stop
+                        .clone()
+                        .run_until_cancelled_owned(Arc::clone(self).probe(member)),
+                );
+            }
+        }
+        counts.into_iter().flatten().sum()
+    }
+
+    /// Returns `None` if the member does not answer. Any reply but a count means no receivers.
+    async fn ask(&self, member: NodeId, request: Request) -> Option<i64> {
+        let link = self.node.peers()?.links.to(member)?;
+        let ask = async {
+            let reply = forward_request(&link, request).await.ok()?;
+            to_bytes(reply.into_body(), REPLY_BYTES_MAX).await.ok()
+        };
+        Some(number::integer(&timeout(REPLY_TIMEOUT, ask).await.ok()??).unwrap_or(0))
+    }
+
+    async fn probe(self: Arc<Self>, member: NodeId) {
+        tracing::warn!(%member, "a member does not answer, so its Redis subscribers miss messages");
+        let request = || {
+            let mut request = Request::new(Body::empty());
+            *request.uri_mut() = Uri::from_static("/livez");
+            request
+        };
+        let answered = async {
+            while self.ask(member, request()).await.is_none() {
+                sleep(PROBE_INTERVAL).await;
+            }
+        };
+        let _ = timeout(PROBE_TIME_MAX, answered).await;
+        self.unreachable.lock().remove(&member);
+    }
+}

@@ -1,0 +1,8 @@
+//! RESP, the wire format: requests in, replies out.
+
+mod inline;
+mod reply;
+mod request;
+
+pub(crate) use reply::{Reply, Version, put_header};
+pub(crate) use request::{Parser, Request, put_request};

@@ -1,0 +1,89 @@
+//! The tables. They are a stored format, and users query them: later releases must work with them as they
+//! are.
+//!
+//! - Triggers keep `redis_keys` in step with the elements, so SQL may change them too. No trigger runs when a
+//!   string is written.
+//! - A row's `id` is its scan cursor. It must not change while its key or element exists.
+//! - `revision` is random, so that `WATCH` notices a key that was deleted and created again. It has 48 bits,
+//!   because JavaScript's SQL clients refuse integers above 53 bits.
+
+macro_rules! schema {
+    ($($kind:literal in $table:literal ($columns:literal)
+        ordered by $order:literal, same if $same:literal;)*) => {
+        &[
+            "CREATE TABLE IF NOT EXISTS redis_keys (\
+                id INTEGER PRIMARY KEY, \
+                key TEXT NOT NULL UNIQUE, \
+                type TEXT NOT NULL DEFAULT 'string', \
+                expires_at INTEGER CHECK (expires_at IS NULL OR typeof(expires_at) = 'integer'), \
+                length INTEGER NOT NULL DEFAULT 0, \
+                revision INTEGER NOT NULL DEFAULT (random() >> 16), \
+                value TEXT)",
+            "CREATE INDEX IF NOT EXISTS redis_keys_expiry ON redis_keys (expires_at) \
+             WHERE expires_at IS NOT NULL",
+            "CREATE TRIGGER IF NOT EXISTS redis_keys_rename BEFORE UPDATE OF key, type ON redis_keys \
+             WHEN new.type <> old.type OR (new.key <> old.key AND old.type <> 'string') BEGIN \
+                SELECT RAISE(ABORT, 'cannot change the type of a key, or rename a collection'); \
+             END",
+            $(
+                concat!(
+                    "CREATE TABLE IF NOT EXISTS ", $table,
+                    " (id INTEGER PRIMARY KEY, key TEXT NOT NULL, ", $columns, ")"
+                ),
+                concat!("CREATE INDEX IF NOT EXISTS ", $table, "_order ON ", $table, " (", $order, ")"),
+                // This runs before the insert, because REPLACE runs no trigger for the row that it deletes.
+                concat!(
+                    "CREATE TRIGGER IF NOT EXISTS ", $table, "_insert BEFORE INSERT ON ", $table,
+                    " WHEN NOT EXISTS (SELECT 1 FROM ", $table, " WHERE key = new.key AND ", $same, ") BEGIN \
+                        SELECT RAISE(ABORT, 'the key holds another type') FROM redis_keys \
+                        WHERE key = new.key AND type <> '", $kind, "'; \
+                        INSERT INTO redis_keys (key, type, length) VALUES (new.key, '", $kind, "', 1) \
+                        ON CONFLICT (key) DO UPDATE SET length = length + 1; \
+                     END"
+                ),
+                concat!(
+                    "CREATE TRIGGER IF NOT EXISTS ", $table, "_inserted AFTER INSERT ON ", $table, " BEGIN \
+                        UPDATE redis_keys SET revision = random() >> 16 WHERE key = new.key; \
+                     END"
+                ),
+                concat!(
+                    "CREATE TRIGGER IF NOT EXISTS ", $table, "_updated AFTER UPDATE ON ", $table, " BEGIN \
+                        SELECT RAISE(ABORT, 'cannot change the key of an element') WHERE new.key <> old.key; \
+                        UPDATE redis_keys SET revision = random() >> 16 WHERE key = new.key; \
+                     END"
+                ),
+                concat!(
+                    "CREATE TRIGGER IF NOT EXISTS ", $table, "_deleted AFTER DELETE ON ", $table,
+                    " WHEN (SELECT type FROM redis_keys WHERE key = old.key) = '", $kind, "' BEGIN \
+                        UPDATE redis_keys SET length = length - 1, revision = random() >> 16 \
+                        WHERE key = old.key; \
+                        DELETE FROM redis_keys WHERE key = old.key \
+                        AND NOT EXISTS (SELECT 1 FROM ", $table, " WHERE key = old.key); \
+                     END"
+                ),
+            )*
+            "CREATE INDEX IF NOT EXISTS redis_sorted_sets_score \
+             ON redis_sorted_sets (key, score, CAST(member AS BLOB))",
+            // This ignores the type, because REPLACE may have put a string in the place of a collection.
+            concat!(
+                "CREATE TRIGGER IF NOT EXISTS redis_keys_deleted AFTER DELETE ON redis_keys BEGIN ",
+                $("DELETE FROM ", $table, " WHERE key = old.key; ",)*
+                "END"
+            ),
+        ]
+    };
+}
+
+/// The statements that create whatever is missing.
+pub(crate) const SCHEMA: &[&str] = schema! {
+    "hash" in "redis_hashes" ("field TEXT NOT NULL, value TEXT NOT NULL, UNIQUE (key, field)")
+        ordered by "key", same if "field = new.field";
+    "list" in "redis_lists"
+        ("position INTEGER NOT NULL CHECK (typeof(position) = 'integer'), value TEXT NOT NULL")
+        ordered by "key, position", same if "id = new.id";
+    "set" in "redis_sets" ("member TEXT NOT NULL, UNIQUE (key, member)")
+        ordered by "key", same if "member = new.member";
+    "zset" in "redis_sorted_sets"
+        ("member TEXT NOT NULL, score REAL NOT NULL CHECK (typeof(score) = 'real'), UNIQUE (key, member)")
+        ordered by "key", same if "member = new.member";
+};
