@@ -33,6 +33,7 @@ mod nemesis;
 mod nodes;
 mod page_store;
 mod reads;
+mod redis;
 mod releases;
 #[path = "../support/s3.rs"]
 #[allow(dead_code, reason = "shared with the tests of the store")]

@@ -34,6 +34,7 @@ mod outage;
 mod problems;
 #[path = "../support/race.rs"]
 mod race;
+mod redis;
 mod running;
 #[path = "../support/s3.rs"]
 #[allow(dead_code, reason = "shared with the S3 tests")]

@@ -1,0 +1,99 @@
+//! The Redis protocol in a group of three nodes.
+
+#[path = "../support/resp.rs"]
+#[allow(dead_code, reason = "shared with the tests of one node")]
+mod resp;
+
+use crate::nodes::{Cluster, vote};
+use crate::port::free_port;
+use futures::future::join_all;
+use resp::Redis;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// Returns the cluster, and the numbers and Redis ports of its nodes with the leader first.
+async fn start(dir: &Path) -> (Cluster, [usize; 3], [u16; 3]) {
+    let mut cluster = Cluster::prepare(dir, 3).await;
+    let ports = [0, 1, 2].map(|number| {
+        let (path, port) = (
+            dir.join(format!("node{number}.yaml")),
+            free_port([127, 0, 0, 1].into()),
+        );
+        let config = std::fs::read_to_string(&path).expect("read");
+        std::fs::write(path, format!("{config}redis: {{listen: '127.0.0.1:{port}'}}\n")).expect("written");
+        port
+    });
+    cluster.repair().await;
+    for (number, port) in ports.into_iter().enumerate() {
+        cluster
+            .wait_for_group(number, "every node votes", |group| vote(group, 3))
+            .await;
+        Redis::connect(port).await.until("DBSIZE", ":0").await;
+    }
+    let leader = cluster.wait_for_leader().await;
+    let numbers = [0, 1, 2].map(|step| (leader + step) % 3);
+    (cluster, numbers, numbers.map(|number| ports[number]))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_take_commands_and_keep_them_when_the_leader_dies() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (mut cluster, [leader, ..], ports) = start(dir.path()).await;
+    let (mut redis, mut worker) = (Redis::connect(ports[1]).await, Redis::connect(ports[2]).await);
+    worker.run("HELLO 3").await;
+    worker.send("BZPOPMIN jobs 0").await;
+    redis
+        .check("SET n 0; LPUSH n x; ZADD jobs 1.5 a", "+OK; -WRONGTYPE; :1")
+        .await;
+    assert_eq!(worker.replies(1).await, "*[jobs a ,1.5]");
+
+    let add_ten = async |port| {
+        let (mut redis, mut added) = (Redis::connect(port).await, 0);
+        while added < 10 {
+            redis.check("WATCH n", "+OK").await;
+            let next = redis.run("GET n").await.parse::<u32>().expect("a number") + 1;
+            redis.run(&format!("MULTI; SET n {next}")).await;
+            match redis.run("EXEC").await.as_str() {
+                "*[+OK]" => added += 1,
+                conflict => assert_eq!(conflict, "*-1"),
+            }
+        }
+    };
+    join_all(ports.map(add_ten)).await;
+
+    // The write goes to a leader that never answers, unless a new one was elected first.
+    cluster.nodes[leader].freeze();
+    redis.send("INCR once").await;
+    worker.until("GET n", "30").await;
+    cluster.nodes[leader].kill();
+    match redis.replies(1).await.as_str() {
+        ":1" => redis.check("GET once", "1").await,
+        error => {
+            assert_eq!(error, "-ORION_COMMIT_UNKNOWN");
+            redis.check("GET once", "$-1").await;
+        }
+    }
+    redis.check("INCR n", ":31").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_cross_nodes_and_pass_a_frozen_member() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (cluster, [.., frozen], ports) = start(dir.path()).await;
+    let mut subscribers = join_all(ports.map(Redis::connect)).await;
+    join_all(subscribers.iter_mut().map(|it| it.run("SUBSCRIBE c"))).await;
+    let mut publisher = Redis::connect(ports[1]).await;
+    publisher.check("PUBLISH c 1; PUBLISH c 2", ":3; :3").await;
+    for subscriber in &mut subscribers {
+        assert_eq!(subscriber.replies(2).await, "*[message c 1]; *[message c 2]");
+    }
+    cluster.nodes[frozen].freeze();
+    publisher.until("PUBLISH c 3", ":2").await;
+    let began = Instant::now();
+    for _ in 0..20 {
+        publisher.check("PUBLISH c 4", ":2").await;
+    }
+    assert!(began.elapsed() < Duration::from_secs(10));
+    cluster.nodes[frozen].wake();
+    publisher.until("PUBLISH c 5", ":3").await;
+}

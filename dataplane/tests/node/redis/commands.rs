@@ -1,0 +1,143 @@
+//! What a comparison on one connection cannot show: commits, limits, cursors and concurrent clients.
+
+use super::*;
+use std::collections::BTreeSet;
+use tokio::io::AsyncWriteExt;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pipeline_is_one_commit_and_survives_a_restart() {
+    let site = Site::start("").await;
+    let (mut redis, name) = (site.connect().await, "app".parse().expect("a name"));
+    let version = async || {
+        let database = site.server.client.get_database(&name).await.expect("found");
+        serde_json::to_value(database).expect("JSON")["version"]
+            .as_u64()
+            .expect("a version")
+    };
+    redis
+        .check("RPUSH l a b; PEXPIREAT l 9000000000000", ":2; :1")
+        .await;
+    let before = version().await;
+    redis.run(&["INCR n; GET n"; 100].join(";")).await;
+    assert_eq!(version().await, before + 1);
+    site.server.stop().await;
+    assert_eq!(redis.read().await, Frame::Closed);
+    let site = Site::start_in(site.dir, "").await;
+    let mut redis = site.connect().await;
+    redis
+        .check(
+            "GET n; LRANGE l 0 -1; PEXPIRETIME l",
+            "100; *[a b]; :9000000000000",
+        )
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failing_command_spares_its_neighbors() {
+    let site = Site::start("limits: {size_bytes: 1MiB, result_bytes: 4MiB}").await;
+    let mut redis = site.connect().await;
+    redis
+        .check(
+            "INCR n; SETRANGE a 500000000 x; INCR n",
+            ":1; -RESPONSE_TOO_LARGE; :2",
+        )
+        .await;
+    redis
+        .check("INCR n; SETRANGE a 2000000 x; INCR n", ":3; -SQLITE_FULL; :4")
+        .await;
+    redis
+        .check(
+            "SADD s a; SRANDMEMBER s -9000000000000; SPOP s; EXISTS s",
+            ":1; -RESPONSE_TOO_LARGE; a; :0",
+        )
+        .await;
+    redis.run("MULTI; INCR n; SETRANGE a 2000000 x").await;
+    redis.check("EXEC; GET n; EXISTS a", "-SQLITE_FULL; 4; :0").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scan_returns_every_key_that_stays() {
+    let site = Site::start("").await;
+    let mut redis = site.connect().await;
+    for (scan, add, churn) in [
+        (
+            "SCAN",
+            "SET k# 1",
+            "SADD new a; RENAME new k#; SUNIONSTORE k# k#; SET k# 2; SET more# 1",
+        ),
+        ("SSCAN s", "SADD s k#", "SADD s k# more#; SMOVE s s k#"),
+        ("HSCAN h", "HSET h k# 1", "HSET h k# 2 more# 1"),
+        ("ZSCAN z", "ZADD z # k#", "ZINCRBY z -50 k#; ZADD z 1 more#"),
+    ] {
+        let each = |template: &str| Vec::from_iter((0..20).map(|n| template.replace('#', &n.to_string())));
+        redis.run(&each(add).join(";")).await;
+        let (mut cursor, mut seen, mut pages) = ("0".to_owned(), BTreeSet::new(), 0);
+        while pages == 0 || cursor != "0" {
+            redis.send(&format!("{scan} {cursor} COUNT 6")).await;
+            let mut page = redis.read().await;
+            (cursor, pages) = (page.items()[0].to_string(), pages + 1);
+            seen.extend(page.items()[1].items().iter().map(Frame::to_string));
+            redis.run(&each(churn).join(";")).await;
+        }
+        assert_eq!(pages, 4);
+        assert!(
+            each("k#").iter().all(|key| seen.contains(key)),
+            "{scan}: {seen:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exec_fails_if_a_watched_key_has_changed() {
+    let site = Site::start("").await;
+    let (mut redis, mut other) = (site.connect().await, site.connect().await);
+    let (transaction, failed) = ("MULTI; INCR n; EXEC", "+OK; +QUEUED; *-1");
+    for change in [
+        "SET k 1",
+        "SET k 1",
+        "EXPIRE k 99",
+        "DEL k",
+        "HSET k a 1 b 1",
+        "HSET k a 2",
+        "HDEL k a",
+        "FLUSHDB",
+    ] {
+        redis.check("WATCH first; WATCH k", "+OK; +OK").await;
+        other.run(change).await;
+        assert_eq!(redis.run(transaction).await, failed, "{change}");
+    }
+    redis.run("WATCH k").await;
+    other.run("SET k brief").await;
+    redis.check("GET k", "brief").await;
+    other.run("DEL k").await;
+    redis.check(transaction, failed).await;
+
+    redis.run("SET k 1; WATCH k").await;
+    site.sql("UPDATE redis_keys SET value = 2").await;
+    redis.check(transaction, failed).await;
+
+    redis.run("WATCH k").await;
+    other.run("SET unrelated 1; GET k; SETNX k 3").await;
+    redis.check(transaction, "+OK; +QUEUED; *[:1]").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_blocking_pop_waits_for_a_push() {
+    let site = Site::start("").await;
+    let (mut worker, mut gone, mut producer) =
+        (site.connect().await, site.connect().await, site.connect().await);
+    gone.send("BLPOP jobs 0; PING").await;
+    gone.0.shutdown().await.expect("closed");
+    assert_eq!(gone.read().await, Frame::Closed);
+    worker.send("PING; BLPOP urgent jobs 0; LLEN jobs").await;
+    assert_eq!(worker.replies(1).await, "+PONG");
+    worker.send("ECHO last").await;
+    producer.check("RPUSH jobs a b", ":2").await;
+    assert_eq!(worker.replies(3).await, "*[jobs a]; :1; last");
+    worker
+        .check(
+            "BLPOP urgent 0.05; BLPOP urgent -1; BLPOP urgent 1e19",
+            "*-1; -ERR; -ERR",
+        )
+        .await;
+}

@@ -1,0 +1,68 @@
+//! The Redis protocol on a single node.
+
+mod access;
+mod commands;
+mod differential;
+mod input;
+mod messages;
+#[path = "../../support/resp.rs"]
+mod resp;
+mod tables;
+
+use crate::port::free_port;
+use crate::running::{Running, config};
+use orion_api::Value;
+use resp::{Frame, Redis, encode};
+use std::process::Command;
+use std::sync::Arc;
+use tempfile::TempDir;
+
+/// A server whose default database is `app`.
+struct Site {
+    server: Running,
+    port: u16,
+    dir: Arc<TempDir>,
+}
+
+impl Site {
+    async fn start(more: &str) -> Site {
+        Site::start_in(Arc::new(tempfile::tempdir().expect("a folder")), more).await
+    }
+
+    async fn start_in(dir: Arc<TempDir>, more: &str) -> Site {
+        let port = free_port([127, 0, 0, 1].into());
+        let mut config = config(
+            dir.path(),
+            &format!("redis: {{listen: '127.0.0.1:{port}'}}\n{more}"),
+        );
+        config.default_database = Some("app".parse().expect("a name"));
+        Site {
+            server: Running::start(config).await.expect("starts"),
+            port,
+            dir,
+        }
+    }
+
+    async fn connect(&self) -> Redis {
+        Redis::connect(self.port).await
+    }
+
+    /// Runs SQL, and returns all values with spaces between them.
+    async fn sql(&self, sql: &str) -> String {
+        let rows = self.server.run("app", sql).await.expect(sql);
+        let texts = rows.into_iter().flatten().map(|value| match value {
+            Value::Text(text) => text,
+            Value::Integer(integer) => integer.to_string(),
+            other => format!("{other:?}"),
+        });
+        Vec::from_iter(texts).join(" ")
+    }
+}
+
+/// Returns a command for one of Redis's programs, which is installed on first use.
+fn program(name: &str) -> Command {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/program");
+    let output = Command::new(script).arg(name).output().expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+    Command::new(String::from_utf8_lossy(&output.stdout).trim())
+}
