@@ -1,17 +1,46 @@
-//! Registers, sets and counters that converge between databases.
-#![allow(missing_docs)]
-use orion_http::http::gateway::*;
+//! Buckets: registers, sets and counters that converge between databases.
+//!
+//! - `state` is the CRDT of one key. It is pure.
+//! - `store` keeps buckets, keys and peers in ordinary tables.
+//! - `routes` serves clients and peers. Each change is one transaction.
+//! - `peer` has the messages, addresses and credentials of peers.
+//! - `background` runs on the leader. It sends changed keys to peers, and removes expired ones.
+
+mod background;
+mod job;
+mod json;
+mod peer;
+mod routes;
+mod state;
+mod store;
+
+use background::Background;
+use orion_engine::node::Node;
+use orion_http::http::gateway::Gateway;
 use std::sync::Arc;
-pub struct Server;
+use tokio_util::sync::CancellationToken;
+use url::Url;
+
+/// The buckets of a node.
+pub struct Server {
+    gateway: Gateway,
+    background: Arc<Background>,
+}
+
 impl Server {
-    pub fn start(
-        _: Gateway,
-        _: Arc<orion_engine::node::Node>,
-        _: tokio_util::sync::CancellationToken,
-    ) -> Arc<Server> {
-        Arc::new(Server)
+    /// Starts the background work, which runs until `stop`. Peers must lie under one of `peer_urls`.
+    pub fn start(gateway: Gateway, node: &Node, peer_urls: Vec<Url>, stop: CancellationToken) -> Arc<Server> {
+        let background = Background::start(node, peer::AllowList(peer_urls), stop);
+        Arc::new(Server { gateway, background })
     }
+
+    /// Returns the HTTP routes.
     pub fn router(self: &Arc<Self>) -> axum::Router {
-        axum::Router::new()
+        routes::router().with_state(Arc::clone(self))
     }
+}
+
+/// The wall clock, in Unix milliseconds.
+fn now_ms() -> i64 {
+    orion_core::clock::now_ms().cast_signed()
 }

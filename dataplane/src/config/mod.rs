@@ -64,6 +64,8 @@ pub struct Config {
     pub topology: orion_api::admin::Topology,
     /// The URL prefixes from which a database's initial SQL script may be downloaded.
     pub source_urls: Vec<Url>,
+    /// The URL prefixes under which a bucket may have peers.
+    pub bucket_peer_urls: Vec<Url>,
     /// The object store that holds the data durably.
     pub object_store: store::Config,
     /// The size of the in-memory page cache, which all databases share.

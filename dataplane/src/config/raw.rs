@@ -57,6 +57,7 @@ pub(super) struct Config {
     mcp: RawMcp,
     postgres: RawPort,
     redis: RawPort,
+    buckets: RawBuckets,
     log: RawLog,
     traces: super::telemetry::RawTraces,
     audit: super::telemetry::RawAudit,
@@ -193,6 +194,19 @@ fn address(key: &'static str, text: &str) -> Result<SocketAddr, Error> {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+struct RawBuckets {
+    peer_urls: Vec<String>,
+}
+
+impl RawBuckets {
+    fn check(&self) -> Result<Vec<Url>, Error> {
+        let urls = self.peer_urls.iter();
+        urls.map(|text| http_url("buckets.peer_urls", text)).collect()
+    }
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
 struct RawMcp {
     allow_writes: bool,
 }
@@ -269,6 +283,7 @@ impl Config {
             more_groups,
             topology: self.topology.check()?,
             source_urls,
+            bucket_peer_urls: self.buckets.check()?,
             object_store,
             page_cache_bytes: at_least(
                 "page_cache_bytes",

@@ -301,6 +301,12 @@ redis:
   # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
   # listen: 127.0.0.1:6379
 
+# Registers, sets and counters over HTTP, which can converge with those of other databases.
+buckets:
+  # The URL prefixes under which a bucket may have peers, such as https://eu.example.com. Every
+  # client that may write to a database can make the server send requests there.
+  peer_urls: []
+
 # The Model Context Protocol endpoint of each database, for AI assistants.
 mcp:
   # Whether /{{database}}/mcp offers a tool that writes. It needs a token that may write.

@@ -198,6 +198,7 @@ fn values_that_cannot_be_used_are_refused_with_their_key() {
         ("group: a\nmore_groups: [b, a]", "more_groups"),
         ("more_groups: [b, b]", "more_groups"),
         ("public_url: ftp://x/", "public_url"),
+        ("buckets: {peer_urls: [eu]}", "buckets.peer_urls"),
         ("source_urls: [dumps]", "source_urls"),
         ("source_urls: ['file:///etc']", "source_urls"),
         ("object_store: {url: 'no url'}", "object_store.url"),

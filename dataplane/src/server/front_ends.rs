@@ -43,7 +43,7 @@ pub(super) struct FrontEnds {
 impl FrontEnds {
     pub(super) fn start(
         node: &Arc<Node>,
-        _config: &Config,
+        config: &Config,
         gateway: &Gateway,
         stop: &CancellationToken,
     ) -> FrontEnds {
@@ -51,7 +51,8 @@ impl FrontEnds {
 
         let redis = orion_redis::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
 
-        let buckets = orion_buckets::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
+        let peer_urls = config.bucket_peer_urls.clone();
+        let buckets = orion_buckets::Server::start(gateway.clone(), node, peer_urls, stop.clone());
 
         FrontEnds {
             postgres,

@@ -1,0 +1,156 @@
+//! The steps that all routes share: authorization, parsing, the read policy and the reply.
+
+use super::{Reply, invalid};
+use crate::Server;
+use crate::background::Background;
+use crate::job::{Job, Replying};
+use crate::store::{Bucket, Consistency};
+use axum::extract::{self, FromRequest, FromRequestParts, Path};
+use bytes::Bytes;
+use http::Method;
+use orion_api::Code;
+use orion_api::hrana::ReadPolicy;
+use orion_engine::database::{Access, Database};
+use orion_http::http::HttpError;
+use orion_http::http::gateway::{Authorized, Procedure};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tokio::sync::Notify;
+
+const POLICY_HEADERS: [&str; 2] = ["x-orion-read-policy", "x-orion-max-staleness-ms"];
+
+const KEY_BYTES_MAX: usize = 1024;
+
+/// LIMIT: a client's body. Escaping at most doubles it, so any value fits into a key's state.
+const BODY_BYTES_MAX: usize = 256 << 10;
+
+/// An authorized request.
+pub(super) struct Request {
+    pub background: Arc<Background>,
+    /// Empty if the path has none.
+    pub bucket: String,
+    /// Empty if the path has none.
+    pub key: String,
+    pub body: Bytes,
+    authorized: Authorized,
+    /// The read policy that the headers ask for. It overrides the bucket's.
+    policy: Option<ReadPolicy>,
+    worker: Option<Arc<Notify>>,
+}
+
+/// The bucket of a route such as `/kv/{key}`.
+#[derive(Clone, Copy)]
+pub(super) struct BuiltIn(pub &'static str);
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Segments {
+    database: String,
+    bucket: String,
+    key: Option<String>,
+}
+
+impl FromRequest<Arc<Server>> for Request {
+    type Rejection = HttpError;
+
+    async fn from_request(request: extract::Request, server: &Arc<Server>) -> Result<Request, HttpError> {
+        let (mut parts, body) = request.into_parts();
+        let path = Path::<Segments>::from_request_parts(&mut parts, &()).await;
+        let Path(path) = path.map_err(|error| invalid(error.body_text()))?;
+        let (mut authorized, body) = server.gateway.receive(Some(&path.database), &parts, body).await?;
+        let options = authorized.options();
+        if options.access == Access::Read && !matches!(parts.method, Method::GET | Method::HEAD) {
+            return Err(HttpError::new(
+                Code::AuthForbidden,
+                "this token may only read; use one that may write",
+            ));
+        }
+        let names_policy = POLICY_HEADERS
+            .iter()
+            .any(|name| parts.headers.contains_key(*name));
+        let policy = names_policy.then_some(options.read_policy);
+        options.read_policy = policy.unwrap_or(ReadPolicy::Strong);
+        path.key.as_deref().map(check_key).transpose()?;
+        Ok(Request {
+            background: Arc::clone(&server.background),
+            bucket: parts
+                .extensions
+                .get()
+                .map_or(path.bucket, |&BuiltIn(name)| name.to_owned()),
+            key: path.key.unwrap_or_default(),
+            body,
+            authorized,
+            policy,
+            worker: None,
+        })
+    }
+}
+
+pub(super) fn check_key(key: &str) -> Result<(), HttpError> {
+    match (1..=KEY_BYTES_MAX).contains(&key.len()) && !key.contains('\0') {
+        true => Ok(()),
+        false => Err(invalid(format!(
+            "a key must have 1 to {KEY_BYTES_MAX} bytes, and no NUL character"
+        ))),
+    }
+}
+
+impl Request {
+    pub fn database(&self) -> &Arc<Database> {
+        self.authorized.database()
+    }
+
+    /// Parses a client's body as a JSON object. An empty body counts as `{}`.
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, HttpError> {
+        if self.body.len() > BODY_BYTES_MAX {
+            let message = format!("the body is larger than {BODY_BYTES_MAX} bytes, the limit for buckets");
+            return Err(HttpError::new(Code::RequestTooLarge, message));
+        }
+        let text =
+            orion_api::text::decode(&self.body).map_err(|error| invalid(format!("invalid body: {error}")))?;
+        let object = match text.trim_start().chars().next() {
+            None => "{}",
+            Some('{') => &text,
+            Some(_) => return Err(invalid("the body must be a JSON object")),
+        };
+        serde_json::from_str(object).map_err(|error| invalid(format!("invalid body: {error}")))
+    }
+
+    /// Announces that the request's write leaves work for the background.
+    pub async fn need_worker(&mut self) -> Result<(), HttpError> {
+        self.worker = self.background.register(self.authorized.database()).await?;
+        Ok(())
+    }
+
+    /// Runs a job under the read policy of the request's bucket.
+    ///
+    /// INVARIANT: if this replica does not know the bucket, the strictest policy applies, because the bucket
+    /// may be new. Tested by `a_follower_serves_buckets_by_their_consistency`.
+    pub async fn reply_in_bucket<T: Serialize + Send + 'static>(mut self, job: Job<T>) -> Reply {
+        let name = self.bucket.clone();
+        let find = Job::new("buckets: find", Access::Read, move |transaction| {
+            Bucket::find(transaction, &name)
+        });
+        if job.access() == Access::Read || self.database().remote_leader().is_some() {
+            // A follower need not catch up for a write that it forwards.
+            self.authorized.options().read_policy = ReadPolicy::Local;
+        }
+        let bucket = self.authorized.call(find).await?.output;
+        let consistency = bucket.as_ref().map_or(Consistency::Paranoid, |it| it.consistency);
+        self.authorized.options().read_policy = self.policy.unwrap_or(consistency.read_policy());
+        if job.access() == Access::Write && bucket.is_some_and(|it| it.needs_worker()) {
+            self.need_worker().await?;
+        }
+        self.reply(job).await
+    }
+
+    /// Runs a job, and replies with its result.
+    pub async fn reply<T: Serialize + 'static>(mut self, job: Job<T>) -> Reply {
+        let called = self.authorized.call(Replying(job)).await?;
+        if let Some(worker) = self.worker {
+            worker.notify_one();
+        }
+        Ok(self.authorized.reply(called, "application/json"))
+    }
+}
