@@ -118,6 +118,46 @@ const ROUTES: [[&str; 3]; 26] = [
     ["GET", "/version", "Returns the release and the node id."],
 ];
 
+const BUCKET_ROUTES: [[&str; 3]; 13] = [
+    ["GET", "/buckets", "Lists the buckets."],
+    ["POST", "/buckets", "Creates a bucket."],
+    [
+        "GET",
+        "/buckets/{bucket}",
+        "Returns a bucket's settings and the status of its peers.",
+    ],
+    [
+        "PATCH",
+        "/buckets/{bucket}",
+        "Changes a bucket's TTL, consistency or peers.",
+    ],
+    [
+        "DELETE",
+        "/buckets/{bucket}",
+        "Deletes a bucket and its keys in this database.",
+    ],
+    [
+        "POST",
+        "/buckets/{bucket}/merge",
+        "For peers only: merges the states of keys.",
+    ],
+    ["GET", "/bucket/{bucket}/{key}", "Returns a key's value."],
+    ["PUT", "/bucket/{bucket}/{key}", "Sets a register."],
+    ["DELETE", "/bucket/{bucket}/{key}", "Deletes a key."],
+    ["POST", "/bucket/{bucket}/{key}/add", "Adds an element to a set."],
+    [
+        "POST",
+        "/bucket/{bucket}/{key}/remove",
+        "Removes an element from a set.",
+    ],
+    ["POST", "/bucket/{bucket}/{key}/increment", "Adds to a counter."],
+    [
+        "POST",
+        "/bucket/{bucket}/{key}/decrement",
+        "Subtracts from a counter.",
+    ],
+];
+
 const HEADERS: [[&str; 2]; 12] = [
     [
         "authorization",
@@ -157,7 +197,7 @@ const HEADERS: [[&str; 2]; 12] = [
     ],
     [
         "x-orion-idempotency-key",
-        "Makes a pipeline safe to [retry](../transactions.md): it is applied once.",
+        "Makes a pipeline or a write to a bucket safe to [retry](../transactions.md): it is applied once.",
     ],
     [
         "x-orion-hops",
@@ -195,6 +235,24 @@ fn routes() -> String {
         );
     }
     let rows = ROUTES.map(|[method, path, meaning]| [format!("`{method} {path}`"), meaning.to_owned()]);
+    table(["route", "meaning"], rows)
+}
+
+fn bucket_routes() -> String {
+    let source = read("dataplane/buckets/src/routes/mod.rs");
+    for route in source.split(".route(").skip(1) {
+        let path = route
+            .split('"')
+            .nth(1)
+            .expect("a path")
+            .trim_start_matches("/{database}");
+        assert!(
+            BUCKET_ROUTES.iter().any(|known| known[1].ends_with(path)),
+            "{path} is not described"
+        );
+    }
+    let rows =
+        BUCKET_ROUTES.map(|[method, path, meaning]| [format!("`{method} {path}`"), meaning.to_owned()]);
     table(["route", "meaning"], rows)
 }
 
@@ -255,6 +313,9 @@ fn the_http_reference_is_current() {
          `GET /metrics` returns the node's [metrics](metrics.md). Other pages describe the routes of\n\
          [blobs](../blobs.md), the [JSON metrics](../monitoring.md#json-metrics) and\n\
          [libsql-server's admin API](../libsql-server.md).\n\n{}\n\
+         ## Bucket routes\n\n\
+         These paths must follow the name of a database. `/kv`, `/set` and `/counter` can replace\n\
+         `/bucket/{{bucket}}`. [Buckets](../buckets.md) describes the bodies and replies.\n\n{}\n\
          ## Headers\n\n{}\n\
          ## Admin routes\n\n\
          [openapi.json](../../dataplane/api/openapi.json) has the parameters, bodies and replies.\n\n{}\n\
@@ -262,6 +323,7 @@ fn the_http_reference_is_current() {
          The status applies when the whole request fails. The error of one statement is part of a reply with\n\
          status 200. SQLite's own errors keep their names, such as `SQLITE_CONSTRAINT_UNIQUE`.\n\n{}",
         routes(),
+        bucket_routes(),
         headers(),
         admin_routes(),
         error_codes(),
