@@ -11,6 +11,9 @@
 #[path = "../support/admitted.rs"]
 mod admitted;
 mod archive;
+#[path = "../support/bucket_client.rs"]
+mod bucket_client;
+mod buckets;
 mod certificates;
 mod chaos;
 mod checkers;

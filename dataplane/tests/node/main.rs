@@ -12,6 +12,9 @@
 mod admitted;
 mod auth;
 mod backups;
+#[path = "../support/bucket_client.rs"]
+mod bucket_client;
+mod buckets;
 mod change_feed;
 mod clouds;
 mod descriptors;

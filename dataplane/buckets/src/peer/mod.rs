@@ -37,7 +37,8 @@ pub(crate) enum Error {
     #[error("this server may not contact {0}; add its prefix to buckets.peer_urls in the configuration")]
     NotAllowed(String),
     #[error(
-        "paused, because this peer was copied from another database or edited with SQL; set the bucket's peers again to resume"
+        "paused, because this peer was copied from another database or edited with SQL; set the \
+         bucket's peers again to resume"
     )]
     Paused,
     #[error("a peer's token must consist of printable ASCII characters")]

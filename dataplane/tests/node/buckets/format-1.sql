@@ -1,0 +1,13 @@
+CREATE TABLE orion_buckets (name TEXT PRIMARY KEY, format INTEGER NOT NULL, type TEXT NOT NULL, ttl_seconds INTEGER, consistency TEXT NOT NULL, nonce INTEGER NOT NULL, shared INTEGER NOT NULL, sequence INTEGER NOT NULL) WITHOUT ROWID;
+CREATE TABLE orion_bucket_keys (bucket TEXT NOT NULL, key TEXT NOT NULL, sequence INTEGER NOT NULL, nonce INTEGER NOT NULL, expires_at_ms INTEGER, deleted_at_ms INTEGER, value TEXT, state TEXT NOT NULL, PRIMARY KEY (bucket, key));
+CREATE INDEX orion_bucket_changes ON orion_bucket_keys (bucket, sequence);
+CREATE INDEX orion_bucket_expiries ON orion_bucket_keys (bucket, expires_at_ms) WHERE expires_at_ms IS NOT NULL;
+CREATE INDEX orion_bucket_tombstones ON orion_bucket_keys (deleted_at_ms) WHERE deleted_at_ms IS NOT NULL;
+CREATE TABLE orion_bucket_peers (bucket TEXT NOT NULL, url TEXT NOT NULL, credentials BLOB NOT NULL, replica TEXT, acknowledged INTEGER NOT NULL, last_error TEXT, PRIMARY KEY (bucket, url));
+CREATE VIEW orion_bucket_values AS SELECT bucket, key, value, expires_at_ms FROM orion_bucket_keys WHERE value IS NOT NULL AND (expires_at_ms IS NULL OR expires_at_ms > unixepoch('subsec') * 1000);
+INSERT INTO orion_buckets VALUES ('kv', 1, 'lww', NULL, 'consistent', 5, 1, 1);
+INSERT INTO orion_bucket_keys VALUES ('kv', 'k', 1, 6, 5000000000000, NULL, '{"a": 1}', '{"stamp":[1700000000000,2,"00000000000000a1"],"expires_at_ms":5000000000000,"data":{"lww":"{\"a\": 1}"}}');
+INSERT INTO orion_buckets VALUES ('set', 1, 'orswot', NULL, 'consistent', 5, 1, 1);
+INSERT INTO orion_bucket_keys VALUES ('set', 'k', 1, 6, 5000000000000, NULL, '["x"]', '{"stamp":[1700000000000,2,"00000000000000a1"],"expires_at_ms":5000000000000,"data":{"orswot":{"clock":{"00000000000000a1":3},"elements":{"\"x\"":{"00000000000000a1":2}}}}}');
+INSERT INTO orion_buckets VALUES ('counter', 1, 'pn_counter', NULL, 'consistent', 5, 1, 1);
+INSERT INTO orion_bucket_keys VALUES ('counter', 'k', 1, 6, 5000000000000, NULL, '6', '{"stamp":[1700000000000,2,"00000000000000a1"],"expires_at_ms":5000000000000,"data":{"pn_counter":{"up":{"00000000000000a1":[10,3]},"down":{"00000000000000a1":[1,0]}}}}');
