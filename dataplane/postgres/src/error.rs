@@ -65,6 +65,9 @@ pub(crate) mod state {
 /// Messages can quote a whole statement, so they are cut at this length.
 const MESSAGE_BYTES_MAX: usize = 4 << 10;
 
+/// Drivers prepare a statement again after this message, or after an error from this routine.
+const STALE_PLAN: (&str, &str) = ("cached plan must not change result type", "RevalidateCachedQuery");
+
 /// An error for the client.
 #[derive(Debug)]
 pub(crate) struct Error {
@@ -102,6 +105,10 @@ impl Error {
         Error::new(state::FEATURE_NOT_SUPPORTED, message)
     }
 
+    pub fn stale_plan() -> Error {
+        Error::unsupported(STALE_PLAN.0)
+    }
+
     /// Returns the fields of an ErrorResponse or a NoticeResponse.
     pub fn fields(&self, severity: &str) -> Vec<(u8, String)> {
         let message = &self.message[..self.message.floor_char_boundary(MESSAGE_BYTES_MAX)];
@@ -111,10 +118,13 @@ impl Error {
             (b'C', self.state),
             (b'M', message),
         ];
+        let fields = fields
+            .into_iter()
+            .chain((message == STALE_PLAN.0).then_some((b'R', STALE_PLAN.1)));
         // A zero byte would end the field.
         fields
             .map(|(field, text)| (field, text.replace('\0', "\\0")))
-            .into()
+            .collect()
     }
 }
 

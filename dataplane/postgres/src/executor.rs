@@ -11,11 +11,14 @@
 use crate::error::{Error, state};
 use crate::rows::Output;
 use crate::settings::Settings;
-use crate::sql::{Command, Effect, Lock, Modes, Query};
+use crate::sql::{self, Command, Effect, Lock, Modes, Query};
 use crate::stream::{Options, Stream};
 use orion_api::Value;
 use orion_api::hrana::Statement;
 use pgwire::messages::response::TransactionStatus;
+
+/// LIMIT: the size of the names of early savepoints. One more savepoint begins SQLite's transaction.
+const EARLY_SAVEPOINT_BYTES_MAX: usize = 1 << 10;
 
 pub(crate) struct Executor {
     pub stream: Stream,
@@ -29,6 +32,8 @@ struct Transaction {
     is_explicit: bool,
     /// Whether SQLite was told to begin.
     has_begun: bool,
+    /// The savepoints from before that, which are created when it begins.
+    early_savepoints: Vec<String>,
     has_savepoints: bool,
     has_failed: bool,
 }
@@ -105,8 +110,8 @@ impl Executor {
             Command::Savepoint(_) | Command::Release(_) | Command::RollbackTo(_) if is_idle => {
                 return Err(no_transaction());
             }
-            Command::Savepoint(sql) | Command::Release(sql) | Command::RollbackTo(sql) => {
-                self.savepoint(sql).await?
+            Command::Savepoint(name) | Command::Release(name) | Command::RollbackTo(name) => {
+                self.savepoint(command, name).await?
             }
             Command::SetTransaction(modes) => {
                 output.warning = is_idle.then(no_transaction);
@@ -135,6 +140,13 @@ impl Executor {
     }
 
     async fn query(&mut self, query: &Query, mut args: Vec<Value>, is_last: bool) -> Result<Output, Error> {
+        let sql = match &query.untyped_text {
+            None => query.sql.clone(),
+            Some(text) => {
+                let (_, schema) = Box::pin(self.stream.describe(&query.sql, sql::tables(text)?)).await?;
+                sql::with_typed_literals(text, query.parameters, &schema)?
+            }
+        };
         let is_explicit = self.status() != TransactionStatus::Idle;
         let is_read_only = self.settings.is_read_only();
         let needs_transaction = match query.effect {
@@ -143,12 +155,11 @@ impl Executor {
             Effect::Maintains => is_explicit || is_read_only,
             Effect::Locks | Effect::Writes => is_explicit || is_read_only || !is_last,
         };
-        let lock = if query.effect == Effect::Locks {
-            Lock::Immediate
-        } else {
-            Lock::Deferred
+        let begin = match query.effect {
+            _ if !needs_transaction => Vec::new(),
+            Effect::Reads | Effect::Maintains => self.begin_statements(Lock::Deferred),
+            Effect::Locks | Effect::Writes => self.begin_statements(Lock::Immediate),
         };
-        let begin = needs_transaction.then(|| self.begin_statement(lock)).flatten();
         if query.needs_settings {
             args.push(Value::Text(self.settings.to_json(self.last_insert_rowid)));
         }
@@ -159,7 +170,7 @@ impl Executor {
             timeout: self.settings.statement_timeout(),
             bytes: query.sql.len() + args.iter().map(crate::values::size).sum::<usize>(),
         };
-        let statement = Statement::new(query.sql.as_str()).with_args(args);
+        let statement = Statement::new(sql).with_args(args);
         let (result, reservation) = self.stream.execute(begin, statement, options).await?;
         self.last_insert_rowid = result
             .last_insert_rowid
@@ -179,26 +190,33 @@ impl Executor {
             .is_some_and(|transaction| transaction.has_begun)
     }
 
-    /// Returns the statement that begins SQLite's transaction, unless it has begun. The caller must run it.
-    fn begin_statement(&mut self, lock: Lock) -> Option<&'static str> {
-        let had_begun = std::mem::replace(&mut self.transaction.get_or_insert_default().has_begun, true);
-        (!had_begun).then(|| match lock {
+    /// Returns the statements that begin SQLite's transaction, unless it has begun. The caller must run them.
+    fn begin_statements(&mut self, lock: Lock) -> Vec<String> {
+        let transaction = self.transaction.get_or_insert_default();
+        if std::mem::replace(&mut transaction.has_begun, true) {
+            return Vec::new();
+        }
+        let begin = match lock {
             _ if self.settings.is_read_only() => "BEGIN TRANSACTION READONLY",
             Lock::Deferred => "BEGIN",
             Lock::Immediate => "BEGIN IMMEDIATE",
-        })
+        };
+        let savepoints = transaction
+            .early_savepoints
+            .drain(..)
+            .map(|name| format!("SAVEPOINT {name}"));
+        std::iter::once(begin.to_owned()).chain(savepoints).collect()
     }
 
     async fn begin(&mut self, modes: Modes, lock: Lock) -> Result<(), Error> {
         self.set_modes(modes)?;
         self.transaction.get_or_insert_default().is_explicit = true;
-        match (lock == Lock::Immediate)
-            .then(|| self.begin_statement(lock))
-            .flatten()
+        if lock == Lock::Immediate
+            && let Some(sql) = self.begin_statements(lock).pop()
         {
-            Some(sql) => self.execute_within(None, sql).await,
-            None => Ok(()),
+            self.execute_within(Vec::new(), sql).await?;
         }
+        Ok(())
     }
 
     fn set_modes(&mut self, modes: Modes) -> Result<(), Error> {
@@ -210,20 +228,42 @@ impl Executor {
         Ok(())
     }
 
-    async fn savepoint(&mut self, sql: &str) -> Result<(), Error> {
-        if self.has_begun() && !self.stream.is_open() {
-            let message = "the savepoint is gone, because the whole transaction was rolled back";
-            return Err(Error::new(state::INVALID_SAVEPOINT_SPECIFICATION, message));
+    async fn savepoint(&mut self, command: &Command, name: &str) -> Result<(), Error> {
+        let missing = |why| {
+            Error::new(
+                state::INVALID_SAVEPOINT_SPECIFICATION,
+                format!("savepoint {name} {why}"),
+            )
+        };
+        let has_begun = self.has_begun();
+        let early = &mut self.transaction.get_or_insert_default().early_savepoints;
+        let has_room = early.iter().map(String::len).sum::<usize>() + name.len() <= EARLY_SAVEPOINT_BYTES_MAX;
+        let found = early.iter().rposition(|other| other.eq_ignore_ascii_case(name));
+        let found = found.ok_or_else(|| missing("does not exist"));
+        match command {
+            Command::Savepoint(_) if !has_begun && has_room => early.push(name.to_owned()),
+            Command::Release(_) if !has_begun => early.truncate(found?),
+            Command::RollbackTo(_) if !has_begun => early.truncate(found? + 1),
+            _ if has_begun && !self.stream.is_open() => {
+                return Err(missing("is gone, because the whole transaction was rolled back"));
+            }
+            Command::RollbackTo(_) => {
+                self.execute_within(Vec::new(), format!("ROLLBACK TO {name}"))
+                    .await?
+            }
+            _ => {
+                let begin = self.begin_statements(Lock::Deferred);
+                self.execute_within(begin, format!("{} {name}", command.tag()))
+                    .await?;
+            }
         }
-        let begin = self.begin_statement(Lock::Deferred);
-        self.execute_within(begin, sql).await?;
         if let Some(transaction) = &mut self.transaction {
             (transaction.has_savepoints, transaction.has_failed) = (true, false);
         }
         Ok(())
     }
 
-    async fn execute_within(&mut self, begin: Option<&str>, sql: &str) -> Result<(), Error> {
+    async fn execute_within(&mut self, begin: Vec<String>, sql: String) -> Result<(), Error> {
         let options = Options {
             stays_open: true,
             timeout: self.settings.statement_timeout(),
@@ -251,7 +291,7 @@ impl Executor {
             may_commit: true,
             ..Options::default()
         };
-        let committed = Box::pin(self.stream.execute(None, Statement::new("COMMIT"), options)).await;
+        let committed = Box::pin(self.stream.execute(Vec::new(), Statement::new("COMMIT"), options)).await;
         if committed.is_err() {
             // SQLite keeps the transaction open after a deferred constraint fails.
             Box::pin(self.stream.roll_back()).await?;

@@ -6,8 +6,7 @@
 use crate::error::{Error, state};
 use crate::executor::Executor;
 use crate::rows::{self, Column, Output};
-use crate::sql::{self, Command, Hints, Schema};
-use crate::stream::no_result;
+use crate::sql::{self, Command, Effect, Hints};
 use crate::values::{self, Format, Kind, ParameterType};
 use orion_api::Value;
 use orion_core::memory_pool::Reservation;
@@ -115,20 +114,10 @@ impl Prepared {
         let mut inferred = kinds(&self.declared);
         let (sources, hints) = match &self.command {
             Command::Query(query) => {
-                let tables = sql::tables(&self.text)?;
-                let selects = tables
-                    .iter()
-                    .map(|table| format!("SELECT * FROM \"{}\"", table.replace('"', "\"\"")));
-                let mut described = executor
+                let (sources, schema) = executor
                     .stream
-                    .describe(selects.chain([query.sql.clone()]).collect())
+                    .describe(&query.sql, sql::tables(&self.text)?)
                     .await?;
-                let sources = described.pop().ok_or_else(no_result)??.cols;
-                // A name that is no table is a common table expression or a part of the catalog.
-                let found = tables.into_iter().zip(described);
-                let schema: Schema = found
-                    .filter_map(|(name, table)| Some((name, table.ok()?.cols)))
-                    .collect();
                 (sources, sql::infer(&self.text, &schema, &mut inferred)?)
             }
             Command::Show(name) => (executor.settings.show(name.as_deref())?.cols, Hints::NONE),
@@ -242,6 +231,17 @@ impl Portal {
         let command = &self.statement.command;
         if self.output.is_some() {
             return executor.check_allowed(command);
+        }
+        // A write must not commit rows that cannot be sent, and `RETURNING *` changes with its table.
+        if let (Some(announced), Some(query)) = (&self.columns, command.query())
+            && query.effect == Effect::Writes
+            && query.hints.has_star()
+        {
+            executor.check_allowed(command)?;
+            let (current, _) = Box::pin(executor.stream.describe(&query.sql, Vec::new())).await?;
+            if announced.iter().map(|column| &column.source).ne(&current) {
+                return Err(Error::stale_plan());
+            }
         }
         let mut output = executor
             .run(command, std::mem::take(&mut self.args), is_last)

@@ -112,8 +112,7 @@ impl Output {
             .eq(&self.result.cols)
         {
             true => Ok(()),
-            // Drivers recognize this text, and prepare the statement again.
-            false => Err(self.cannot_send(Error::unsupported("cached plan must not change result type"))),
+            false => Err(self.cannot_send(Error::stale_plan())),
         }
     }
 

@@ -34,7 +34,7 @@ const DEFAULTS: [(&str, &str); 10] = [
     ("application_name", ""),
     ("client_encoding", "UTF8"),
     ("datestyle", "ISO, MDY"),
-    (ISOLATION, "serializable"),
+    (ISOLATION, "read committed"),
     (READ_ONLY, "off"),
     ("extra_float_digits", "1"),
     ("intervalstyle", "postgres"),
@@ -291,6 +291,14 @@ fn normalized(name: &str, value: &str) -> Result<String, Error> {
         },
         "datestyle" if lower.contains("iso") => "ISO, MDY",
         "datestyle" => return Err(invalid("ISO")),
+        // An application with a schema for each tenant must not have them share their tables.
+        "search_path" => {
+            let mut schemas = lower.split(',').map(|schema| schema.trim_matches([' ', '"']));
+            match schemas.find(|schema| !matches!(*schema, "" | "$user" | "pg_catalog")) {
+                None | Some("public" | "main") => value,
+                Some(_) => return Err(invalid("public, the only schema")),
+            }
+        }
         ISOLATION => match lower.as_str() {
             "serializable" | "repeatable read" => level(true),
             "read committed" | "read uncommitted" => level(false),

@@ -10,9 +10,10 @@
 
 use crate::cancel::Registration;
 use crate::error::{Error, state};
+use crate::sql::Schema;
 use orion_api::hrana::{
-    self, Batch, Condition, DescribeResult, Outcome, PipelineRequest, Request, Response, Statement,
-    StatementResult, Step,
+    self, Batch, Column, Condition, Outcome, PipelineRequest, Request, Response, Statement, StatementResult,
+    Step,
 };
 use orion_core::memory_pool::Reservation;
 use orion_http::http::gateway::{Reply, Session};
@@ -72,24 +73,25 @@ impl Stream {
             .map(drop)
     }
 
-    /// Runs a statement. If `begin` is given, that runs first and must succeed.
+    /// Runs a statement. The statements of `begin` run first, and must succeed.
     pub async fn execute(
         &mut self,
-        begin: Option<&str>,
+        begin: Vec<String>,
         statement: Statement,
         options: Options,
     ) -> Result<(StatementResult, Reservation), Error> {
-        let step = |condition, stmt| Step { condition, stmt };
         let mut requests = Vec::with_capacity(2);
-        requests.push(match begin {
-            None => Request::Execute(statement),
-            Some(begin) => Request::Batch(Batch {
-                steps: vec![
-                    step(None, Statement::new(begin)),
-                    step(Some(Condition::Ok(0)), statement),
-                ],
-            }),
-        });
+        if begin.is_empty() {
+            requests.push(Request::Execute(statement));
+        } else {
+            let step = |(index, stmt): (u32, _)| Step {
+                condition: index.checked_sub(1).map(Condition::Ok),
+                stmt,
+            };
+            let statements = begin.into_iter().map(Statement::new).chain([statement]);
+            let steps = (0..).zip(statements).map(step).collect();
+            requests.push(Request::Batch(Batch { steps }));
+        }
         let reply = self.run(requests, options).await?;
         let result = match reply.outcomes.into_iter().next() {
             Some(Outcome::Error(error)) => return Err(error.into()),
@@ -105,28 +107,34 @@ impl Stream {
         Ok((result.ok_or_else(no_result)?, reply.reservation))
     }
 
-    /// Describes statements without running them.
-    pub async fn describe(
-        &mut self,
-        texts: Vec<String>,
-    ) -> Result<Vec<Result<DescribeResult, Error>>, Error> {
+    /// Returns the columns of a statement's result, and those of `tables`. Nothing runs.
+    pub async fn describe(&mut self, sql: &str, tables: Vec<String>) -> Result<(Vec<Column>, Schema), Error> {
+        let selects = tables
+            .iter()
+            .map(|table| format!("SELECT * FROM \"{}\"", table.replace('"', "\"\"")));
+        let texts: Vec<String> = std::iter::once(sql.to_owned()).chain(selects).collect();
         let options = Options {
             stays_open: self.is_open(),
             bytes: texts.iter().map(String::len).sum(),
             ..Options::default()
         };
-        let count = texts.len();
         let requests = texts.into_iter().map(|sql| Request::Describe {
             sql: Some(sql),
             sql_id: None,
         });
         let outcomes = self.run(requests.collect(), options).await?.outcomes;
-        let described = outcomes.into_iter().take(count).map(|outcome| match outcome {
-            Outcome::Ok(Response::Describe(description)) => Ok(description),
+        let mut described = outcomes.into_iter().map(|outcome| match outcome {
+            Outcome::Ok(Response::Describe(description)) => Ok(description.cols),
             Outcome::Ok(_) => Err(no_result()),
             Outcome::Error(error) => Err(error.into()),
         });
-        Ok(described.collect())
+        let columns = described.next().ok_or_else(no_result)??;
+        // A name that is no table is a common table expression or a part of the catalog.
+        let found = tables
+            .into_iter()
+            .zip(described)
+            .filter_map(|(name, columns)| Some((name, columns.ok()?)));
+        Ok((columns, found.collect()))
     }
 
     /// Rolls back the transaction, if one is open.
@@ -235,6 +243,6 @@ fn of_pipeline(error: hrana::Error) -> Error {
     }
 }
 
-pub(crate) fn no_result() -> Error {
+fn no_result() -> Error {
     Error::new(state::INTERNAL_ERROR, "the reply has no result")
 }

@@ -62,7 +62,7 @@ impl Wire {
     }
 
     pub async fn flush(&mut self) -> Result<(), Error> {
-        self.socket.send(&self.output).await?;
+        self.socket.send_reading_ahead(&self.output).await?;
         match self.output.capacity() > OUTPUT_BYTES {
             true => self.output = BytesMut::new(),
             false => self.output.clear(),

@@ -48,7 +48,6 @@ impl FrontEnds {
         stop: &CancellationToken,
     ) -> FrontEnds {
         let postgres = orion_postgres::Server::new(gateway.clone(), node);
-
         let redis = orion_redis::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
 
         let peer_urls = config.bucket_peer_urls.clone();

@@ -16,6 +16,7 @@ pub mod feed_copy;
 pub mod garbled;
 pub mod lists;
 pub mod monitoring;
+pub mod program;
 pub mod reference;
 pub mod seed;
 pub mod sql_scripts;

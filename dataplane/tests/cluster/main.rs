@@ -35,6 +35,7 @@ mod names;
 mod nemesis;
 mod nodes;
 mod page_store;
+mod postgres;
 mod reads;
 mod redis;
 mod releases;

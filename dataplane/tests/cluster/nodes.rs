@@ -173,6 +173,30 @@ impl Cluster {
         std::fs::remove_dir_all(self.data(number)).expect("its folder is gone");
     }
 
+    /// Starts three nodes that serve a protocol. Returns their numbers and ports, with the leader first.
+    pub async fn start_with_port(dir: &Path, protocol: &str) -> (Cluster, [usize; 3], [u16; 3]) {
+        let mut cluster = Cluster::prepare(dir, 3).await;
+        let ports = [0, 1, 2].map(|number| {
+            let (path, port) = (cluster.config(number), free_port([127, 0, 0, 1].into()));
+            let config = std::fs::read_to_string(&path).expect("read");
+            std::fs::write(
+                path,
+                format!("{config}{protocol}: {{listen: '127.0.0.1:{port}'}}\n"),
+            )
+            .expect("written");
+            port
+        });
+        cluster.repair().await;
+        for number in 0..3 {
+            cluster
+                .wait_for_group(number, "every node votes", |group| vote(group, 3))
+                .await;
+        }
+        let leader = cluster.wait_for_leader().await;
+        let numbers = [0, 1, 2].map(|step| (leader + step) % 3);
+        (cluster, numbers, numbers.map(|number| ports[number]))
+    }
+
     /// Waits until every node that runs serves.
     pub async fn wait_until_ready(&mut self) {
         for node in &mut self.nodes {

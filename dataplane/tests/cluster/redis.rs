@@ -4,41 +4,15 @@
 #[allow(dead_code, reason = "shared with the tests of one node")]
 mod resp;
 
-use crate::nodes::{Cluster, vote};
-use crate::port::free_port;
+use crate::nodes::Cluster;
 use futures::future::join_all;
 use resp::Redis;
-use std::path::Path;
 use std::time::{Duration, Instant};
-
-/// Returns the cluster, and the numbers and Redis ports of its nodes with the leader first.
-async fn start(dir: &Path) -> (Cluster, [usize; 3], [u16; 3]) {
-    let mut cluster = Cluster::prepare(dir, 3).await;
-    let ports = [0, 1, 2].map(|number| {
-        let (path, port) = (
-            dir.join(format!("node{number}.yaml")),
-            free_port([127, 0, 0, 1].into()),
-        );
-        let config = std::fs::read_to_string(&path).expect("read");
-        std::fs::write(path, format!("{config}redis: {{listen: '127.0.0.1:{port}'}}\n")).expect("written");
-        port
-    });
-    cluster.repair().await;
-    for (number, port) in ports.into_iter().enumerate() {
-        cluster
-            .wait_for_group(number, "every node votes", |group| vote(group, 3))
-            .await;
-        Redis::connect(port).await.until("DBSIZE", ":0").await;
-    }
-    let leader = cluster.wait_for_leader().await;
-    let numbers = [0, 1, 2].map(|step| (leader + step) % 3);
-    (cluster, numbers, numbers.map(|number| ports[number]))
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn followers_take_commands_and_keep_them_when_the_leader_dies() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (mut cluster, [leader, ..], ports) = start(dir.path()).await;
+    let (mut cluster, [leader, ..], ports) = Cluster::start_with_port(dir.path(), "redis").await;
     let (mut redis, mut worker) = (Redis::connect(ports[1]).await, Redis::connect(ports[2]).await);
     worker.run("HELLO 3").await;
     worker.send("BZPOPMIN jobs 0").await;
@@ -79,7 +53,7 @@ async fn followers_take_commands_and_keep_them_when_the_leader_dies() {
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_cross_nodes_and_pass_a_frozen_member() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (cluster, [.., frozen], ports) = start(dir.path()).await;
+    let (cluster, [.., frozen], ports) = Cluster::start_with_port(dir.path(), "redis").await;
     let mut subscribers = join_all(ports.map(Redis::connect)).await;
     join_all(subscribers.iter_mut().map(|it| it.run("SUBSCRIBE c"))).await;
     let mut publisher = Redis::connect(ports[1]).await;

@@ -34,6 +34,7 @@ mod migrations;
 mod moves;
 mod observed;
 mod outage;
+mod postgres;
 mod problems;
 #[path = "../support/race.rs"]
 mod race;

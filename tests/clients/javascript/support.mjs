@@ -25,15 +25,15 @@ export const transports = {
 };
 
 /** Makes an empty database; answers its name and the URL for clients. */
-export async function createDatabase() {
+export async function createDatabase(on = server) {
     const name = `t-${randomUUID()}`;
-    const reply = await fetch(`${server}/_orion/v1/databases`, {
+    const reply = await fetch(`${on}/_orion/v1/databases`, {
         method: "POST",
         headers: { "content-type": "application/json" },
         body: JSON.stringify({ name }),
     });
     assert.ok(reply.ok, `creating ${name}: ${reply.status} ${await reply.text()}`);
-    return { name, url: `${server}/${name}/` };
+    return { name, url: `${on}/${name}/` };
 }
 
 /** A client of a new database, closed at the end of the test. */

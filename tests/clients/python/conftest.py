@@ -9,11 +9,10 @@ import libsql
 import pytest
 
 
-@pytest.fixture
-def url():
-    """The URL of a new, empty database."""
-    server = os.environ.get("ORION_URL", "").rstrip("/")
-    assert server, "ORION_URL is not set: start these tests with tests/clients/run"
+def create_database(variable):
+    """Creates a database on the server that an environment variable names. Returns its URL and its name."""
+    server = os.environ.get(variable, "").rstrip("/")
+    assert server, f"{variable} is not set: start these tests with tests/clients/run"
     name = f"py-{uuid.uuid4()}"
     request = urllib.request.Request(
         f"{server}/_orion/v1/databases",
@@ -22,7 +21,20 @@ def url():
     )
     with urllib.request.urlopen(request) as reply:
         assert reply.status in (200, 201)
-    return f"{server}/{name}/"
+    return f"{server}/{name}/", name
+
+
+@pytest.fixture(params=range(3))
+def postgres_url(request):
+    """The PostgreSQL URL of a new, empty database at each member of a group."""
+    name = create_database("ORION_GROUP_URL")[1]
+    return f"postgresql://test@{os.environ['ORION_POSTGRES'].split()[request.param]}/{name}"
+
+
+@pytest.fixture
+def url():
+    """The URL of a new, empty database."""
+    return create_database("ORION_URL")[0]
 
 
 @pytest.fixture

@@ -384,11 +384,14 @@ fn is_unknown(response: &Response) -> bool {
         && code.is_some_and(|code| code == Code::DatabaseNotFound.as_str())
 }
 
-/// Whether a request is idempotent by its method (RFC 9110, 9.2.2) or has an idempotency key.
+/// Whether a request is idempotent by its method (RFC 9110, 9.2.2) or has an idempotency key. The method is
+/// enough only in the admin API: repeating a PUT or DELETE of data could undo another client's later write.
 ///
 /// INVARIANT: one request drops at most one database. Tested by `a_delete_by_name_is_not_retried`.
 fn may_be_repeated(parts: &Parts) -> bool {
-    let is_idempotent = parts.method.is_idempotent() || parts.headers.contains_key(IDEMPOTENCY_KEY);
+    let is_admin = parts.uri.path().starts_with("/_orion/");
+    let is_idempotent =
+        is_admin && parts.method.is_idempotent() || parts.headers.contains_key(IDEMPOTENCY_KEY);
     is_idempotent && !deletes_by_name(&parts.method, &parts.uri)
 }
 
@@ -436,6 +439,19 @@ mod tests {
         assert_eq!(leader_deadline.until, now + POLL_INTERVAL + 11 * TIMEOUT);
         leader_deadline.excuse(POLL_INTERVAL);
         assert_eq!(leader_deadline.until, now + POLL_INTERVAL + 11 * TIMEOUT);
+    }
+
+    #[test]
+    fn a_write_to_a_bucket_is_retried_only_with_a_key() {
+        for (header, expected) in [(IDEMPOTENCY_KEY, true), (http::header::ACCEPT, false)] {
+            let request = Request::delete("/app/counter/visits")
+                .header(header, "x")
+                .body(());
+            assert_eq!(
+                may_be_repeated(&request.expect("a request").into_parts().0),
+                expected
+            );
+        }
     }
 
     #[test]

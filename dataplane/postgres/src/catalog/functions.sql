@@ -16,7 +16,6 @@ CREATE FUNCTION pg_backend_pid() RETURNS bigint AS :session ->> 'pid';
 CREATE FUNCTION pg_is_in_recovery() RETURNS boolean AS false;
 -- Pools call this to reset a connection. There are no advisory locks to release.
 CREATE FUNCTION pg_advisory_unlock_all() RETURNS text AS NULL;
-CREATE FUNCTION now() RETURNS timestamptz AS datetime('now', 'subsec');
 -- The insert may have run on another SQLite connection. The quotes select SQLite's own function.
 CREATE FUNCTION last_insert_rowid() RETURNS bigint AS
 coalesce(nullif("last_insert_rowid"(), 0), :session ->> 'rowid');

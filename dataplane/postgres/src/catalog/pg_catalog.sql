@@ -44,7 +44,8 @@ CREATE VIEW pg_constraint AS
 SELECT CAST(_key AS INT) AS oid, _key_name AS conname, 2200 AS connamespace, _key_kind AS contype,
   CAST(_table AS INT) AS conrelid, CAST(iif(_key_kind = 'f', 0, _key) AS INT) AS conindid,
   CAST(coalesce((SELECT t._table FROM _pg_tables t WHERE t._table_name = _parent COLLATE NOCASE), 0) AS INT) AS confrelid,
-  _numbers AS conkey, 0 AS conparentid, false AS condeferrable, false AS condeferred, true AS convalidated
+  _numbers AS conkey, 0 AS conparentid, false AS condeferrable, false AS condeferred, true AS convalidated,
+  false AS connoinherit, true AS conislocal, 0 AS coninhcount
 FROM _pg_keys WHERE _key_kind <> 'c';
 
 CREATE VIEW pg_trigger AS

@@ -2,7 +2,8 @@
 
 use super::tokens::{Node, Token, string, take};
 use crate::error::{Error, state};
-use crate::values::{Kind, parse_boolean, parse_bytes};
+use crate::values::{Kind, textual};
+use orion_api::Value;
 
 /// Removes a type name from the front of `rest`, and returns it in lower case.
 pub(super) fn take_type(rest: &mut &[Node<'_>]) -> String {
@@ -70,30 +71,28 @@ pub(super) fn translate(sql: &str, constant: Option<&Node<'_>>, type_name: &str)
         .filter(|node| node.token != Token::Parameter)
         .map(string)
         .transpose()?;
-    Ok(match (kind_of(type_name).ok_or_else(unknown)?, literal) {
-        (Kind::Bytes, Some(text)) => {
-            let bytes = parse_bytes(&text).ok_or_else(invalid)?;
-            let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-            format!(
-                "x'{}'",
-                digits
-                    .filter_map(|digit| char::from_digit(digit.into(), 16))
-                    .collect::<String>()
-            )
-        }
-        (Kind::Boolean, Some(text)) => format!("({})", u8::from(parse_boolean(&text).ok_or_else(invalid)?)),
-        (Kind::Uuid, Some(text)) => format!("'{}'", uuid::Uuid::try_parse(&text).map_err(|_| invalid())?),
-        // SQLite would make these zero.
-        (kind, Some(text)) if kind.is_number() && !text.trim().parse().is_ok_and(f64::is_finite) => {
-            return Err(invalid());
-        }
-        (Kind::Integer, _) => format!("CAST({sql} AS INTEGER)"),
-        (Kind::Float, _) => format!("CAST({sql} AS REAL)"),
-        (Kind::Numeric, _) => format!("CAST({sql} AS NUMERIC)"),
-        (Kind::Bytes, _) => format!("CAST({sql} AS BLOB)"),
-        (Kind::Boolean, _) => format!("(lower({sql}) NOT IN ('0', '0.0', 'f', 'false', 'n', 'no', 'off'))"),
-        (Kind::Date, _) if constant.is_none() => format!("date({sql})"),
-        (Kind::Time, _) if constant.is_none() => format!("time({sql})"),
+    let kind = kind_of(type_name).ok_or_else(unknown)?;
+    if let Some(text) = literal {
+        return textual(&text, kind).and_then(literal_of).ok_or_else(invalid);
+    }
+    Ok(match kind {
+        Kind::Integer => format!("CAST({sql} AS INTEGER)"),
+        Kind::Float => format!("CAST({sql} AS REAL)"),
+        Kind::Numeric => format!("CAST({sql} AS NUMERIC)"),
+        Kind::Bytes => format!("CAST({sql} AS BLOB)"),
+        Kind::Boolean => format!("(lower({sql}) NOT IN ('0', '0.0', 'f', 'false', 'n', 'no', 'off'))"),
+        Kind::Date => format!("date({sql})"),
+        Kind::Time if constant.is_none() => format!("time({sql})"),
         _ => format!("CAST({sql} AS TEXT)"),
+    })
+}
+
+fn literal_of(value: Value) -> Option<String> {
+    Some(match value {
+        Value::Integer(integer) => format!("({integer})"),
+        Value::Real(real) if real.is_finite() => format!("({real:?})"),
+        Value::Text(text) => format!("'{}'", text.replace('\'', "''")),
+        Value::Blob(bytes) => format!("x'{bytes:x}'"),
+        Value::Real(_) | Value::Null => return None,
     })
 }

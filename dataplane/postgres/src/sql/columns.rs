@@ -46,6 +46,10 @@ impl Hints {
         self.0.get(at)?.as_ref()
     }
 
+    pub fn has_star(&self) -> bool {
+        self.0.iter().any(Option::is_none)
+    }
+
     pub fn size(&self) -> usize {
         size_of_val(&self.0[..])
     }
@@ -66,7 +70,11 @@ pub(super) fn result_lists<'n, 'a>(nodes: &'n [Node<'a>]) -> impl Iterator<Item 
         if !node.is(if is_query { "SELECT" } else { "RETURNING" }) {
             return None;
         }
-        let list = nodes[at + 1..].split(Node::is_clause).next()?;
+        // The FROM of IS DISTINCT FROM is no clause.
+        let pairs = nodes[at..].windows(2);
+        let list = &nodes[at + 1..][..pairs
+            .take_while(|it| !it[1].is_clause() || it[0].is("DISTINCT") && it[1].is("FROM"))
+            .count()];
         Some(&list[usize::from(list.first()?.is_any(&["DISTINCT", "ALL"]))..])
     })
 }

@@ -30,7 +30,7 @@ pub(crate) enum Command {
     Begin(Modes, Lock),
     Commit,
     Rollback,
-    /// This and the next two hold their SQL.
+    /// This and the next two hold a quoted name.
     Savepoint(String),
     Release(String),
     RollbackTo(String),
@@ -106,8 +106,9 @@ impl Command {
 
     /// The approximate memory that it needs.
     pub fn size(&self) -> usize {
-        self.query()
-            .map_or(0, |query| query.sql.len() + query.hints.size())
+        self.query().map_or(0, |query| {
+            query.sql.len() + query.untyped_text.as_ref().map_or(0, String::len) + query.hints.size()
+        })
     }
 
     pub fn hints(&self) -> &Hints {
@@ -129,12 +130,12 @@ pub(super) fn parse(nodes: &[Node<'_>], parameters: &[Option<Kind>]) -> Result<C
         "ROLLBACK" | "ABORT" => {
             skip(rest, &["WORK", "TRANSACTION"]);
             match take(rest, &["TO"]) {
-                true => Command::RollbackTo(savepoint("ROLLBACK TO", rest)?),
+                true => Command::RollbackTo(savepoint(rest)?),
                 false => Command::Rollback,
             }
         }
-        "SAVEPOINT" => Command::Savepoint(savepoint("SAVEPOINT", rest)?),
-        "RELEASE" => Command::Release(savepoint("RELEASE", rest)?),
+        "SAVEPOINT" => Command::Savepoint(savepoint(rest)?),
+        "RELEASE" => Command::Release(savepoint(rest)?),
         "SET" => set(rest)?,
         "RESET" => Command::Reset(all_or(rest, setting)?),
         "SHOW" => Command::Show(all_or(rest, setting)?),
@@ -179,9 +180,12 @@ fn begin(rest: &mut &[Node<'_>]) -> Command {
     } else {
         Lock::Deferred
     };
-    skip(rest, &["DEFERRED"]);
+    let is_deferred = skip(rest, &["DEFERRED"]);
     skip(rest, &["WORK", "TRANSACTION"]);
-    Command::Begin(modes(rest), lock)
+    let mut modes = modes(rest);
+    // SQLite's keyword asks for SQLite's isolation.
+    modes.is_serializable = modes.is_serializable.or(is_deferred.then_some(true));
+    Command::Begin(modes, lock)
 }
 
 fn modes(rest: &mut &[Node<'_>]) -> Modes {
@@ -207,11 +211,11 @@ fn modes(rest: &mut &[Node<'_>]) -> Modes {
     }
 }
 
-fn savepoint(verb: &str, rest: &mut &[Node<'_>]) -> Result<String, Error> {
+fn savepoint(rest: &mut &[Node<'_>]) -> Result<String, Error> {
     if rest.len() > 1 {
         skip(rest, &["SAVEPOINT"]);
     }
-    Ok(format!("{verb} \"{}\"", identifier(rest)?.replace('"', "\"\"")))
+    Ok(format!("\"{}\"", identifier(rest)?.replace('"', "\"\"")))
 }
 
 fn identifier(rest: &mut &[Node<'_>]) -> Result<String, Error> {

@@ -3,11 +3,12 @@
 //! This is no parser: SQLite decides what is valid. `tokens` splits the text and nests its parentheses.
 //! `command` recognizes the statements that the front end handles itself. `translate` rewrites the few
 //! PostgreSQL constructs that drivers and tools generate, and leaves all other text as it was written.
-//! `scope`, `columns` and `parameters` infer the types that SQLite does not report.
+//! `scope`, `columns`, `parameters` and `literals` infer the types that SQLite does not report.
 
 mod casts;
 mod columns;
 mod command;
+mod literals;
 mod parameters;
 mod query;
 mod scope;
@@ -18,6 +19,7 @@ mod translate;
 
 pub(crate) use columns::Hints;
 pub(crate) use command::{Command, Lock, Modes, SetDuration};
+pub(crate) use literals::with_typed_literals;
 pub(crate) use query::{Effect, Query};
 pub(crate) use scope::{Names, Schema, aliases};
 

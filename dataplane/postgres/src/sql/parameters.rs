@@ -145,15 +145,14 @@ fn equate(left: &[Node<'_>], right: &[Node<'_>], scope: &mut Scope<'_>) {
 
 fn from_operands(nodes: &[Node<'_>], scope: &mut Scope<'_>) {
     let mut opener: Option<&Node<'_>> = None;
+    let (mut is_condition, mut is_searched_case) = (false, false);
     for piece in nodes.split_inclusive(is_boundary) {
         let closer = piece.last().filter(|last| is_boundary(last));
         let operand = &piece[..piece.len() - usize::from(closer.is_some())];
         let follows = |words: &[&str]| opener.is_some_and(|opener| opener.is_any(words));
         let kind = match operand {
             _ if follows(&["LIMIT", "OFFSET"]) => Some(Kind::Integer),
-            [_] if follows(&["WHERE", "OR"])
-                && !closer.is_some_and(|it| it.is_any(&COMPARISONS) || it.is("NOT")) =>
-            {
+            [_] if is_condition && !closer.is_some_and(|it| it.is_any(&COMPARISONS) || it.is("NOT")) => {
                 Some(Kind::Boolean)
             }
             [_] => None,
@@ -173,6 +172,17 @@ fn from_operands(nodes: &[Node<'_>], scope: &mut Scope<'_>) {
                 .skip(1)
                 .for_each(|item| expect(item, Some(Kind::Integer), scope));
         }
+        if follows(&["CASE"]) {
+            is_searched_case = operand.is_empty();
+        }
+        is_condition = closer.is_some_and(|closer| match closer.is("WHEN") {
+            true => is_searched_case,
+            false => {
+                closer.is_any(&["WHERE", "HAVING", "ON", "OR"])
+                    || closer.is("AND") && !follows(&["BETWEEN"])
+                    || closer.is("NOT") && !follows(&["IS"])
+            }
+        });
         opener = closer;
     }
 }

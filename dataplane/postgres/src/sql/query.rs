@@ -1,6 +1,7 @@
 //! A statement for SQLite, with what the front end must know to run it.
 
 use super::columns::Hints;
+use super::literals::untyped_text;
 use super::scope::{Schema, Scope};
 use super::tokens::{Node, items, take};
 use super::translate::{Catalog, translate};
@@ -39,6 +40,8 @@ const VERBS: [&str; 6] = ["SELECT", "VALUES", "INSERT", "REPLACE", "UPDATE", "DE
 pub(crate) struct Query {
     /// The text in SQLite's dialect.
     pub sql: String,
+    /// The client's text, if it has literals whose types depend on the schema.
+    pub untyped_text: Option<String>,
     /// The highest number of a parameter.
     pub parameters: usize,
     /// Whether the text has one more parameter, for the connection's settings.
@@ -58,7 +61,7 @@ pub(crate) enum Effect {
     /// SELECT … FOR UPDATE.
     Locks,
     Writes,
-    /// PRAGMA and VACUUM.
+    /// VACUUM, and pragmas that may change the connection.
     Maintains,
 }
 
@@ -75,24 +78,26 @@ impl Query {
             "UPDATE" => ("UPDATE", Effect::Writes, Catalog::Visible),
             "DELETE" => ("DELETE", Effect::Writes, Catalog::Visible),
             "EXPLAIN" => ("EXPLAIN", Effect::Reads, Catalog::Hidden),
-            "PRAGMA" => ("PRAGMA", Effect::Maintains, Catalog::Hidden),
+            "PRAGMA" => ("PRAGMA", effect_of_pragma(nodes), Catalog::Hidden),
             "VACUUM" => ("VACUUM", Effect::Maintains, Catalog::Hidden),
             "ANALYZE" => ("ANALYZE", Effect::Writes, Catalog::Hidden),
             "REINDEX" => ("REINDEX", Effect::Writes, Catalog::Hidden),
             _ => (definition_tag(nodes), Effect::Writes, Catalog::Hidden),
         };
-        if tag == "CREATE TABLE" {
+        if matches!(tag, "CREATE TABLE" | "ALTER TABLE") {
             refuse_serial(nodes)?;
         }
-        let locking = locking_clause(nodes).filter(|_| tag == "SELECT");
-        let translation = translate(&nodes[..locking.unwrap_or(nodes.len())], catalog)?;
+        let translation = translate(nodes, catalog)?;
         Ok(Query {
             sql: translation.sql,
+            untyped_text: (catalog == Catalog::Visible)
+                .then(|| untyped_text(nodes))
+                .flatten(),
             parameters: translation.parameters,
             needs_settings: translation.needs_settings,
             tag,
-            effect: locking.map_or(effect, |_| Effect::Locks),
-            pins: pins(nodes),
+            effect: if translation.locks { Effect::Locks } else { effect },
+            pins: (tag, effect) == ("PRAGMA", Effect::Maintains) || creates_temporary(nodes),
             hints: Hints::new(nodes, &Scope::new(nodes, &Schema::new(), parameters.to_vec())),
         })
     }
@@ -123,16 +128,29 @@ fn definition_tag(nodes: &[Node<'_>]) -> &'static str {
 
 /// SQLite accepts any type name, and would store NULL in such a key.
 fn refuse_serial(nodes: &[Node<'_>]) -> Result<(), Error> {
-    let definition = nodes
+    let columns = match nodes
         .iter()
         .take_while(|node| !node.is("AS"))
-        .find(|node| node.is_group());
-    let mut columns = definition.into_iter().flat_map(|group| items(&group.inner));
-    match columns.any(|column| {
-        column
-            .get(1)
-            .is_some_and(|it| it.is_any(&["SERIAL", "BIGSERIAL", "SMALLSERIAL"]))
-    }) {
+        .position(|node| node.is_group() || node.is("ADD"))
+    {
+        Some(at) if nodes[at].is_group() => &nodes[at].inner[..],
+        Some(at) => &nodes[at + 1..],
+        None => &[],
+    };
+    let is_serial = |mut column: &[Node<'_>]| {
+        take(&mut column, &["COLUMN"]);
+        column.get(1).is_some_and(|it| {
+            it.is_any(&[
+                "SERIAL",
+                "BIGSERIAL",
+                "SMALLSERIAL",
+                "SERIAL2",
+                "SERIAL4",
+                "SERIAL8",
+            ])
+        })
+    };
+    match items(columns).any(is_serial) {
         true => Err(Error::unsupported(
             "SQLite has no SERIAL; use INTEGER PRIMARY KEY, which numbers its rows",
         )),
@@ -140,19 +158,21 @@ fn refuse_serial(nodes: &[Node<'_>]) -> Result<(), Error> {
     }
 }
 
-/// Finds a final FOR UPDATE or FOR SHARE. The database's write lock replaces the row locks.
-fn locking_clause(nodes: &[Node<'_>]) -> Option<usize> {
-    let at = nodes
-        .windows(2)
-        .position(|pair| pair[0].is("FOR") && pair[1].is_any(&["UPDATE", "SHARE", "NO", "KEY"]))?;
-    (!nodes[at + 1..].iter().any(Node::is_clause)).then_some(at)
+fn effect_of_pragma(nodes: &[Node<'_>]) -> Effect {
+    let names = |names: &[&str]| nodes.iter().any(|node| node.is_any(names));
+    let has_argument = nodes.iter().any(|node| node.is("=") || node.is_group());
+    match (
+        has_argument,
+        names(&["user_version", "application_id", "change_feed"]),
+    ) {
+        _ if names(&QUERY_PRAGMAS) => Effect::Reads,
+        (true, true) => Effect::Writes,
+        (false, _) if !names(&["optimize", "incremental_vacuum"]) => Effect::Reads,
+        _ => Effect::Maintains,
+    }
 }
 
-fn pins(mut nodes: &[Node<'_>]) -> bool {
-    if take(&mut nodes, &["PRAGMA"]) {
-        let has_argument = nodes.iter().any(|node| node.is("=") || node.is_group());
-        return has_argument && !nodes.iter().any(|node| node.is_any(&QUERY_PRAGMAS));
-    }
+fn creates_temporary(mut nodes: &[Node<'_>]) -> bool {
     let in_temp_schema = |pair: &[Node<'_>]| pair[1].is(".") && pair[0].name() == "temp";
     take(&mut nodes, &["CREATE"])
         && (nodes

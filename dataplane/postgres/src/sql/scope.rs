@@ -268,6 +268,7 @@ impl<'s> Scope<'s> {
             "lower" | "upper" | "trim" | "ltrim" | "rtrim" | "replace" | "concat" | "group_concat"
             | "string_agg" | "format" | "printf" | "strftime" | "hex" | "typeof" => Some(Kind::Text),
             "randomblob" | "zeroblob" | "unhex" => Some(Kind::Bytes),
+            "now" => Some(Kind::TimestampTz),
             "date" => Some(Kind::Date),
             "datetime" => Some(Kind::Timestamp),
             "json" | "json_object" | "json_array" | "json_group_array" | "json_group_object" => {

@@ -8,6 +8,7 @@ use super::casts;
 use super::tokens::{Node, Token, items, string, take, walk};
 use crate::catalog::{self, Definition};
 use crate::error::{Error, state};
+use crate::values::no_date_arithmetic;
 
 /// LIMIT: the casts of one operand. Each copies its text.
 const CASTS_MAX: usize = 8;
@@ -23,12 +24,15 @@ pub(super) struct Translation {
     pub sql: String,
     pub parameters: usize,
     pub needs_settings: bool,
+    /// Whether it had a FOR UPDATE or FOR SHARE. The database's write lock replaces the row locks.
+    pub locks: bool,
 }
 
 struct Translator {
     catalog: Catalog,
     parameters: usize,
     needs_settings: bool,
+    locks: bool,
     /// The catalog's relations that the statement needs. They become common table expressions.
     relations: Vec<&'static Definition>,
     /// The arguments of the catalog's definition that is being expanded.
@@ -47,6 +51,7 @@ pub(super) fn translate(mut nodes: &[Node<'_>], catalog: Catalog) -> Result<Tran
         catalog,
         parameters,
         needs_settings: false,
+        locks: false,
         relations: Vec::new(),
         arguments: None,
     };
@@ -70,6 +75,7 @@ pub(super) fn translate(mut nodes: &[Node<'_>], catalog: Catalog) -> Result<Tran
         sql,
         parameters,
         needs_settings: translator.needs_settings,
+        locks: translator.locks,
     })
 }
 
@@ -83,6 +89,7 @@ impl Translator {
         // Where the current operand and the open CASE expressions begin in `out`.
         let (mut operand, mut cases) = (out.len(), Vec::new());
         let (mut rest, has_casts) = (nodes, nodes.iter().any(|node| node.is("::")));
+        let divides = has_casts && nodes.iter().any(|node| node.is("/"));
         while let Some(node) = rest.first() {
             let previous = nodes[..nodes.len() - rest.len()].last();
             if node.is("::") {
@@ -90,7 +97,14 @@ impl Translator {
                 let mut source = previous;
                 for _ in 0..CASTS_MAX {
                     if take(&mut rest, &["::"]) {
-                        sql = self.cast(sql, source.take(), &casts::take_type(&mut rest))?;
+                        let name = casts::take_type(&mut rest);
+                        // This cast is meant to avoid an integer division, but SQLite's NUMERIC keeps integers.
+                        let name = if divides && matches!(&*name, "numeric" | "decimal") {
+                            "real"
+                        } else {
+                            &name
+                        };
+                        sql = self.cast(sql, source.take(), name)?;
                     }
                 }
                 if take(&mut rest, &["::"]) {
@@ -163,7 +177,32 @@ impl Translator {
             return Ok(Some(String::new()));
         }
         let is_infix = || previous.is_some_and(Node::ends_operand);
+        let is_sign = |node: Option<&Node<'_>>| node.is_some_and(|node| node.is_any(&["+", "-"]));
         let (sql, length) = match *rest {
+            [word, group, ..] if word.is("now") && group.is_group() && group.inner.is_empty() => {
+                if is_sign(previous) || is_sign(rest.get(2)) {
+                    return Err(no_date_arithmetic());
+                }
+                ("(datetime('now', 'subsec'))".to_owned(), 2)
+            }
+            [word, sign, ..]
+                if word.is_any(&["current_date", "current_timestamp"]) && is_sign(Some(sign)) =>
+            {
+                return Err(no_date_arithmetic());
+            }
+            [word, mode, more @ ..]
+                if word.is("FOR")
+                    && mode.is_any(&["UPDATE", "SHARE", "NO"])
+                    && is_infix()
+                    && self.catalog == Catalog::Visible =>
+            {
+                self.locks = true;
+                (
+                    String::new(),
+                    2 + more.iter().take_while(|node| !node.is_clause()).count(),
+                )
+            }
+            [index, ..] if index.is("[1]") && index.space.is_empty() && is_infix() => ("->> 0".to_owned(), 1),
             [operator, ..] if operator.is_any(&["~", "!~", "~*", "!~*"]) && is_infix() => {
                 (infix(operator), 1)
             }
@@ -205,6 +244,14 @@ impl Translator {
     }
 
     fn any(&mut self, inner: &[Node<'_>]) -> Result<String, Error> {
+        if inner
+            .first()
+            .is_some_and(|first| first.token == Token::Parameter || first.is("ARRAY"))
+        {
+            return Err(Error::unsupported(
+                "arrays are not supported; send JSON, and use IN (SELECT value FROM json_each($1))",
+            ));
+        }
         let sql = self.text(inner)?;
         Ok(match is_subquery(inner) {
             true => format!("IN ({sql})"),

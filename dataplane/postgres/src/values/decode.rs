@@ -1,6 +1,6 @@
 //! Converts a parameter to a SQLite value.
 
-use super::{Format, Kind, from_text, numeric};
+use super::{Format, Kind, from_text, instant, numeric};
 use crate::error::{Error, state};
 use bytes::Bytes;
 use chrono::{NaiveDate, NaiveDateTime, NaiveTime};
@@ -33,6 +33,7 @@ pub(crate) fn decode(bytes: &[u8], parameter: ParameterType<'_>, format: Format)
                 "arrays are not supported; send JSON, and read it with json_each()",
             ));
         }
+        _ if of == Type::INTERVAL => return Err(no_date_arithmetic()),
         (None, Format::Binary) => {
             return Err(Error::unsupported(format!(
                 "the type {of} is not supported; send text"
@@ -57,6 +58,13 @@ pub(crate) fn decode(bytes: &[u8], parameter: ParameterType<'_>, format: Format)
     }
 }
 
+/// SQLite would compute with the year, which is the number that a date begins with.
+pub(crate) fn no_date_arithmetic() -> Error {
+    Error::unsupported(
+        "SQLite has no intervals or date arithmetic; use datetime('now', '-1 day') or unixepoch()",
+    )
+}
+
 fn utf8(bytes: &[u8]) -> Result<&str, Error> {
     let invalid = |error| {
         Error::new(
@@ -71,20 +79,21 @@ pub(crate) fn parse_boolean(text: &str) -> Option<bool> {
     from_text(text, &Type::BOOL).filter(|_| !text.is_empty())
 }
 
-/// Parses the text format of `bytea`.
-pub(crate) fn parse_bytes(text: &str) -> Option<Vec<u8>> {
-    from_text(text, &Type::BYTEA)
-}
-
-fn textual(text: &str, kind: Kind) -> Option<Value> {
+/// Parses a value in text format.
+pub(crate) fn textual(text: &str, kind: Kind) -> Option<Value> {
     let real = || text.trim().parse().ok().map(Value::Real);
     match kind {
+        // SQLite's schemas often keep booleans in INTEGER columns.
+        Kind::Integer if matches!(text, "true" | "false") => textual(text, Kind::Boolean),
         Kind::Integer => text.trim().parse().ok().map(Value::Integer).or_else(real),
         Kind::Float => real(),
         Kind::Numeric => numeric::value(text.trim()),
         Kind::Boolean => parse_boolean(text).map(|is_true| Value::Integer(is_true.into())),
-        Kind::Bytes => parse_bytes(text).map(|bytes| Value::Blob(bytes.into())),
-        // Drivers spell a UUID in several ways, and equal ones must compare equal.
+        Kind::Bytes => from_text::<Vec<u8>>(text, &Type::BYTEA).map(|bytes| Value::Blob(bytes.into())),
+        // Drivers spell these in several ways, and SQLite compares them as text.
+        Kind::TimestampTz => Some(Value::Text(instant(text)?.naive_utc().to_string())),
+        Kind::Timestamp => Some(Value::Text(instant(text)?.naive_local().to_string())),
+        Kind::Date => Some(Value::Text(instant(text)?.date_naive().to_string())),
         Kind::Uuid => Uuid::try_parse(text)
             .ok()
             .map(|uuid| Value::Text(uuid.to_string())),

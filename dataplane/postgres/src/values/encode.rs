@@ -1,8 +1,8 @@
 //! Converts a SQLite value to the type of its column.
 
-use super::{Format, Kind, TEXT_FORMAT, from_text, numeric};
+use super::{Format, Kind, TEXT_FORMAT, instant, numeric};
 use bytes::{BufMut, BytesMut};
-use chrono::{DateTime, FixedOffset, NaiveDateTime, NaiveTime};
+use chrono::{NaiveDateTime, NaiveTime};
 use orion_api::Value;
 use pgwire::types::ToSqlText;
 use postgres_types::{ToSql, Type};
@@ -57,17 +57,6 @@ pub(crate) fn encode(value: &Value, kind: Kind, format: Format, out: &mut BytesM
         (Kind::Uuid, Value::Text(text)) => writer.displayed(&Uuid::try_parse(text).ok()?),
         _ => None,
     }
-}
-
-/// Parses a date with an optional time and offset. Without an offset it is in UTC.
-fn instant(text: &str) -> Option<DateTime<FixedOffset>> {
-    // SQLite's own format is by far the most common, and pgwire tries it last.
-    let plain = ["%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%d %H:%M"]
-        .into_iter()
-        .find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
-    plain
-        .map(|plain| plain.and_utc().fixed_offset())
-        .or_else(|| from_text(text, &Type::TIMESTAMPTZ))
 }
 
 struct Writer<'a> {

@@ -9,10 +9,11 @@ mod numeric;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use decode::{ParameterType, decode, parse_boolean, parse_bytes};
+pub(crate) use decode::{ParameterType, decode, no_date_arithmetic, parse_boolean, textual};
 pub(crate) use encode::{encode, fits};
 
 use crate::error::{Error, state};
+use chrono::{DateTime, FixedOffset, NaiveDateTime};
 use orion_api::Value;
 use pgwire::types::FromSqlText;
 use pgwire::types::format::FormatOptions;
@@ -199,4 +200,15 @@ pub(crate) fn size(value: &Value) -> usize {
 
 fn from_text<'a, T: FromSqlText<'a>>(text: &'a str, of: &Type) -> Option<T> {
     T::from_sql_text(of, text.as_bytes(), &TEXT_FORMAT).ok()
+}
+
+/// Parses a date with an optional time and offset. Without an offset it is in UTC.
+fn instant(text: &str) -> Option<DateTime<FixedOffset>> {
+    // SQLite's own format is by far the most common, and pgwire tries it last.
+    let plain = ["%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%d %H:%M"]
+        .into_iter()
+        .find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
+    plain
+        .map(|plain| plain.and_utc().fixed_offset())
+        .or_else(|| from_text(text, &Type::TIMESTAMPTZ))
 }

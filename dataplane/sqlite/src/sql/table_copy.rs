@@ -15,6 +15,19 @@ use super::dump::quoted;
 use rusqlite::{Connection, Result, Row};
 use std::collections::{BTreeMap, HashSet};
 
+/// The tables of the change feed, the Redis protocol and buckets. Their ids and names could pass for keys.
+const SERVER_TABLES: [&str; 9] = [
+    super::change_feed::TABLE,
+    "redis_keys",
+    "redis_hashes",
+    "redis_lists",
+    "redis_sets",
+    "redis_sorted_sets",
+    "orion_buckets",
+    "orion_bucket_keys",
+    "orion_bucket_peers",
+];
+
 /// An ordinary table. SQLite ignores ASCII case in names, so all names here are in lower case.
 struct Table {
     schema: String,
@@ -200,14 +213,14 @@ impl Table {
 }
 
 /// Leaves out virtual tables and their shadow tables: those of a full-text index have the keys of its
-/// content. The ids of the change feed could also pass for keys.
+/// content.
 fn tables(sqlite: &Connection) -> Result<Vec<Table>> {
     let mut names = Vec::new();
     sqlite.pragma_query(None, "table_list", |row| {
         let name = name_in(row, "name")?;
         if name_in(row, "type")? == "table"
             && !name.starts_with("sqlite_")
-            && name != super::change_feed::TABLE
+            && !SERVER_TABLES.contains(&name.as_str())
         {
             names.push((name_in(row, "schema")?, name));
         }

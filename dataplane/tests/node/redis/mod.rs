@@ -12,8 +12,8 @@ mod tables;
 use crate::port::free_port;
 use crate::running::{Running, config};
 use orion_api::Value;
+use orion_testkit::program::program;
 use resp::{Frame, Redis, encode};
-use std::process::Command;
 use std::sync::Arc;
 use tempfile::TempDir;
 
@@ -57,12 +57,4 @@ impl Site {
         });
         Vec::from_iter(texts).join(" ")
     }
-}
-
-/// Returns a command for one of Redis's programs, which is installed on first use.
-fn program(name: &str) -> Command {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/program");
-    let output = Command::new(script).arg(name).output().expect("it runs");
-    assert!(output.status.success(), "{output:?}");
-    Command::new(String::from_utf8_lossy(&output.stdout).trim())
 }

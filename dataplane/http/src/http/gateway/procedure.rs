@@ -15,7 +15,7 @@ pub trait Procedure: Send + Sync + 'static {
     /// Its result.
     type Output: Send + 'static;
 
-    /// The `CREATE … IF NOT EXISTS` statements of its tables. They run when a procedure that writes finds a
+    /// The idempotent statements that create its tables. They run when a procedure that writes finds a
     /// table missing. In a procedure that only reads, a query of a missing table returns no rows.
     const SCHEMA: &'static [&'static str];
 

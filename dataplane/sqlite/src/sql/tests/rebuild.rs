@@ -319,3 +319,14 @@ fn other_writes_of_a_drop_do_not_count_as_lost_rows() {
         assert_eq!(integer(&mut connection, CHILDREN), 2, "{statements}");
     }
 }
+
+#[test]
+fn a_table_of_a_front_end_is_no_copy() {
+    let (_memory, mut connection) = writer();
+    make_family(&mut connection, "CASCADE");
+    one_by_one(
+        &mut connection,
+        &["CREATE TABLE redis_keys AS SELECT id FROM parent", DROP],
+    );
+    assert_eq!(integer(&mut connection, CHILDREN), 0);
+}
