@@ -120,7 +120,9 @@ impl Procedure for Batch {
         }
         for command in self.commands.iter() {
             let outcome = match command.spec.action {
-                Action::Data(_, handler) | Action::Blocking(handler) => handler(&mut store, command.args()),
+                Action::Data(_, handler) | Action::Blocking(_, handler) => {
+                    handler(&mut store, command.args())
+                }
                 Action::Control(_) => Err(Error::new("this command needs a connection").into()),
             };
             let reply = match outcome {

@@ -2,7 +2,7 @@
 
 use super::arguments::{Options, at_least, integer, keyword, optional_count, timeout};
 use super::collections::{end, length, pop_any, pop_many};
-use super::{Outcome, Spec, blocking, ensure, read, write};
+use super::{Outcome, Spec, all_keys, blocking, ensure, read, write};
 use crate::error::Error;
 use crate::resp::Reply;
 use crate::store::End::{self, Back, Front};
@@ -28,10 +28,16 @@ pub(super) const COMMANDS: &[Spec] = &[
     write("ltrim", 4, ltrim),
     write("lmove", 5, lmove),
     write("rpoplpush", 3, |store, args| transfer(store, args, Back, Front)),
-    blocking("blpop", -3, |store, args| pop_any(store, args, LIST, Front)),
-    blocking("brpop", -3, |store, args| pop_any(store, args, LIST, Back)),
-    blocking("blmove", 6, |store, args| lmove(store, timeout(args)?.0)),
-    blocking("brpoplpush", 4, |store, args| {
+    blocking("blpop", -3, all_keys, |store, args| {
+        pop_any(store, args, LIST, Front)
+    }),
+    blocking("brpop", -3, all_keys, |store, args| {
+        pop_any(store, args, LIST, Back)
+    }),
+    blocking("blmove", 6, move_source, |store, args| {
+        lmove(store, timeout(args)?.0)
+    }),
+    blocking("brpoplpush", 4, move_source, |store, args| {
         transfer(store, timeout(args)?.0, Back, Front)
     }),
 ];
@@ -196,6 +202,13 @@ fn lpos(store: &mut Store, args: &[Bytes]) -> Outcome {
         None => indexes.next().into(),
         Some(_) => Reply::array(indexes),
     })
+}
+
+fn move_source(args: &[Bytes]) -> Result<&[Bytes], Error> {
+    for direction in &args[2..] {
+        end(direction, LIST)?;
+    }
+    Ok(&args[..1])
 }
 
 fn lmove(store: &mut Store, args: &[Bytes]) -> Outcome {

@@ -44,11 +44,15 @@ pub(crate) struct Spec {
 pub(crate) enum Action {
     /// In a transaction.
     Data(Access, Handler),
-    /// As a write that is repeated while it returns null. Its last argument is the timeout.
-    Blocking(Handler),
+    /// As a write, once one of its source keys exists. It is repeated while it returns null. Its last
+    /// argument is the timeout.
+    Blocking(Sources, Handler),
     /// In the connection.
     Control(Control),
 }
+
+/// Checks the arguments before a blocking command's timeout, and returns the keys that it pops from.
+pub(crate) type Sources = fn(&[Bytes]) -> Result<&[Bytes], Error>;
 
 type Handler = fn(&mut Store, &[Bytes]) -> Outcome;
 type Outcome<T = Reply> = Result<T, Failure>;
@@ -94,7 +98,7 @@ impl Spec {
     }
 
     pub(crate) fn writes(&self) -> bool {
-        matches!(self.action, Action::Data(Access::Write, _) | Action::Blocking(_))
+        matches!(self.action, Action::Data(Access::Write, _) | Action::Blocking(..))
     }
 }
 
@@ -108,9 +112,13 @@ const fn write(name: &'static str, arity: i64, handler: Handler) -> Spec {
     Spec { name, arity, action }
 }
 
-const fn blocking(name: &'static str, arity: i64, handler: Handler) -> Spec {
-    let action = Action::Blocking(handler);
+const fn blocking(name: &'static str, arity: i64, sources: Sources, handler: Handler) -> Spec {
+    let action = Action::Blocking(sources, handler);
     Spec { name, arity, action }
+}
+
+fn all_keys(args: &[Bytes]) -> Result<&[Bytes], Error> {
+    Ok(args)
 }
 
 /// Refuses the command unless the condition holds.

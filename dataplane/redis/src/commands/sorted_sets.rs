@@ -2,7 +2,7 @@
 
 use super::arguments::{flag, float, keyword, optional_count, pairs};
 use super::collections::{get, get_each, length, pop_any, pop_many, random, remove, value, with_values};
-use super::{Outcome, Spec, blocking, ensure, read, write};
+use super::{Outcome, Spec, all_keys, blocking, ensure, read, write};
 use crate::error::Error;
 use crate::resp::Reply;
 use crate::store::End::{self, Back, Front};
@@ -25,10 +25,10 @@ pub(super) const COMMANDS: &[Spec] = &[
     write("zpopmin", -2, |store, args| pop(store, args, Front)),
     write("zpopmax", -2, |store, args| pop(store, args, Back)),
     write("zmpop", -4, |store, args| pop_many(store, args, SORTED_SET)),
-    blocking("bzpopmin", -3, |store, args| {
+    blocking("bzpopmin", -3, all_keys, |store, args| {
         pop_any(store, args, SORTED_SET, Front)
     }),
-    blocking("bzpopmax", -3, |store, args| {
+    blocking("bzpopmax", -3, all_keys, |store, args| {
         pop_any(store, args, SORTED_SET, Back)
     }),
 ];

@@ -101,7 +101,8 @@ impl Connection {
             (Action::Control(control @ (Multi | Discard | Watch | Reset)), _)
             | (Action::Control(control), None) => self.answer(control, &command).await,
             (_, Some(queue)) => queue.push(command, self.socket.bytes_max()),
-            (_, None) => return self.block(command).await,
+            (Action::Blocking(sources, _), None) => return self.block(command, sources).await,
+            (Action::Data(..), None) => return self.add_to_pending(command).await,
         };
         self.reply(result).await
     }

@@ -43,6 +43,7 @@ async fn nothing_runs_without_a_token_that_allows_it() {
             "-NOPERM; +OK; +QUEUED; -NOPERM",
         )
         .await;
+    redis.check("BLPOP empty 0", "-NOPERM").await;
     redis.check("RESET; GET a", "+RESET; -NOAUTH").await;
     redis.run("HELLO 3 AUTH app token-that-reads SETNAME me").await;
     redis.check("MGET a b; CLIENT GETNAME", "*[1 _]; me").await;

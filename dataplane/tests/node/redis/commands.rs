@@ -141,3 +141,48 @@ async fn a_blocking_pop_waits_for_a_push() {
         )
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_blocking_pop_takes_nothing_for_a_client_that_has_hung_up() {
+    let site = Site::start("").await;
+    let mut redis = site.connect().await;
+    redis.check("SET a 1", "+OK").await;
+    let mut sql = site.server.client.with_database("app").stream();
+    // The second client is held up by its INCR, so its first probe finds the job.
+    for (commands, expected) in [
+        ("BLPOP jobs 0", "closed; closed"),
+        ("INCR n; BLPOP jobs 0; PING", ":1; closed"),
+    ] {
+        sql.sequence("BEGIN IMMEDIATE").await.expect("locked");
+        let mut gone = site.connect().await;
+        gone.check("PING", "+PONG").await;
+        gone.send(commands).await;
+        gone.0.shutdown().await.expect("closed");
+        let push = "INSERT INTO redis_lists (key, position, value) VALUES ('jobs', 0, 'job'); COMMIT";
+        sql.sequence(push).await.expect("pushed");
+        assert_eq!(gone.replies(2).await, expected);
+        redis.check("LPOP jobs", "job").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_blocking_pop_does_not_need_the_write_lock() {
+    let site = Site::start("").await;
+    let mut redis = site.connect().await;
+    redis.check("RPUSH done a", ":1").await;
+    let mut sql = site.server.client.with_database("app").stream();
+    sql.sequence("BEGIN IMMEDIATE").await.expect("locked");
+    for command in [
+        "BLPOP jobs",
+        "BZPOPMIN jobs",
+        "BRPOPLPUSH jobs done",
+        "BLMOVE jobs done LEFT LEFT",
+    ] {
+        redis.check(&format!("{command} 0.05"), "*-1").await;
+    }
+    redis.check("BLMOVE jobs done LEFT UP 0", "-ERR").await;
+    sql.sequence("COMMIT")
+        .await
+        .expect("the lock was held throughout");
+    redis.check("BZPOPMIN done 0", "-WRONGTYPE").await;
+}
