@@ -8,8 +8,8 @@
 
 use crate::store::{Layout, SCHEMA, Store};
 use futures::FutureExt;
+use orion_api::Kind;
 use orion_api::Value::Integer;
-use orion_api::{DatabaseId, Kind};
 use orion_core::memory_pool::{MemoryPool, Reservation};
 use orion_engine::database::{Access, Databases, Error, RequestOptions};
 use orion_http::http::gateway::{Abort, Procedure, Transaction, call};
@@ -31,8 +31,9 @@ const ROWS_MAX: i64 = 500;
 
 pub(crate) struct Sweeper {
     databases: Arc<Databases>,
-    /// Wakes the task of each database that has one.
-    tasks: Mutex<HashMap<DatabaseId, Arc<Notify>>>,
+    /// Wakes the task of each database that has one. The key is the name, because connections follow the name
+    /// when a database is dropped and created again.
+    tasks: Mutex<HashMap<String, Arc<Notify>>>,
     stop: CancellationToken,
 }
 
@@ -46,29 +47,33 @@ impl Sweeper {
     }
 
     /// Schedules a sweep, because a command may have set an expiry time.
-    pub(crate) fn note_use(self: &Arc<Self>, database: DatabaseId) {
-        let start = || {
-            let used = Arc::new(Notify::new());
-            let task = Arc::clone(self).keep_sweeping(database, Arc::clone(&used));
-            tokio::spawn(self.stop.clone().run_until_cancelled_owned(task));
-            used
-        };
-        self.tasks
-            .lock()
-            .entry(database)
-            .and_modify(|used| used.notify_one())
-            .or_insert_with(start);
+    pub(crate) fn note_use(self: &Arc<Self>, database: &str) {
+        let mut tasks = self.tasks.lock();
+        if let Some(used) = tasks.get(database) {
+            return used.notify_one();
+        }
+        let used = Arc::new(Notify::new());
+        tasks.insert(database.to_owned(), Arc::clone(&used));
+        let task = Arc::clone(self).keep_sweeping(database.to_owned(), used);
+        tokio::spawn(self.stop.clone().run_until_cancelled_owned(task));
     }
 
-    async fn keep_sweeping(self: Arc<Self>, database: DatabaseId, used: Arc<Notify>) {
+    async fn keep_sweeping(self: Arc<Self>, database: String, used: Arc<Notify>) {
         loop {
             sleep(INTERVAL).await;
-            let next = self.sweep(database).await.unwrap_or_else(|error| {
-                tracing::debug!(%database, %error, "failed to delete expired Redis keys");
-                let is_final =
-                    error.elsewhere.is_some() || matches!(error.code.kind(), Kind::Invalid | Kind::Forbidden);
-                (!is_final).then_some(RETRY_AFTER)
-            });
+            let next = match self.sweep(&database).await {
+                Ok(next) => next,
+                Err(error) if is_final(&error) => {
+                    tracing::debug!(%database, %error, "stopped deleting expired Redis keys");
+                    None
+                }
+                Err(error) => {
+                    tracing::warn!(%database, %error, "failed to delete expired Redis keys; will try again");
+                    // Commands do not end this wait, or a busy database would repeat the failure each second.
+                    sleep(RETRY_AFTER).await;
+                    continue;
+                }
+            };
             if let Some(wait) = next {
                 let _ = timeout(wait, used.notified()).await;
                 continue;
@@ -82,25 +87,42 @@ impl Sweeper {
     }
 
     /// Returns the time until this node has more to delete.
-    async fn sweep(&self, id: DatabaseId) -> Result<Option<Duration>, Error> {
-        let Some(name) = self.databases.name_of(id) else {
+    ///
+    /// The change feed records deleted values, so a few large ones can exceed the limit of a transaction. A
+    /// failure therefore halves the number of rows, and each success raises it by one.
+    async fn sweep(&self, name: &str) -> Result<Option<Duration>, Error> {
+        let Ok(database) = self.databases.find(name) else {
             return Ok(None);
         };
-        let database = self.databases.find(&name)?;
-        let (options, mut sweep) = (RequestOptions::default(), Sweep(Access::Read));
+        let (options, mut access, mut rows) = (RequestOptions::default(), Access::Read, ROWS_MAX);
         while database.remote_leader().is_none() {
             let reservation = Reservation::of(&MemoryPool::unlimited());
-            match call(&database, sweep, &options, reservation).await?.output {
-                Some(Duration::ZERO) => sweep = Sweep(Access::Write),
-                next => return Ok(next),
+            let called = call(&database, Sweep { access, rows }, &options, reservation).await;
+            match called.map(|called| called.output) {
+                Ok(Some(Duration::ZERO)) => (access, rows) = (Access::Write, ROWS_MAX.min(rows + 1)),
+                Err(error) if access == Access::Write && rows > 1 && !is_final(&error) => rows /= 2,
+                result => return result,
             }
         }
         Ok(None)
     }
 }
 
-/// Returns the time until the next key expires. With write access, it first deletes some expired rows.
-struct Sweep(Access);
+/// Whether another attempt on this node would fail too, however few rows it deletes.
+fn is_final(error: &Error) -> bool {
+    error.elsewhere.is_some()
+        || matches!(
+            error.code.kind(),
+            Kind::Invalid | Kind::Forbidden | Kind::NotFound
+        )
+}
+
+/// Returns the time until the next key expires. With write access, it first deletes up to `rows` expired
+/// rows.
+struct Sweep {
+    access: Access,
+    rows: i64,
+}
 
 impl Procedure for Sweep {
     type Output = Option<Duration>;
@@ -112,13 +134,13 @@ impl Procedure for Sweep {
     }
 
     fn access(&self) -> Access {
-        self.0
+        self.access
     }
 
     fn run(&self, transaction: &mut Transaction<'_>) -> Result<Option<Duration>, Abort> {
-        let mut store = Store::new(transaction, self.0);
+        let mut store = Store::new(transaction, self.access);
         // A user's trigger may ignore the deletes, which must not become a busy loop.
-        if self.0 == Access::Write && delete_expired(&mut store)? == 0 {
+        if self.access == Access::Write && delete_expired(&mut store, self.rows)? == 0 {
             return Ok(Some(RETRY_AFTER));
         }
         let next = store.integer(
@@ -130,19 +152,19 @@ impl Procedure for Sweep {
 }
 
 /// Returns the number of deleted rows. A large collection takes several transactions.
-fn delete_expired(store: &mut Store) -> Result<i64, Abort> {
+fn delete_expired(store: &mut Store, rows_max: i64) -> Result<i64, Abort> {
     let sql = "SELECT id, type FROM redis_keys WHERE expires_at <= ? LIMIT ?";
     let mut deleted = 0;
-    for mut row in store.rows(sql, [store.now, ROWS_MAX].map(Integer))? {
+    for mut row in store.rows(sql, [store.now, rows_max].map(Integer))? {
         let id = row.value();
         if let Some(Layout { table, .. }) = Layout::named(&row.bytes()) {
             let sql = format!(
                 "DELETE FROM {table} WHERE id IN (SELECT id FROM {table} \
                  WHERE key = (SELECT key FROM redis_keys WHERE id = ?) LIMIT ? + 0)"
             );
-            deleted += store.execute(&sql, [id.clone(), Integer(ROWS_MAX - deleted)])?;
+            deleted += store.execute(&sql, [id.clone(), Integer(rows_max - deleted)])?;
         }
-        if deleted >= ROWS_MAX {
+        if deleted >= rows_max {
             break;
         }
         deleted += store.execute("DELETE FROM redis_keys WHERE id = ?", [id])?;

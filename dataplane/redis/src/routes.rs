@@ -41,7 +41,7 @@ async fn batch(State(server): State<Arc<Server>>, parts: Parts, body: Body) -> R
     let (mut authorized, body) = server.gateway.receive(None, &parts, body).await?;
     let batch = block_in_place_if(body.len() > LARGE_BYTES, || Batch::decode(&body)).map_err(invalid)?;
     let called = authorized.call(batch).await;
-    server.sweeper.note_use(authorized.database().id());
+    server.sweeper.note_use(authorized.database().name());
     Ok(authorized.reply(called?, "application/octet-stream"))
 }
 

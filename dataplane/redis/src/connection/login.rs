@@ -55,7 +55,7 @@ impl Connection {
             error
         })?;
         self.socket.log_in(&session);
-        self.session = Some(session);
+        (self.session, self.database_name) = (Some(session), None);
         self.has_failed_login = false;
         Ok(())
     }

@@ -38,6 +38,8 @@ pub(crate) struct Connection {
     name: Option<Bytes>,
     version: Version,
     session: Option<Session>,
+    /// The name of the session's database, once a command has found it on this node.
+    database_name: Option<String>,
     has_failed_login: bool,
     pending: Pending,
     /// Present between `MULTI` and `EXEC`.
@@ -79,6 +81,7 @@ impl Connection {
             name: None,
             version: Version::Resp2,
             session: None,
+            database_name: None,
             has_failed_login: false,
             pending: Pending::default(),
             queue: None,

@@ -77,14 +77,13 @@ impl Connection {
             .map_or_else(Vec::new, |watch| watch.keys.clone());
         let session = self.session().await?;
         let called = session.call(batch.clone(), routes::BATCH, batch.encode()).await;
-        let database = match session.database() {
-            None => Box::pin(session.authorize())
-                .await
-                .ok()
-                .map(|it| it.database().id()),
-            known => known,
-        };
-        if let Some(database) = database {
+        if self.database_name.is_none()
+            && let Some(session) = &self.session
+        {
+            let authorized = Box::pin(session.authorize()).await;
+            self.database_name = authorized.ok().map(|it| it.database().name().to_owned());
+        }
+        if let Some(database) = &self.database_name {
             self.server.sweeper.note_use(database);
         }
         let (output, reservation) = called.map_err(|error| match (error.known_code(), batch.access()) {

@@ -1,6 +1,7 @@
 //! The tables as SQL sees and changes them.
 
 use super::*;
+use crate::moves::{name, wait_for_format};
 use crate::running::TIMEOUT;
 use std::time::Duration;
 
@@ -122,11 +123,15 @@ async fn expired_keys_are_hidden_at_once_and_then_deleted() {
             "+OK; +OK; :1000",
         )
         .await;
+    wait_for_stored_keys(&site, "h late").await;
+}
+
+async fn wait_for_stored_keys(site: &Site, expected: &str) {
     let deleted = async {
         while site
             .sql("SELECT key FROM redis_keys UNION SELECT key FROM redis_sets")
             .await
-            != "h late"
+            != expected
         {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -134,4 +139,48 @@ async fn expired_keys_are_hidden_at_once_and_then_deleted() {
     tokio::time::timeout(TIMEOUT, deleted)
         .await
         .expect("the rows are deleted");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expired_values_that_exceed_one_transaction_are_deleted() {
+    let site = Site::start("limits: {transaction_bytes: 2000000}").await;
+    let (mut redis, value) = (site.connect().await, "x".repeat(100_000));
+    wait_for_format(&site.server.client, "default").await;
+    site.sql("PRAGMA change_feed = on").await;
+    redis.check("SET stays 1", "+OK").await;
+    // The trigger holds the sweeper back until all values have expired.
+    site.sql("CREATE TRIGGER hold BEFORE DELETE ON redis_keys BEGIN SELECT RAISE(IGNORE); END")
+        .await;
+    for n in 0..40 {
+        redis.check(&format!("SET {n} {value} PX 1"), "+OK").await;
+    }
+    let all_at_once = "BEGIN; DROP TRIGGER hold; DELETE FROM redis_keys; COMMIT";
+    let mut sql = site.server.client.with_database("app").stream();
+    let error = sql.sequence(all_at_once).await.expect_err("too large");
+    assert!(error.to_string().contains("transaction"), "{error}");
+    sql.close().await.expect("closed");
+    site.sql("DROP TRIGGER hold").await;
+    redis.check("DBSIZE", ":1").await;
+    wait_for_stored_keys(&site, "stays").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expired_keys_are_deleted_in_a_database_that_was_created_again() {
+    let site = Site::start("").await;
+    let mut redis = site.connect().await;
+    site.server.create("other").await;
+    redis
+        .check(
+            "AUTH other x; GET a; AUTH app x; SET old 1 EX 1000",
+            "+OK; $-1; +OK; +OK",
+        )
+        .await;
+    site.server
+        .client
+        .drop_database(&name("app"))
+        .await
+        .expect("dropped");
+    site.server.create("app").await;
+    redis.check("SET stays 1; SET brief 1 PX 50", "+OK; +OK").await;
+    wait_for_stored_keys(&site, "stays").await;
 }
