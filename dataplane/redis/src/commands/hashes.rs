@@ -58,7 +58,9 @@ fn hset(store: &mut Store, args: &[Bytes]) -> Outcome {
 
 fn hsetnx(store: &mut Store, args: &[Bytes]) -> Outcome {
     let hash = store.open(HASH, &args[0])?;
-    Ok(hash.insert(store, &args[1], Some(stored(&args[2])))?.into())
+    // An insert of another value changes the key's revision even if it is ignored, which would fail a WATCH.
+    let is_new = hash.get(store, &args[1])?.is_none();
+    Ok((is_new && hash.insert(store, &args[1], Some(stored(&args[2])))?).into())
 }
 
 fn hincrby(store: &mut Store, args: &[Bytes]) -> Outcome {

@@ -9,7 +9,7 @@
 
 macro_rules! schema {
     ($($kind:literal in $table:literal ($columns:literal)
-        ordered by $order:literal, same if $same:literal;)*) => {
+        ordered by $order:literal, same if $same:literal $(, unchanged if $unchanged:literal)?;)*) => {
         &[
             "CREATE TABLE IF NOT EXISTS redis_keys (\
                 id INTEGER PRIMARY KEY, \
@@ -32,18 +32,16 @@ macro_rules! schema {
                 ),
                 concat!("CREATE INDEX IF NOT EXISTS ", $table, "_order ON ", $table, " (", $order, ")"),
                 // This runs before the insert, because REPLACE runs no trigger for the row that it deletes.
+                // It writes the key's row only once, because each write is an event in the change feed.
                 concat!(
                     "CREATE TRIGGER IF NOT EXISTS ", $table, "_insert BEFORE INSERT ON ", $table,
-                    " WHEN NOT EXISTS (SELECT 1 FROM ", $table, " WHERE key = new.key AND ", $same, ") BEGIN \
+                    " WHEN NOT EXISTS (SELECT 1 FROM ", $table, " WHERE key = new.key AND ", $same,
+                    $(" AND ", $unchanged,)? ") BEGIN \
                         SELECT RAISE(ABORT, 'the key holds another type') FROM redis_keys \
                         WHERE key = new.key AND type <> '", $kind, "'; \
                         INSERT INTO redis_keys (key, type, length) VALUES (new.key, '", $kind, "', 1) \
-                        ON CONFLICT (key) DO UPDATE SET length = length + 1; \
-                     END"
-                ),
-                concat!(
-                    "CREATE TRIGGER IF NOT EXISTS ", $table, "_inserted AFTER INSERT ON ", $table, " BEGIN \
-                        UPDATE redis_keys SET revision = random() >> 16 WHERE key = new.key; \
+                        ON CONFLICT (key) DO UPDATE SET revision = excluded.revision, length = length + \
+                        (NOT EXISTS (SELECT 1 FROM ", $table, " WHERE key = new.key AND ", $same, ")); \
                      END"
                 ),
                 concat!(
@@ -70,20 +68,32 @@ macro_rules! schema {
                 $("DELETE FROM ", $table, " WHERE key = old.key; ",)*
                 "END"
             ),
+            // DROP TABLE runs no triggers, so it leaves elements without a key, or keys without elements.
+            $(
+                concat!(
+                    "DELETE FROM ", $table,
+                    " WHERE key NOT IN (SELECT key FROM redis_keys WHERE type = '", $kind, "')"
+                ),
+                concat!(
+                    "DELETE FROM redis_keys WHERE type = '", $kind,
+                    "' AND key NOT IN (SELECT key FROM ", $table, ")"
+                ),
+            )*
         ]
     };
 }
 
-/// The statements that create whatever is missing.
+/// The statements that create whatever is missing, and remove the rows that a dropped table has orphaned.
 pub(crate) const SCHEMA: &[&str] = schema! {
     "hash" in "redis_hashes" ("field TEXT NOT NULL, value TEXT NOT NULL, UNIQUE (key, field)")
-        ordered by "key", same if "field = new.field";
+        ordered by "key", same if "field = new.field", unchanged if "value = new.value";
     "list" in "redis_lists"
         ("position INTEGER NOT NULL CHECK (typeof(position) = 'integer'), value TEXT NOT NULL")
-        ordered by "key, position", same if "id = new.id";
+        ordered by "key, position", same if "id = new.id",
+        unchanged if "position = new.position AND value = new.value";
     "set" in "redis_sets" ("member TEXT NOT NULL, UNIQUE (key, member)")
         ordered by "key", same if "member = new.member";
     "zset" in "redis_sorted_sets"
         ("member TEXT NOT NULL, score REAL NOT NULL CHECK (typeof(score) = 'real'), UNIQUE (key, member)")
-        ordered by "key", same if "member = new.member";
+        ordered by "key", same if "member = new.member", unchanged if "score = new.score";
 };

@@ -79,7 +79,7 @@ async fn redis_reads_what_sql_wrote() {
         (
             "DROP TABLE redis_sorted_sets",
             "DEL z; ZADD z 2 b; ZCARD z",
-            ":1; :1; :1",
+            ":0; :1; :1",
         ),
     ] {
         site.sql(sql).await;
@@ -183,4 +183,64 @@ async fn expired_keys_are_deleted_in_a_database_that_was_created_again() {
     site.server.create("app").await;
     redis.check("SET stays 1; SET brief 1 PX 50", "+OK; +OK").await;
     wait_for_stored_keys(&site, "stays").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dropped_table_leaves_no_orphans() {
+    let site = Site::start("").await;
+    let mut redis = site.connect().await;
+    redis
+        .run("HSET h old 1; RPUSH l old; SADD s old; ZADD z 1 old")
+        .await;
+    site.sql("DROP TABLE redis_keys").await;
+    redis
+        .run("HSET h new 1; RPUSH l new; SADD s new; ZADD z 1 new")
+        .await;
+    let read = "HLEN h; HKEYS h; LRANGE l 0 -1; SMEMBERS s; ZRANGE z 0 -1";
+    let expected = ":1; *[new]; *[new]; *[new]; *[new]";
+    redis.check(read, expected).await;
+
+    redis.run("HSET other a 1; SET string 1").await;
+    site.sql("DROP TABLE redis_hashes").await;
+    redis
+        .check("HSET h new 1; EXISTS other; GET string", ":1; :0; 1")
+        .await;
+    redis.check(read, expected).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_insert_updates_its_key_once_and_watch_notices() {
+    let site = Site::start("").await;
+    let mut redis = site.connect().await;
+    redis.run("HSET h a 1; RPUSH l a; SADD s a; ZADD z 1 a").await;
+    site.sql("CREATE TABLE updates (length)").await;
+    let log =
+        "CREATE TRIGGER log AFTER UPDATE ON redis_keys BEGIN INSERT INTO updates VALUES (new.length); END";
+    site.sql(log).await;
+    for (change, lengths, exec) in [
+        ("HSET h b 1", "2", "*-1"),
+        ("RPUSH l a", "2", "*-1"),
+        ("SADD s b", "2", "*-1"),
+        ("ZADD z 1 b", "2", "*-1"),
+        ("HSETNX h a 2; SADD s a; ZADD z NX 2 a", "", "*[]"),
+        ("REPLACE INTO redis_hashes VALUES (NULL, 'h', 'a', 2)", "2", "*-1"),
+        ("REPLACE INTO redis_lists VALUES (1, 'l', 0, 'b')", "2", "*-1"),
+        (
+            "REPLACE INTO redis_sorted_sets VALUES (NULL, 'z', 'a', 2)",
+            "2",
+            "*-1",
+        ),
+    ] {
+        redis.run("WATCH h l s z").await;
+        match change.starts_with("REPLACE") {
+            true => site.sql(change).await,
+            false => redis.run(change).await,
+        };
+        assert_eq!(
+            site.sql("DELETE FROM updates RETURNING length").await,
+            lengths,
+            "{change}"
+        );
+        assert_eq!(redis.run("MULTI; EXEC").await, format!("+OK; {exec}"), "{change}");
+    }
 }
