@@ -1,6 +1,7 @@
 //! The tables as SQL sees and changes them.
 
 use super::*;
+use crate::moves::{name, wait_for_format};
 use crate::running::TIMEOUT;
 use std::time::Duration;
 
@@ -78,7 +79,7 @@ async fn redis_reads_what_sql_wrote() {
         (
             "DROP TABLE redis_sorted_sets",
             "DEL z; ZADD z 2 b; ZCARD z",
-            ":1; :1; :1",
+            ":0; :1; :1",
         ),
     ] {
         site.sql(sql).await;
@@ -122,11 +123,15 @@ async fn expired_keys_are_hidden_at_once_and_then_deleted() {
             "+OK; +OK; :1000",
         )
         .await;
+    wait_for_stored_keys(&site, "h late").await;
+}
+
+async fn wait_for_stored_keys(site: &Site, expected: &str) {
     let deleted = async {
         while site
             .sql("SELECT key FROM redis_keys UNION SELECT key FROM redis_sets")
             .await
-            != "h late"
+            != expected
         {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -134,4 +139,108 @@ async fn expired_keys_are_hidden_at_once_and_then_deleted() {
     tokio::time::timeout(TIMEOUT, deleted)
         .await
         .expect("the rows are deleted");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expired_values_that_exceed_one_transaction_are_deleted() {
+    let site = Site::start("limits: {transaction_bytes: 2000000}").await;
+    let (mut redis, value) = (site.connect().await, "x".repeat(100_000));
+    wait_for_format(&site.server.client, "default").await;
+    site.sql("PRAGMA change_feed = on").await;
+    redis.check("SET stays 1", "+OK").await;
+    // The trigger holds the sweeper back until all values have expired.
+    site.sql("CREATE TRIGGER hold BEFORE DELETE ON redis_keys BEGIN SELECT RAISE(IGNORE); END")
+        .await;
+    for n in 0..40 {
+        redis.check(&format!("SET {n} {value} PX 1"), "+OK").await;
+    }
+    let all_at_once = "BEGIN; DROP TRIGGER hold; DELETE FROM redis_keys; COMMIT";
+    let mut sql = site.server.client.with_database("app").stream();
+    let error = sql.sequence(all_at_once).await.expect_err("too large");
+    assert!(error.to_string().contains("transaction"), "{error}");
+    sql.close().await.expect("closed");
+    site.sql("DROP TRIGGER hold").await;
+    redis.check("DBSIZE", ":1").await;
+    wait_for_stored_keys(&site, "stays").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expired_keys_are_deleted_in_a_database_that_was_created_again() {
+    let site = Site::start("").await;
+    let mut redis = site.connect().await;
+    site.server.create("other").await;
+    redis
+        .check(
+            "AUTH other x; GET a; AUTH app x; SET old 1 EX 1000",
+            "+OK; $-1; +OK; +OK",
+        )
+        .await;
+    site.server
+        .client
+        .drop_database(&name("app"))
+        .await
+        .expect("dropped");
+    site.server.create("app").await;
+    redis.check("SET stays 1; SET brief 1 PX 50", "+OK; +OK").await;
+    wait_for_stored_keys(&site, "stays").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dropped_table_leaves_no_orphans() {
+    let site = Site::start("").await;
+    let mut redis = site.connect().await;
+    redis
+        .run("HSET h old 1; RPUSH l old; SADD s old; ZADD z 1 old")
+        .await;
+    site.sql("DROP TABLE redis_keys").await;
+    redis
+        .run("HSET h new 1; RPUSH l new; SADD s new; ZADD z 1 new")
+        .await;
+    let read = "HLEN h; HKEYS h; LRANGE l 0 -1; SMEMBERS s; ZRANGE z 0 -1";
+    let expected = ":1; *[new]; *[new]; *[new]; *[new]";
+    redis.check(read, expected).await;
+
+    redis.run("HSET other a 1; SET string 1").await;
+    site.sql("DROP TABLE redis_hashes").await;
+    redis
+        .check("HSET h new 1; EXISTS other; GET string", ":1; :0; 1")
+        .await;
+    redis.check(read, expected).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_insert_updates_its_key_once_and_watch_notices() {
+    let site = Site::start("").await;
+    let mut redis = site.connect().await;
+    redis.run("HSET h a 1; RPUSH l a; SADD s a; ZADD z 1 a").await;
+    site.sql("CREATE TABLE updates (length)").await;
+    let log =
+        "CREATE TRIGGER log AFTER UPDATE ON redis_keys BEGIN INSERT INTO updates VALUES (new.length); END";
+    site.sql(log).await;
+    for (change, lengths, exec) in [
+        ("HSET h b 1", "2", "*-1"),
+        ("RPUSH l a", "2", "*-1"),
+        ("SADD s b", "2", "*-1"),
+        ("ZADD z 1 b", "2", "*-1"),
+        ("HSETNX h a 2; SADD s a; ZADD z NX 2 a", "", "*[]"),
+        ("REPLACE INTO redis_hashes VALUES (NULL, 'h', 'a', 2)", "2", "*-1"),
+        ("REPLACE INTO redis_lists VALUES (1, 'l', 0, 'b')", "2", "*-1"),
+        (
+            "REPLACE INTO redis_sorted_sets VALUES (NULL, 'z', 'a', 2)",
+            "2",
+            "*-1",
+        ),
+    ] {
+        redis.run("WATCH h l s z").await;
+        match change.starts_with("REPLACE") {
+            true => site.sql(change).await,
+            false => redis.run(change).await,
+        };
+        assert_eq!(
+            site.sql("DELETE FROM updates RETURNING length").await,
+            lengths,
+            "{change}"
+        );
+        assert_eq!(redis.run("MULTI; EXEC").await, format!("+OK; {exec}"), "{change}");
+    }
 }
