@@ -28,6 +28,8 @@ struct Sender {
     backoff: Duration,
     /// Halves when a batch fails, to fit the peer's limits or to isolate a key that it rejects.
     batch_keys: usize,
+    /// The bucket's TTL, kept here so that a heartbeat need not open the database.
+    ttl_seconds: Option<u32>,
 }
 
 /// Runs until the task is aborted, or the peer turns out to be unusable as it is set.
@@ -38,6 +40,7 @@ pub(super) async fn run(worker: Worker, peer: Peer, changes: watch::Receiver<i64
         changes,
         backoff: BACKOFF_MIN,
         batch_keys: BATCH_KEYS_MAX,
+        ttl_seconds: None,
     };
     let client = loop {
         match sender.client().await {
@@ -58,16 +61,13 @@ impl Sender {
         let database = self.worker.database();
         let credentials = Credentials::open(database.secret(), database.id(), &self.peer)?;
         let url = self.worker.background.allowed.check(&self.peer.url)?;
-        let bucket = self
-            .call("buckets: find", Access::Read, |transaction, peer, _| {
-                Bucket::get(transaction, &peer.bucket)
-            })
-            .await?;
+        let bucket = self.bucket().await?;
         Client::new(url, &bucket.name, bucket.kind, &credentials).await
     }
 
     async fn send_until_failure(&mut self, client: &Client) -> Result<Infallible, Error> {
         let mut progress = self.progress().await?;
+        self.ttl_seconds = self.bucket().await?.ttl_seconds;
         self.send(client, &[], &mut progress).await?;
         loop {
             while self.send_batch(client, &mut progress).await? {}
@@ -93,9 +93,15 @@ impl Sender {
         let _permit = self.worker.background.batches.acquire().await;
         let (after, keys_max) = (progress.acknowledged, self.batch_keys);
         let read = self.call("buckets: batch", Access::Read, move |transaction, peer, _| {
-            keys::changed(transaction, &peer.bucket, after, keys_max)
+            let rows = keys::changed(transaction, &peer.bucket, after, keys_max)?;
+            Ok((rows, Bucket::get(transaction, &peer.bucket)?.ttl_seconds))
         });
-        let mut rows = read.await?;
+        let (mut rows, ttl_seconds) = read.await?;
+        if ttl_seconds != self.ttl_seconds {
+            // A heartbeat reveals a mismatch even if no key has changed.
+            self.ttl_seconds = ttl_seconds;
+            return self.send(client, &[], progress).await.map(|()| true);
+        }
         if rows.is_empty() {
             return Ok(false);
         }
@@ -124,7 +130,7 @@ impl Sender {
 
     /// Sends one message, and records its acknowledgement.
     async fn send(&self, client: &Client, rows: &[Row], progress: &mut Progress) -> Result<(), Error> {
-        let replica = Some(client.send(rows).await?.replica);
+        let replica = Some(client.send(self.ttl_seconds, rows).await?.replica);
         match rows.last() {
             _ if replica != progress.replica => (progress.replica, progress.acknowledged) = (replica, 0),
             Some(last) => (progress.acknowledged, progress.last_error) = (last.sequence, None),
@@ -152,6 +158,13 @@ impl Sender {
         self.save(Progress {
             last_error,
             ..progress
+        })
+        .await
+    }
+
+    async fn bucket(&self) -> Result<Bucket, Error> {
+        self.call("buckets: find", Access::Read, |transaction, peer, _| {
+            Bucket::get(transaction, &peer.bucket)
         })
         .await
     }

@@ -41,12 +41,12 @@ impl Client {
         })
     }
 
-    pub async fn send(&self, rows: &[Row]) -> Result<Acknowledgement, Error> {
-        let exchange = tokio::time::timeout(TIMEOUT, self.exchange(self.request(rows)?)).await;
+    pub async fn send(&self, ttl_seconds: Option<u32>, rows: &[Row]) -> Result<Acknowledgement, Error> {
+        let exchange = tokio::time::timeout(TIMEOUT, self.exchange(self.request(ttl_seconds, rows)?)).await;
         exchange.map_err(|_| Error::Failed(format!("the peer did not reply in {} s", TIMEOUT.as_secs())))?
     }
 
-    fn request(&self, rows: &[Row]) -> Result<Request<Body>, Error> {
+    fn request(&self, ttl_seconds: Option<u32>, rows: &[Row]) -> Result<Request<Body>, Error> {
         let states = rows
             .iter()
             .map(|row| match serde_json::from_str::<&RawValue>(&row.state) {
@@ -56,6 +56,7 @@ impl Client {
         let message = Message {
             format: FORMAT,
             kind: self.kind,
+            ttl_seconds,
             keys: states.collect::<Result<_, _>>()?,
         };
         let mut request = Request::post(&self.path).header(header::CONTENT_TYPE, "application/json");

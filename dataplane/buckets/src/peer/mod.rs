@@ -20,6 +20,8 @@ pub(crate) struct Message<S> {
     pub format: i64,
     #[serde(rename = "type")]
     pub kind: Type,
+    /// Must match the receiver's, or one side's expiry would remove keys that the other side means to keep.
+    pub ttl_seconds: Option<u32>,
     pub keys: BTreeMap<String, S>,
 }
 

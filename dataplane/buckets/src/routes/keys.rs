@@ -1,10 +1,10 @@
 //! The routes that read and change one key.
 
-use super::request::Request;
+use super::request::{Lookup, Request};
 use super::{Deleted, Reply, invalid};
 use crate::job::Job;
-use crate::json::Json;
-use crate::state::{Change, Type};
+use crate::json::{self, Json};
+use crate::state::Change;
 use crate::store::Bucket;
 use crate::store::keys::{self, Entry};
 use orion_api::Code;
@@ -40,11 +40,15 @@ impl KeyReply {
 pub(super) async fn get(request: Request) -> Reply {
     let (name, key) = (request.bucket.clone(), request.key.clone());
     let job = Job::new("buckets: get", Access::Read, move |transaction| {
-        let bucket = Bucket::get(transaction, &name)?;
-        let missing = || Abort::new(Code::NotFound, format!("bucket {name:?} has no key {key:?}"));
-        KeyReply::new(&key, keys::get(transaction, &bucket, &key)?.ok_or_else(missing)?)
+        let Some(bucket) = Bucket::find(transaction, &name)? else {
+            return Ok(Lookup::Missing(Bucket::missing(&name)));
+        };
+        Ok(match keys::get(transaction, &bucket, &key)? {
+            Some(entry) => Lookup::Found(json::encode(&KeyReply::new(&key, entry)?)),
+            None => Lookup::Missing(format!("bucket {name:?} has no key {key:?}")),
+        })
     });
-    request.reply_in_bucket(job).await
+    request.look_up(job).await
 }
 
 pub(super) async fn delete(request: Request) -> Reply {
@@ -122,20 +126,15 @@ async fn apply(job_name: &'static str, change: Change, request: Request) -> Repl
     let job = Job::new(job_name, Access::Write, move |transaction| {
         let mut bucket = Bucket::get(transaction, &name)?;
         let entry = keys::change(transaction, &mut bucket, &key, &change, position)?;
-        KeyReply::new(&key, entry.unwrap_or_else(|| empty(bucket.kind)))
+        KeyReply::new(&key, entry.unwrap_or_else(empty_set))
     });
     request.reply_in_bucket(job).await
 }
 
-/// The result of a change that leaves no key.
-fn empty(kind: Type) -> Entry {
-    let value = match kind {
-        Type::Lww => "null",
-        Type::Orswot => "[]",
-        Type::PnCounter => "0",
-    };
+/// The result of a remove that leaves no element. Every other write leaves a value.
+fn empty_set() -> Entry {
     Entry {
-        value: value.to_owned(),
+        value: "[]".to_owned(),
         expires_at_ms: None,
     }
 }

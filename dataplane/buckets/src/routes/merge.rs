@@ -3,6 +3,7 @@
 use super::request::{Request, check_key};
 use super::{Reply, invalid};
 use crate::job::Job;
+use crate::json;
 use crate::peer::{Acknowledgement, Message};
 use crate::state::{Actor, State};
 use crate::store::keys::{self, BATCH_KEYS_MAX};
@@ -25,6 +26,14 @@ pub(super) async fn merge(mut request: Request) -> Reply {
         if bucket.kind != message.kind {
             let (ours, theirs) = (bucket.kind, message.kind);
             let message = format!("bucket {name:?} has the type {ours}, but the sender's has {theirs}");
+            return Err(Abort::new(Code::ObjectConflict, message));
+        }
+        if bucket.ttl_seconds != message.ttl_seconds {
+            let [ours, theirs] = [bucket.ttl_seconds, message.ttl_seconds].map(|ttl| json::encode(&ttl));
+            let message = format!(
+                "bucket {name:?} has ttl_seconds {ours}, but the sender's has {theirs}; set the same TTL on \
+                 both sides"
+            );
             return Err(Abort::new(Code::ObjectConflict, message));
         }
         if !bucket.is_shared {

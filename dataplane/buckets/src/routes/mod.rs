@@ -22,7 +22,10 @@ use std::sync::Arc;
 
 type Reply = Result<Response, HttpError>;
 
-/// The reply to a DELETE. A missing target is no error, because a node repeats a DELETE whose reply it lost.
+/// The reply to a DELETE. A missing target is no error, because the delete can still affect a key's peers.
+///
+/// A second PUT or DELETE could undo another client's write. So a node that loses the reply to a forwarded
+/// one repeats it only if it has an idempotency key, and otherwise returns `ORION_COMMIT_UNKNOWN`.
 #[derive(Serialize)]
 struct Deleted {
     deleted: bool,

@@ -6,19 +6,22 @@ use crate::background::Background;
 use crate::job::{Job, Replying};
 use crate::store::{Bucket, Consistency};
 use axum::extract::{self, FromRequest, FromRequestParts, Path};
+use axum::response::IntoResponse;
 use bytes::Bytes;
 use http::Method;
 use orion_api::Code;
 use orion_api::hrana::ReadPolicy;
 use orion_engine::database::{Access, Database};
 use orion_http::http::HttpError;
-use orion_http::http::gateway::{Authorized, Procedure};
+use orion_http::http::gateway::{Authorized, Called, Procedure};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
 const POLICY_HEADERS: [&str; 2] = ["x-orion-read-policy", "x-orion-max-staleness-ms"];
+
+const SESSION_TOKEN: &str = "x-orion-session-token";
 
 const KEY_BYTES_MAX: usize = 1024;
 
@@ -37,6 +40,14 @@ pub(super) struct Request {
     /// The read policy that the headers ask for. It overrides the bucket's.
     policy: Option<ReadPolicy>,
     worker: Option<Arc<Notify>>,
+}
+
+/// The result of reading a key.
+pub(super) enum Lookup {
+    /// The JSON reply.
+    Found(String),
+    /// The message for a 404.
+    Missing(String),
 }
 
 /// The bucket of a route such as `/kv/{key}`.
@@ -123,26 +134,60 @@ impl Request {
         Ok(())
     }
 
-    /// Runs a job under the read policy of the request's bucket.
+    /// Adopts the read policy of the request's bucket, and announces a write's background work.
     ///
     /// INVARIANT: if this replica does not know the bucket, the strictest policy applies, because the bucket
     /// may be new. Tested by `a_follower_serves_buckets_by_their_consistency`.
-    pub async fn reply_in_bucket<T: Serialize + Send + 'static>(mut self, job: Job<T>) -> Reply {
+    async fn enter_bucket(&mut self, access: Access) -> Result<(), HttpError> {
         let name = self.bucket.clone();
         let find = Job::new("buckets: find", Access::Read, move |transaction| {
             Bucket::find(transaction, &name)
         });
-        if job.access() == Access::Read || self.database().remote_leader().is_some() {
+        if access == Access::Read || self.database().remote_leader().is_some() {
             // A follower need not catch up for a write that it forwards.
             self.authorized.options().read_policy = ReadPolicy::Local;
         }
         let bucket = self.authorized.call(find).await?.output;
         let consistency = bucket.as_ref().map_or(Consistency::Paranoid, |it| it.consistency);
         self.authorized.options().read_policy = self.policy.unwrap_or(consistency.read_policy());
-        if job.access() == Access::Write && bucket.is_some_and(|it| it.needs_worker()) {
+        if access == Access::Write && bucket.is_some_and(|it| it.needs_worker()) {
             self.need_worker().await?;
         }
+        Ok(())
+    }
+
+    /// Runs a job in the request's bucket, and replies with its result.
+    pub async fn reply_in_bucket<T: Serialize + Send + 'static>(mut self, job: Job<T>) -> Reply {
+        self.enter_bucket(job.access()).await?;
         self.reply(job).await
+    }
+
+    /// Reads a key. A 404 has a session token too, because the client may have seen a delete.
+    pub async fn look_up(mut self, job: Job<Lookup>) -> Reply {
+        self.enter_bucket(Access::Read).await?;
+        let Called {
+            output,
+            seen,
+            reservation,
+        } = self.authorized.call(job).await?;
+        let reply = |output: String| {
+            let called = Called {
+                output,
+                seen,
+                reservation,
+            };
+            self.authorized.reply(called, "application/json")
+        };
+        match output {
+            Lookup::Found(body) => Ok(reply(body)),
+            Lookup::Missing(message) => {
+                let mut response = HttpError::new(Code::NotFound, message).into_response();
+                if let Some(token) = reply(String::new()).headers_mut().remove(SESSION_TOKEN) {
+                    response.headers_mut().insert(SESSION_TOKEN, token);
+                }
+                Ok(response)
+            }
+        }
     }
 
     /// Runs a job, and replies with its result.

@@ -34,7 +34,8 @@ struct Body {
     #[serde(default, deserialize_with = "present")]
     ttl_seconds: Option<Option<serde_json::Value>>,
     consistency: Option<Consistency>,
-    peers: Option<Vec<PeerBody>>,
+    #[serde(default, deserialize_with = "present")]
+    peers: Option<Option<Vec<PeerBody>>>,
 }
 
 #[derive(Deserialize)]
@@ -65,11 +66,12 @@ impl Settings {
             return Err(invalid("a bucket's name cannot be changed"));
         }
         check_name(&name)?;
+        let peers = body.peers.map(Option::unwrap_or_default);
         let settings = Settings {
             kind: body.kind,
             ttl_seconds: body.ttl_seconds.map(ttl_seconds).transpose()?,
             consistency: body.consistency,
-            peers: body.peers.map(|peers| seal(request, &name, peers)).transpose()?,
+            peers: peers.map(|peers| seal(request, &name, peers)).transpose()?,
             name,
         };
         if settings.has_peers() || settings.ttl_seconds.flatten().is_some() {
@@ -89,7 +91,11 @@ impl Settings {
                 "a bucket's type cannot be changed",
             ));
         }
-        bucket.ttl_seconds = self.ttl_seconds.unwrap_or(bucket.ttl_seconds);
+        if let Some(ttl_seconds) = self.ttl_seconds {
+            bucket.ttl_seconds = ttl_seconds;
+            // A new number wakes the senders, which then read the TTL.
+            bucket.advance(transaction)?;
+        }
         bucket.consistency = self.consistency.unwrap_or(bucket.consistency);
         bucket.is_shared |= self.has_peers();
         if let Some(peers) = &self.peers {

@@ -29,10 +29,15 @@ impl Counter {
         if i64::try_from(after).is_err() && after.abs() > before.abs() {
             return Err(Error::Overflow);
         }
-        let totals = if amount < 0 { &mut self.down } else { &mut self.up };
-        let (counted, steps) = (&mut totals.counted, amount.unsigned_abs());
-        let actor = actor.with_capacity(counted, steps);
-        counted.apply(Dot::new(actor, counted.get(&actor) + steps));
+        match amount {
+            1.. => self.up.add(amount.unsigned_abs(), actor),
+            ..0 => self.down.add(amount.unsigned_abs(), actor),
+            // A step in each direction makes the key exist without changing its value.
+            0 => {
+                self.up.add(1, actor);
+                self.down.add(1, actor);
+            }
+        }
         Ok(())
     }
 
@@ -62,6 +67,12 @@ struct Totals {
 type Stored = BTreeMap<Actor, (u64, u64)>;
 
 impl Totals {
+    fn add(&mut self, steps: u64, actor: Actor) {
+        let actor = actor.with_capacity(&self.counted, steps);
+        self.counted
+            .apply(Dot::new(actor, self.counted.get(&actor) + steps));
+    }
+
     fn sum(&self) -> i128 {
         let remaining = self
             .counted

@@ -1,7 +1,9 @@
 //! The replicated state of one key.
 //!
 //! A delete must reach peers like any other change, so it leaves a [`State`] without a value: a tombstone.
-//! Expiry is a delete of what this replica has seen. It never removes a later write of another replica.
+//!
+//! INVARIANT: only a client's change removes data from a set or a counter. Expiry hides the data, because a
+//! peer may have renewed the key. Tested by `an_idle_replica_does_not_erase_a_renewed_key`.
 //!
 //! INVARIANT: [`State::merge`] is commutative, associative and idempotent. Tested by
 //! `merging_is_a_semilattice`.
@@ -107,7 +109,7 @@ impl State {
         }
     }
 
-    /// The value as JSON text, or `None` for a tombstone.
+    /// The value as JSON text, even if it has expired, or `None` for a tombstone.
     pub fn value(&self) -> Option<String> {
         match &self.data {
             Data::Lww(value) => value.as_ref().map(|value| value.as_str().to_owned()),
@@ -116,9 +118,24 @@ impl State {
         }
     }
 
-    /// Applies a local change.
+    pub fn is_expired(&self, now_ms: i64) -> bool {
+        self.expires_at_ms.is_some_and(|at| at <= now_ms)
+    }
+
+    pub fn is_newer_than(&self, other: &State) -> bool {
+        self.stamp > other.stamp
+    }
+
+    /// Applies a local change. A change that renews an expired key first deletes the old value.
     pub fn apply(&mut self, change: &Change, writer: Writer) -> Result<(), Error> {
-        self.expire(writer.now_ms);
+        if self.is_expired(writer.now_ms) {
+            if let (Data::Orswot(set), Change::Remove(element)) = (&mut self.data, change) {
+                // The set stays expired, so the other elements need not be deleted.
+                set.remove(element);
+                return Ok(());
+            }
+            self.clear();
+        }
         match (&mut self.data, change) {
             (Data::Lww(value), Change::Put(new)) => *value = Some(new.clone()),
             (Data::Lww(value), Change::Delete) => *value = None,
@@ -145,11 +162,7 @@ impl State {
     }
 
     /// Merges a peer's state at the time `now_ms`.
-    ///
-    /// Local data expires first, because clients may have seen it gone. The peer's state does not: it may be
-    /// a delayed message about a key that has been renewed since.
     pub fn receive(&mut self, other: State, now_ms: i64) -> Result<(), Error> {
-        self.expire(now_ms);
         self.merge(other)?;
         self.expire(now_ms);
         Ok(())
@@ -178,9 +191,9 @@ impl State {
         Ok(())
     }
 
-    /// Removes the value if its time has passed.
+    /// Frees the value of an expired register. That is safe because a renewal replaces the whole value.
     pub fn expire(&mut self, now_ms: i64) {
-        if self.expires_at_ms.is_some_and(|at| at <= now_ms) {
+        if self.kind() == Type::Lww && self.is_expired(now_ms) {
             self.clear();
         }
     }

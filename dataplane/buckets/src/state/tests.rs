@@ -59,7 +59,7 @@ impl Replica {
             match change {
                 Change::Put(value) if self.writes.keys().max() == Some(stamp) => register = Some(value),
                 Change::Add(element) => drop(elements.insert(element.as_str())),
-                Change::Count(amount) if *amount != 0 => *sum.get_or_insert(0) += amount,
+                Change::Count(amount) => *sum.get_or_insert(0) += amount,
                 _ => {}
             }
         }
@@ -71,18 +71,21 @@ impl Replica {
         }
     }
 
-    fn expire_model(&mut self, now_ms: i64) {
-        let is_old = |stamp: &Stamp| {
-            self.ttl_seconds
-                .is_some_and(|ttl| stamp.time_ms() + i64::from(ttl) * 1000 <= now_ms)
-        };
-        if self.writes.keys().all(is_old) {
-            self.removed.extend(self.writes.keys());
-        }
+    fn is_expired(&self, now_ms: i64) -> bool {
+        let last = self.writes.keys().max().zip(self.ttl_seconds);
+        last.is_some_and(|(stamp, ttl)| stamp.time_ms() + i64::from(ttl) * 1000 <= now_ms)
+    }
+
+    fn check(&self, now_ms: i64) {
+        assert_eq!(self.state.value(), self.expected());
+        assert_eq!(self.state.is_expired(now_ms), self.is_expired(now_ms));
     }
 
     fn apply(&mut self, change: Change, writer: Writer) {
-        self.expire_model(writer.now_ms);
+        let is_expired = self.is_expired(writer.now_ms);
+        if is_expired && !matches!(change, Change::Remove(_)) {
+            self.removed.extend(self.writes.keys());
+        }
         let removed = self.live().filter(|(_, earlier)| match (&change, earlier) {
             (Change::Remove(element), Change::Add(added)) => element == added,
             (change, _) => matches!(change, Change::Delete),
@@ -90,7 +93,7 @@ impl Replica {
         let removed = Vec::from_iter(removed.map(|(stamp, _)| *stamp));
         self.state.apply(&change, writer).unwrap();
         let is_write = match change {
-            Change::Remove(_) => !removed.is_empty(),
+            Change::Remove(_) => !is_expired && !removed.is_empty(),
             Change::Delete => self.state.kind() == Type::Lww,
             _ => true,
         };
@@ -100,18 +103,19 @@ impl Replica {
             self.writes.insert(stamp, change);
         }
         self.removed.extend(removed);
-        assert_eq!(self.state.value(), self.expected());
+        self.check(writer.now_ms);
     }
 
     fn receive(&mut self, message: &Replica, now_ms: i64) {
         let decoded: State = serde_json::from_str(&encode(&message.state)).unwrap();
         assert_eq!(decoded, message.state);
         self.state.receive(decoded, now_ms).unwrap();
-        self.expire_model(now_ms);
         self.writes.extend(message.writes.clone());
         self.removed.extend(&message.removed);
-        self.expire_model(now_ms);
-        assert_eq!(self.state.value(), self.expected());
+        if self.state.kind() == Type::Lww && self.is_expired(now_ms) {
+            self.removed.extend(self.writes.keys());
+        }
+        self.check(now_ms);
     }
 }
 
@@ -196,6 +200,25 @@ fn merging_is_a_semilattice() {
             assert_eq!(merged(a, b), merged(b, a));
             assert_eq!(merged(&merged(a, b), c), merged(a, &merged(b, c)));
         }
+    }
+}
+
+#[test]
+fn an_idle_replica_does_not_erase_a_renewed_key() {
+    for (kind, [first, second], value) in [
+        (Type::Lww, [1, 2].map(json).map(Change::Put), "2"),
+        (Type::Orswot, [1, 2].map(json).map(Change::Add), "[1,2]"),
+        (Type::PnCounter, [100, 4].map(Change::Count), "104"),
+    ] {
+        let mut idle = after(&State::new(kind), first, writer(1, 1));
+        let mut busy = after(&idle, second, writer(1, 900));
+        assert!(idle.is_expired(1500));
+        idle.expire(1500);
+        busy.receive(idle.clone(), 1500).unwrap();
+        idle.receive(busy.clone(), 1500).unwrap();
+        assert_eq!(idle, busy);
+        assert_eq!(idle.value().unwrap(), value);
+        assert!(!idle.is_expired(1500));
     }
 }
 

@@ -75,8 +75,13 @@ impl Bucket {
     }
 
     pub fn get(transaction: &mut Transaction<'_>, name: &str) -> Result<Bucket, Abort> {
-        let missing = || Abort::new(Code::NotFound, format!("there is no bucket {name:?}"));
+        let missing = || Abort::new(Code::NotFound, Bucket::missing(name));
         Bucket::find(transaction, name)?.ok_or_else(missing)
+    }
+
+    /// The message for a bucket that does not exist.
+    pub fn missing(name: &str) -> String {
+        format!("there is no bucket {name:?}")
     }
 
     pub fn save(&self, transaction: &mut Transaction<'_>) -> Result<(), Abort> {
@@ -96,7 +101,7 @@ impl Bucket {
     }
 
     /// Takes the number for a change.
-    pub(super) fn advance(&mut self, transaction: &mut Transaction<'_>) -> Result<i64, Abort> {
+    pub fn advance(&mut self, transaction: &mut Transaction<'_>) -> Result<i64, Abort> {
         self.sequence = self.sequence.saturating_add(1);
         self.save(transaction).map(|()| self.sequence)
     }

@@ -1,4 +1,6 @@
 //! The table `orion_bucket_keys`. A key's `value` and `expires_at_ms` are derived from its `state`.
+//!
+//! In a shared bucket, an expired set or counter becomes a tombstone whose `state` still has the data.
 
 use super::{Bucket, integer, invalid, select, text};
 use crate::state::{Actor, Change, State, Writer};
@@ -20,6 +22,10 @@ const BATCH_BYTES: usize = 512 << 10;
 /// How long an acknowledged tombstone stays, to cancel delayed messages and the data of restored peers.
 const TOMBSTONE_MS: i64 = 7 * 24 * 60 * 60 * 1000;
 
+/// The condition for a tombstone `k` that is older than `?1`, and that all peers have acknowledged.
+const PURGEABLE: &str = "deleted_at_ms < ?1 AND NOT EXISTS (SELECT 1 FROM orion_bucket_peers AS p \
+                         WHERE p.bucket = k.bucket AND acknowledged < sequence)";
+
 /// What a client sees of a key.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Entry {
@@ -29,7 +35,10 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    fn of(state: &State) -> Option<Entry> {
+    fn of(state: &State, now_ms: i64) -> Option<Entry> {
+        if state.is_expired(now_ms) {
+            return None;
+        }
         Some(Entry {
             value: state.value()?,
             expires_at_ms: state.expires_at_ms,
@@ -70,28 +79,39 @@ impl Row {
         })
     }
 
-    /// Stores a new encoded `state` and its `entry`.
+    /// Stores a `state` with its encoding and its `entry`. Peers get it only if it has changed.
     fn save(
         self,
         transaction: &mut Transaction<'_>,
         bucket: &mut Bucket,
-        state: String,
+        state: &State,
+        encoded: String,
         entry: Option<&Entry>,
     ) -> Result<(), Abort> {
         if entry.is_none() && !bucket.is_shared {
             return self.delete(transaction, bucket);
         }
+        let sequence = match encoded == self.state {
+            true => self.sequence,
+            false => bucket.advance(transaction)?,
+        };
+        let deleted_at_ms = match entry {
+            Some(_) => None,
+            // Hidden data ages from its expiry, so that it becomes purgeable on all sides at once.
+            None if state.value().is_some() => state.expires_at_ms,
+            None => Some(now_ms()),
+        };
         let sql = "INSERT INTO orion_bucket_keys VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8) ON CONFLICT DO \
                    UPDATE SET sequence = ?3, expires_at_ms = ?5, deleted_at_ms = ?6, value = ?7, state = ?8";
         let row = [
             text(&bucket.name),
             text(self.key),
-            integer(bucket.advance(transaction)?),
+            integer(sequence),
             integer(self.nonce),
             integer(entry.and_then(|entry| entry.expires_at_ms)),
-            integer(entry.is_none().then(now_ms)),
+            integer(deleted_at_ms),
             entry.map_or(Value::Null, |entry| text(&entry.value)),
-            text(state),
+            text(encoded),
         ];
         transaction.execute(sql, row).map(drop)
     }
@@ -138,13 +158,13 @@ pub(crate) fn change(
     state
         .apply(change, writer)
         .map_err(|error| invalid(error.to_string()))?;
-    let (encoded, entry) = (json::encode(&state), Entry::of(&state));
+    let (encoded, entry) = (json::encode(&state), Entry::of(&state, writer.now_ms));
     if encoded.len() > STATE_BYTES_MAX && !matches!(change, Change::Remove(_) | Change::Delete) {
         let message = format!("the state of key {key:?} would be larger than {STATE_BYTES_MAX} bytes");
         return Err(Abort::new(Code::RequestTooLarge, message));
     }
     if encoded != row.state {
-        row.save(transaction, bucket, encoded, entry.as_ref())?;
+        row.save(transaction, bucket, &state, encoded, entry.as_ref())?;
     }
     Ok(entry)
 }
@@ -159,14 +179,26 @@ pub(crate) fn merge(
     key: &str,
     theirs: State,
 ) -> Result<(), Abort> {
-    let row = Row::find_or_new(transaction, bucket, key)?;
+    let (mut row, now_ms) = (Row::find_or_new(transaction, bucket, key)?, now_ms());
     let mut state = row.decode()?;
+    // The sender may have purged the key and created it again. That must not revive hidden data which is
+    // only waiting for this side's next purge.
+    if state.is_expired(now_ms) && theirs.is_newer_than(&state) && purge_key(transaction, bucket, key)? {
+        row = Row::find_or_new(transaction, bucket, key)?;
+        state = row.decode()?;
+    }
     state
-        .receive(theirs, now_ms())
+        .receive(theirs, now_ms)
         .map_err(|error| invalid(format!("key {key:?}: {error}")))?;
     let encoded = json::encode(&state);
     if encoded != row.state {
-        row.save(transaction, bucket, encoded, Entry::of(&state).as_ref())?;
+        row.save(
+            transaction,
+            bucket,
+            &state,
+            encoded,
+            Entry::of(&state, now_ms).as_ref(),
+        )?;
     }
     Ok(())
 }
@@ -221,7 +253,7 @@ pub(crate) fn next_expiry(transaction: &mut Transaction<'_>) -> Result<Option<(i
     Ok(select(transaction, sql, [])?.pop())
 }
 
-/// Removes one batch of a bucket's expired values.
+/// Deletes one batch of a bucket's expired keys, or turns them into tombstones if the bucket is shared.
 pub(crate) fn expire(transaction: &mut Transaction<'_>, name: &str) -> Result<(), Abort> {
     let (mut bucket, now_ms) = (Bucket::get(transaction, name)?, now_ms());
     let sql = "SELECT key FROM orion_bucket_keys WHERE bucket = ? AND expires_at_ms <= ? LIMIT ?";
@@ -237,8 +269,9 @@ pub(crate) fn expire(transaction: &mut Transaction<'_>, name: &str) -> Result<()
                 row.save(
                     transaction,
                     &mut bucket,
+                    &state,
                     json::encode(&state),
-                    Entry::of(&state).as_ref(),
+                    Entry::of(&state, now_ms).as_ref(),
                 )?;
             }
             // An expired row that SQL has damaged must not hold up the others.
@@ -258,9 +291,17 @@ pub(crate) fn has_old_tombstones(transaction: &mut Transaction<'_>) -> Result<bo
 
 /// Deletes one batch of old tombstones that all peers have acknowledged. Returns whether more may remain.
 pub(crate) fn purge(transaction: &mut Transaction<'_>) -> Result<bool, Abort> {
-    let sql = "DELETE FROM orion_bucket_keys WHERE rowid IN (SELECT rowid FROM orion_bucket_keys AS k \
-               WHERE deleted_at_ms < ? AND NOT EXISTS (SELECT 1 FROM orion_bucket_peers AS p \
-               WHERE p.bucket = k.bucket AND acknowledged < sequence) LIMIT ?)";
+    let sql = &format!(
+        "DELETE FROM orion_bucket_keys WHERE rowid IN \
+         (SELECT rowid FROM orion_bucket_keys AS k WHERE {PURGEABLE} LIMIT ?2)"
+    );
     let args = [integer(now_ms() - TOMBSTONE_MS), integer(BATCH_KEYS_MAX as i64)];
     Ok(transaction.execute(sql, args)? == BATCH_KEYS_MAX as u64)
+}
+
+/// Deletes one key if [`purge`] would. Returns whether it did.
+fn purge_key(transaction: &mut Transaction<'_>, bucket: &Bucket, key: &str) -> Result<bool, Abort> {
+    let sql = &format!("DELETE FROM orion_bucket_keys AS k WHERE {PURGEABLE} AND bucket = ?2 AND key = ?3");
+    let args = [integer(now_ms() - TOMBSTONE_MS), text(&bucket.name), text(key)];
+    Ok(transaction.execute(sql, args)? > 0)
 }

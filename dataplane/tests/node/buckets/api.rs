@@ -174,3 +174,28 @@ async fn databases_that_are_named_like_routes_keep_working() {
         assert_eq!(site.database(name).value("/kv/dump").await, name);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_404_names_what_is_missing_and_has_a_session_token() {
+    const TOKEN: &str = "x-orion-session-token";
+    let [site] = sites("").await;
+    let written = site.app.send("PUT /kv/k", r#"{"value":1}"#).await;
+    let deleted = site.app.send("DELETE /kv/k", "").await;
+    assert_ne!(written.headers()[TOKEN], deleted.headers()[TOKEN]);
+    for (route, words) in [("GET /kv/k", "has no key"), ("GET /bucket/b/k", "no bucket")] {
+        let reply = site.app.send(route, "").await;
+        assert!(reply.status() == 404 && reply.body().contains(words), "{reply:?}");
+        assert_eq!(reply.headers()[TOKEN], deleted.headers()[TOKEN]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_increment_by_zero_creates_the_key() {
+    let [site] = sites("").await;
+    for (amount, value) in [(0, 0), (i64::MAX, i64::MAX), (0, i64::MAX)] {
+        site.app
+            .ok("POST /counter/k/increment", json!({"amount": amount}))
+            .await;
+        assert_eq!(site.app.value("/counter/k").await, value);
+    }
+}

@@ -23,7 +23,7 @@ async fn the_tables_and_messages_keep_their_format() {
         let orion_api::Value::Text(state) = &rows[0][0] else {
             panic!("{rows:?}")
         };
-        let message = format!(r#"{{"format":1,"type":"{kind}","keys":{{"k":{state}}}}}"#);
+        let message = format!(r#"{{"format":1,"type":"{kind}","ttl_seconds":null,"keys":{{"k":{state}}}}}"#);
         let reply = site
             .app
             .ok(&format!("POST /buckets/{bucket}/merge"), message)

@@ -1,6 +1,7 @@
 //! Buckets on servers that reach each other through proxies, which a test can cut.
 
 mod api;
+mod expiry;
 mod formats;
 mod lifecycle;
 mod peers;

@@ -80,7 +80,9 @@ async fn changes_travel_along_a_chain_and_come_to_rest() {
         site.wait_until_sent().await;
         site.wait_for_count("orion_buckets WHERE sequence = 1", 1).await;
     }
-    c.app.ok("PATCH /buckets/kv", r#"{"ttl_seconds":1}"#).await;
+    for site in [&a, &b, &c] {
+        site.app.ok("PATCH /buckets/kv", r#"{"ttl_seconds":1}"#).await;
+    }
     c.app.ok("PUT /kv/k", r#"{"value":2}"#).await;
     for site in [&c, &b, &a] {
         site.wait_for_count("orion_bucket_keys WHERE value IS NULL", 1)
@@ -192,4 +194,14 @@ async fn nothing_is_sent_to_a_peer_that_was_edited_or_is_no_longer_allowed() {
     a.app.shows("/buckets/set", "paused").await;
     assert_eq!(b.app.send("GET /kv/k", "").await.status(), 404);
     assert_eq!(c.app.send("GET /set/k", "").await.status(), 404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn null_clears_the_peers_and_an_absent_field_keeps_them() {
+    let [a, b] = sites("").await;
+    a.send_to("kv", &[&b]).await;
+    let kept = a.app.ok("PATCH /buckets/kv", "{}").await;
+    assert_eq!(kept["peers"][0]["url"], b.peer_url());
+    let cleared = a.app.ok("PATCH /buckets/kv", r#"{"peers":null}"#).await;
+    assert_eq!(cleared["peers"], json!([]));
 }
