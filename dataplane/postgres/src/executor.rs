@@ -71,8 +71,8 @@ impl Executor {
         }
     }
 
-    /// Runs a command. `is_last` says that no other follows before [`Executor::end_implicit`]. After an error,
-    /// the caller must call [`Executor::fail`].
+    /// Runs a command. `is_last` says that no other follows before [`Executor::end_implicit`]. After an
+    /// error, the caller must call [`Executor::fail`].
     pub async fn run(&mut self, command: &Command, args: Vec<Value>, is_last: bool) -> Result<Output, Error> {
         self.check_allowed(command)?;
         match command {

@@ -3,7 +3,7 @@
 //! A stream is open only during a transaction. Other statements run on the database's shared connections, so
 //! they share commits, followers can answer reads, and the connection survives a change of leader.
 //!
-//! A temporary table or a pragma lives in one SQLite connection, and so *pins* the stream until `DISCARD ALL`.
+//! A temporary table or a pragma lives in one SQLite connection, and *pins* the stream until `DISCARD ALL`.
 //!
 //! INVARIANT: if a pinned stream is lost, the connection ends. Otherwise a statement that was meant for a
 //! temporary table could change a permanent one with the same name.

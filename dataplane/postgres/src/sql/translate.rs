@@ -1,5 +1,5 @@
-//! Rewrites the PostgreSQL syntax that drivers and tools generate: `$1`, `::`, `E'…'`, schema names, `~`, and
-//! the relations and functions of the catalog. The catalog's arrays are JSON.
+//! Rewrites the PostgreSQL syntax that drivers and tools generate: `$1`, `::`, `E'…'`, schema names, `~`,
+//! and the relations and functions of the catalog. The catalog's arrays are JSON.
 //!
 //! INVARIANT: all other text stays as it was written, because SQLite stores the text of definitions. Tested
 //! by `sqlite_syntax_is_not_changed`.
@@ -98,7 +98,7 @@ impl Translator {
                 for _ in 0..CASTS_MAX {
                     if take(&mut rest, &["::"]) {
                         let name = casts::take_type(&mut rest);
-                        // This cast is meant to avoid an integer division, but SQLite's NUMERIC keeps integers.
+                        // This cast should avoid an integer division, but SQLite's NUMERIC keeps integers.
                         let name = if divides && matches!(&*name, "numeric" | "decimal") {
                             "real"
                         } else {
