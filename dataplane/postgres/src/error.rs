@@ -142,7 +142,10 @@ impl From<Ended> for Error {
 
 impl From<PgWireError> for Error {
     fn from(error: PgWireError) -> Error {
-        Error::protocol(format!("invalid message: {error}"))
+        Error::protocol(match error {
+            PgWireError::InvalidMessageType(kind) => format!("invalid message type {:?}", char::from(kind)),
+            other => format!("invalid message: {other}"),
+        })
     }
 }
 
