@@ -14,13 +14,36 @@ use orion_group::group::moves::{MoveRecord, Side, Stage};
 use orion_storage::owner::{Answer, Cause};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The first and the longest pause between two checks whether the source has given up.
 const CHECK_SOURCE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
 
 /// The pause before a move is accepted again after an error.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
+
+/// How long a list of databases waits for those that are being claimed.
+const CLAIM_WAIT: Duration = Duration::from_secs(1);
+
+impl Placement {
+    /// Waits briefly until the databases that are being claimed from other servers are attached. Their source
+    /// stops listing them as soon as it sees the claim.
+    pub(crate) async fn await_claims(&self) {
+        let groups = &self.node.groups;
+        let is_claim = |record: &MoveRecord| (record.side, record.stage) == (Side::Target, Stage::Switching);
+        let all_ended = async {
+            for group in groups.live() {
+                for record in group.catalog.moves.running() {
+                    if is_claim(&record) && groups.get(&record.peer).is_none() {
+                        wait_for_record(&group, record.id, |now| !is_claim(now)).await;
+                    }
+                }
+            }
+        };
+        // A claim waits out an outage of the object store, and a list must not.
+        let _ = timeout(CLAIM_WAIT, all_ended).await;
+    }
+}
 
 /// Records or refuses, at its target, a move that another group of this node has begun.
 pub(super) async fn accept(placement: Arc<Placement>, source: Arc<Hosted>, record: Arc<MoveRecord>) {

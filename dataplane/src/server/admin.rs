@@ -149,11 +149,30 @@ impl NodeAdmin {
         error(&self.node.of(name.as_str()).group.name, why)
     }
 
+    /// Like [`Self::error`], for a request that looked for its database in one group.
+    ///
+    /// INVARIANT: a database that left that group meanwhile is not reported as missing, because
+    /// `orion db export --all` would skip it. Tested by `mixed_operations_match_the_model`.
+    fn error_in_its_group(&self, name: &DatabaseName, id: Option<DatabaseId>, why: LifecycleError) -> Error {
+        let found = match why {
+            LifecycleError::NotFound(_) => self.find(name, |info| id.is_none_or(|id| id == info.id)),
+            _ => None,
+        };
+        match found.filter(|info| info.dropped_at_ms.is_none()) {
+            Some(info) if info.moved_at_ms.is_none() => Error::moving(),
+            Some(info) if self.node.groups.has_lost(info.id) => {
+                self.error(name, LifecycleError::Moved(name.clone(), info.group))
+            }
+            _ => self.error(name, why),
+        }
+    }
+
     /// Among the databases of this name that match `meant`, returns the live one, or else the one dropped
     /// last.
     fn find(&self, name: &DatabaseName, meant: impl Fn(&DatabaseInfo) -> bool) -> Option<DatabaseInfo> {
         let all = self.node.named(name.as_str()).into_iter();
-        all.filter(meant)
+        all.map(|info| self.node.as_listed(info))
+            .filter(meant)
             .max_by_key(|info| info.left_at_ms().unwrap_or(u64::MAX))
     }
 
@@ -241,6 +260,14 @@ impl NodeAdmin {
 #[async_trait]
 impl Admin for NodeAdmin {
     async fn list_databases(&self, query: ListDatabases) -> Result<DatabaseList, Error> {
+        if self.node.groups.lacks_created() {
+            let message = "this node is still starting a group, so it cannot list all databases yet";
+            return Err(Error {
+                message: message.to_owned(),
+                ..Error::moving()
+            });
+        }
+        self.placement.await_claims().await;
         let limit = query.limit.unwrap_or(PAGE).clamp(1, PAGE) as usize;
         let after = match query.after {
             // Earlier releases returned a bare name as `next`, after listing all databases of that name.
@@ -339,7 +366,8 @@ impl Admin for NodeAdmin {
             };
             Error::new(code, error_chain::text(&error))
         })?;
-        let summed = summed.ok_or_else(|| self.error(&name, LifecycleError::NotFound(name.to_string())))?;
+        let missing = || self.error_in_its_group(&name, None, LifecycleError::NotFound(name.to_string()));
+        let summed = summed.ok_or_else(missing)?;
         Ok(DatabaseChecksum {
             id: summed.snapshot.database,
             node: self.node.id(),
@@ -364,7 +392,7 @@ impl Admin for NodeAdmin {
             .node
             .copy(name.as_str())
             .await
-            .map_err(|why| self.error(&name, why))?;
+            .map_err(|why| self.error_in_its_group(&name, None, why))?;
         let pages = stream::try_unfold((walk, turn), |(mut walk, turn)| async move {
             let some = walk.next(|_, image| image).await.map_err(io::Error::other)?;
             Ok::<_, io::Error>((!some.is_empty()).then(|| (Bytes::from(some.concat()), (walk, turn))))
@@ -390,6 +418,7 @@ impl Admin for NodeAdmin {
         limits::check(&change.limits.of(&Limits::default()))?;
         self.find_in_all_groups(&name).await?;
         let meant = Meant::new(name.as_str(), id);
+        let failed = |why| self.error_in_its_group(&name, id, why);
         // The policy comes first, because it needs the newest format level.
         let policy = |policy: Policy| {
             let policy = match change.dropped_retention_ms {
@@ -401,14 +430,14 @@ impl Admin for NodeAdmin {
                 .map_or(policy, |reads| policy.with_reads(reads))
         };
         let changed = self.node.change_policy(meant, policy).await;
-        changed.map_err(|why| self.error(&name, why))?;
+        changed.map_err(failed)?;
         if let Some(keys) = keys {
             let set = self.node.set_token_keys(meant, keys).await;
-            set.map_err(|why| self.error(&name, why))?;
+            set.map_err(failed)?;
         }
         let change = |before: &entry::Limits| limits::wished(&change.limits.of(&limits::own(before)));
         let info = self.node.change_limits(meant, change).await;
-        Ok(self.database(info.map_err(|why| self.error(&name, why))?))
+        Ok(self.database(info.map_err(failed)?))
     }
 
     async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error> {
@@ -426,7 +455,7 @@ impl Admin for NodeAdmin {
             }
             dropped => dropped,
         };
-        Ok(self.database(dropped.map_err(|why| self.error(&name, why))?))
+        Ok(self.database(dropped.map_err(|why| self.error_in_its_group(&name, id, why))?))
     }
 
     async fn list_groups(&self) -> Result<GroupList, Error> {

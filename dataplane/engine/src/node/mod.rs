@@ -16,6 +16,7 @@ mod identity;
 mod incarnation;
 mod lifecycle;
 mod lineage;
+mod listing;
 mod options;
 mod page_store;
 mod placement;

@@ -1,7 +1,7 @@
 //! `database_catalog` and `database_placement`: the node's databases and the members that serve them.
 
 use super::{integer, location, maybe, text};
-use crate::node::{Hosted, Node};
+use crate::node::{DatabaseInfo, Hosted, Node};
 use orion_api::NodeId;
 use orion_api::admin::Role;
 use orion_group::group::Database;
@@ -40,11 +40,14 @@ pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
 
 /// A row for each database and member of its group.
 pub(super) fn placement(node: &Node) -> Vec<Vec<Value>> {
-    let hosted = node.hosted();
-    hosted.iter().flat_map(|hosted| of_group(node, hosted)).collect()
+    let (hosted, all) = (node.hosted(), node.list(false));
+    hosted
+        .iter()
+        .flat_map(|hosted| of_group(node, hosted, &all))
+        .collect()
 }
 
-fn of_group(node: &Node, hosted: &Hosted) -> Vec<Vec<Value>> {
+fn of_group(node: &Node, hosted: &Hosted, all: &[DatabaseInfo]) -> Vec<Vec<Value>> {
     let group = &hosted.group;
     let metrics = group.metrics();
     let members = metrics.membership_config.membership();
@@ -55,7 +58,8 @@ fn of_group(node: &Node, hosted: &Hosted) -> Vec<Vec<Value>> {
         "unavailable"
     };
     let (mode, topologies) = (hosted.placement().mode, node.topologies());
-    let rows = hosted.list(false).into_iter().flat_map(|info| {
+    let own = all.iter().filter(|info| info.group == group.name);
+    let rows = own.flat_map(|info| {
         let (voters, topologies) = (&voters, &topologies);
         members.nodes().map(move |(id, member)| {
             let role = match member.role {

@@ -45,9 +45,12 @@ pub(super) fn queries(node: &Node) -> Vec<Vec<Value>> {
 /// A row for each database that is served.
 pub(super) fn keys(node: &Node) -> Vec<Vec<Value>> {
     let (now, counters) = (now_ms(), node.databases.counters());
+    let groups = node.groups.all();
     let served = node.list(false).into_iter();
     let rows = served.filter_map(|info| {
-        let database = node.groups.get(&info.group)?.catalog.get(info.id)?;
+        // The group of a moving database may not have attached it yet.
+        let known = groups.iter().filter_map(|group| group.catalog.get(info.id));
+        let database = known.max_by_key(|database| database.epoch)?;
         let snapshot = database.published.load();
         Some(vec![
             text(info.id),

@@ -1,6 +1,7 @@
 //! Moves of databases between groups, through the admin API and the command line.
 
 mod drain;
+mod listing;
 mod one_server;
 mod two_servers;
 

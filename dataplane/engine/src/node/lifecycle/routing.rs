@@ -1,4 +1,4 @@
-//! Presents the databases of all of a node's groups as one list, and routes each call to the group that has
+//! Presents the databases of all of a node's groups as one set, and routes each call to the group that has
 //! the name.
 
 use super::lookup::Summed;
@@ -12,27 +12,16 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 impl Node {
-    /// All databases, tombstones included where asked for, by name.
-    pub fn list(&self, with_dropped: bool) -> Vec<DatabaseInfo> {
-        let mut infos = self.gather(|hosted| hosted.list(with_dropped));
-        infos.sort_by(|a, b| (&a.name, a.created_at_ms).cmp(&(&b.name, b.created_at_ms)));
-        infos
-    }
-
-    /// The first `most` whose [place](group::place) is after this one, in that order.
-    pub fn after(&self, place: &str, with_dropped: bool, most: usize) -> Vec<DatabaseInfo> {
-        let mut infos = self.gather(|hosted| hosted.after(place, with_dropped, most));
-        infos.truncate(most);
-        infos
-    }
-
     /// The database that has this name, and those that had it.
     pub fn named(&self, name: &str) -> Vec<DatabaseInfo> {
         self.gather(|hosted| hosted.named(name))
     }
 
     /// Merges the lists of all groups, by name and id. A database that has moved is shown in its last epoch.
-    fn gather(&self, of_group: impl Fn(&Hosted) -> Vec<DatabaseInfo>) -> Vec<DatabaseInfo> {
+    pub(in crate::node) fn gather(
+        &self,
+        of_group: impl Fn(&Hosted) -> Vec<DatabaseInfo>,
+    ) -> Vec<DatabaseInfo> {
         let mut infos: Vec<_> = self
             .all_hosted()
             .iter()
