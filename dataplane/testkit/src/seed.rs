@@ -2,6 +2,7 @@
 
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
+use std::ops::Range;
 
 /// A seed: `ORION_TEST_SEED`, or any. Printed, so that a failure can be run again.
 pub fn seed() -> u64 {
@@ -15,9 +16,18 @@ pub fn seed() -> u64 {
 
 /// The generator and the number of rounds; `ORION_SEED` and `ORION_ROUNDS` order others.
 pub fn seeded(rounds: u64) -> (SmallRng, u64) {
+    let seeds = of_rounds(rounds);
+    (
+        SmallRng::seed_from_u64(seeds.start),
+        seeds.end.wrapping_sub(seeds.start),
+    )
+}
+
+/// A seed for each round, counting up from `ORION_SEED`, so that each round can be repeated alone.
+pub fn of_rounds(rounds: u64) -> Range<u64> {
     let ordered = |name: &str| std::env::var(name).ok().and_then(|value| value.parse().ok());
-    let seed = ordered("ORION_SEED").unwrap_or(20_261_121);
+    let seed: u64 = ordered("ORION_SEED").unwrap_or(20_261_121);
     let rounds = ordered("ORION_ROUNDS").unwrap_or(rounds);
     println!("ORION_SEED={seed} ORION_ROUNDS={rounds}");
-    (SmallRng::seed_from_u64(seed), rounds)
+    seed..seed.wrapping_add(rounds)
 }

@@ -158,9 +158,10 @@ pub struct Process {
 }
 
 impl Process {
-    /// `orion <command>` with this server's configuration.
+    /// `orion <command>` with this server's configuration. `ORION_TEST_SERVER` names another binary.
     pub fn command(&self, command: &str) -> Command {
-        let mut orion = Command::new(env!("CARGO_BIN_EXE_orion"));
+        let binary = std::env::var_os("ORION_TEST_SERVER");
+        let mut orion = Command::new(binary.unwrap_or(env!("CARGO_BIN_EXE_orion").into()));
         orion.arg(command).arg("--config").arg(&self.config);
         orion
             .env("AWS_ACCESS_KEY_ID", KEY_ID)

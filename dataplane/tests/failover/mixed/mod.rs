@@ -1,0 +1,63 @@
+//! Mixes all operations on databases and groups under writers, and compares the servers with a model.
+//!
+//! A round has two servers on one root. One has two groups. The other has one, so that databases can move to
+//! another server and a lost server has a successor. The round performs the [operations](operations::ALL) in
+//! an order that its seed decides. Meanwhile `writers` record each write in the `ledger` of its database, and
+//! `listings` are read again and again. After each operation, `world` compares every database and every
+//! listing with the `model`.
+//!
+//! The seed decides the operations and their arguments, but not their timing. A race may need several runs.
+
+mod ledger;
+mod listings;
+mod model;
+mod operations;
+mod world;
+mod writers;
+
+use futures::{FutureExt, StreamExt, stream};
+use orion_testkit::{seed, tier};
+use rand::seq::SliceRandom;
+use std::panic::AssertUnwindSafe;
+use std::time::Instant;
+use world::World;
+
+/// A round mostly waits, so several run side by side.
+const ROUNDS_AT_ONCE: usize = 3;
+
+/// How many databases a round starts with.
+const FIRST_DATABASES: usize = 4;
+
+async fn round(seed: u64) {
+    let mut world = World::start(seed).await;
+    let mut deck = operations::deck();
+    deck.shuffle(&mut world.rng);
+    for _ in 0..FIRST_DATABASES {
+        world.perform(operations::named("create")).await;
+    }
+    for operation in deck {
+        world.step(operation).await;
+    }
+    world.finish().await;
+}
+
+/// Returns a line that describes the failure, if the round fails.
+async fn failure_of(seed: u64) -> Option<String> {
+    let began = Instant::now();
+    let panic = AssertUnwindSafe(round(seed)).catch_unwind().await.err();
+    let failure = panic.map(|panic| {
+        let why = panic.downcast_ref::<String>().map_or("", String::as_str);
+        format!("ORION_SEED={seed}: {why}")
+    });
+    let outcome = if failure.is_some() { "failed" } else { "passed" };
+    println!("seed {seed}: {outcome} after {:.1?}", began.elapsed());
+    failure
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mixed_operations_match_the_model() {
+    let rounds = stream::iter(seed::of_rounds(tier::pick(1, 9))).map(failure_of);
+    let failures = rounds.buffer_unordered(ROUNDS_AT_ONCE).filter_map(async |it| it);
+    let failures: Vec<String> = failures.collect().await;
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}

@@ -1,0 +1,92 @@
+//! The [`Model`]: the databases that the servers must have.
+
+use super::ledger::Ledger;
+use orion_api::{DatabaseId, DatabaseName, GroupName};
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+/// Every database that the round has created, oldest first.
+#[derive(Clone, Default)]
+pub struct Model {
+    pub databases: Vec<Database>,
+}
+
+#[derive(Clone)]
+pub struct Database {
+    pub id: DatabaseId,
+    pub name: DatabaseName,
+    pub place: Place,
+    pub state: State,
+    /// The earliest time to which it can be restored and has its table.
+    pub restorable_from_ms: u64,
+    pub ledger: Arc<Ledger>,
+}
+
+/// A group, and the index of the server that runs it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Place {
+    pub server: usize,
+    pub group: GroupName,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    Live,
+    Dropped { at_ms: u64 },
+    Purged,
+}
+
+impl Model {
+    pub fn get_mut(&mut self, id: DatabaseId) -> &mut Database {
+        let found = self.databases.iter_mut().find(|it| it.id == id);
+        found.expect("the model has the database")
+    }
+
+    pub fn live(&self) -> impl Iterator<Item = &Database> {
+        self.databases.iter().filter(|it| it.is_live())
+    }
+
+    pub fn live_on(&self, server: usize) -> impl Iterator<Item = &Database> {
+        self.live().filter(move |it| it.place.server == server)
+    }
+
+    pub fn ids_on(&self, server: usize) -> BTreeSet<DatabaseId> {
+        self.live_on(server).map(|it| it.id).collect()
+    }
+
+    pub fn is_free(&self, name: &DatabaseName) -> bool {
+        self.live().all(|it| it.name != *name)
+    }
+
+    /// The first name that no live database has. So the names of dropped databases are soon used again.
+    pub fn free_name(&self) -> DatabaseName {
+        let mut names = (0..).map(|number| crate::site::name(&format!("db{number}")));
+        names.find(|name| self.is_free(name)).expect("a name")
+    }
+
+    /// Passes the databases of a group that are `wanted` to another group.
+    pub fn pass(&mut self, from: &Place, to: &Place, wanted: impl Fn(&Database) -> bool) {
+        for database in &mut self.databases {
+            if database.place == *from && wanted(database) {
+                database.place = to.clone();
+            }
+        }
+    }
+}
+
+impl Database {
+    pub fn is_live(&self) -> bool {
+        self.state == State::Live
+    }
+
+    pub fn is_dropped(&self) -> bool {
+        matches!(self.state, State::Dropped { .. })
+    }
+}
+
+impl fmt::Display for Database {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({}) of {}", self.name, self.id, self.place.group)
+    }
+}

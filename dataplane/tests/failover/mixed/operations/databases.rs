@@ -1,0 +1,195 @@
+//! The operations that create, copy and drop one database.
+
+use crate::mixed::ledger::{self, Ledger};
+use crate::mixed::model::{Database, Place, State};
+use crate::mixed::world::World;
+use crate::site::{eventually, until};
+use orion_api::admin::{
+    self, ChangeDatabase, CreateDatabase, DatabaseState, JobPhase, OperationId, RestoreSource, StartRestore,
+};
+use orion_api::client::Client;
+use orion_api::error::ErrorBody;
+use orion_api::{Code, DatabaseName};
+use orion_core::clock::now_ms;
+use rand::RngExt;
+use std::time::Duration;
+use tokio::time::sleep;
+
+pub async fn create(world: &mut World) {
+    let place = world.pick_place(|_| true);
+    create_in(world, place).await;
+}
+
+pub async fn create_in(world: &mut World, place: Place) -> Database {
+    let request = creation(world.model.free_name(), &place);
+    world.note(format_args!("create {} in {}", request.name, place.group));
+    let server = &world.servers[place.server];
+    let created = server.client.create_database(&request).await.expect("a create");
+    server.value(&request.name, ledger::CREATE).await;
+    let id = created.id;
+    world.add(created, place, Ledger::default());
+    world.aim_writers(|_| true).await;
+    world.model.get_mut(id).clone()
+}
+
+fn creation(name: DatabaseName, place: &Place) -> CreateDatabase {
+    CreateDatabase {
+        group: Some(place.group.clone()),
+        idempotency_key: Some(OperationId::new_v4().to_string()),
+        ..CreateDatabase::named(name)
+    }
+}
+
+pub async fn drop(world: &mut World) {
+    let Some(database) = world.pick(Database::is_live) else {
+        return;
+    };
+    if world.moving() == Some(database.id) {
+        // The drop then arrives together with the writes that have waited for the move.
+        let client = &world.server_of(&database).client;
+        let is_leaving =
+            |it: &admin::Database| it.state != DatabaseState::Active || it.group != database.place.group;
+        until(
+            "the move begins",
+            async || client.get_database(&database.name).await,
+            is_leaving,
+        )
+        .await;
+    }
+    drop_this(world, &database).await;
+}
+
+async fn drop_this(world: &mut World, database: &Database) {
+    world.note(format_args!("drop {database}"));
+    world.writers.set_busy(Some(database.id));
+    let client = &world.server_of(database).client;
+    let dropped = client.drop_database(&database.name).await.expect("a drop");
+    world.writers.set_busy(None);
+    assert_eq!(dropped.id, database.id, "the drop of {database}");
+    let modelled = world.model.get_mut(database.id);
+    modelled.place.group = dropped.group;
+    modelled.state = State::Dropped {
+        at_ms: dropped.deleted_at_ms.expect("the time of the drop"),
+    };
+}
+
+pub async fn undrop(world: &mut World) {
+    if let Some(database) = world.pick(Database::is_dropped) {
+        undrop_this(world, &database).await;
+    }
+}
+
+pub async fn undrop_this(world: &mut World, database: &Database) {
+    world.note(format_args!("undrop {database}"));
+    let mut all = world.model.databases.iter();
+    let last = all.rfind(|it| it.name == database.name && !it.is_live());
+    // A name selects only the last database that was dropped under it.
+    let source = match last.is_some_and(|it| it.id == database.id) {
+        true => RestoreSource::Dropped(database.name.clone()),
+        false => RestoreSource::Id(database.id),
+    };
+    copy(world, database, source, None).await;
+}
+
+pub async fn branch(world: &mut World) {
+    if let Some(database) = world.pick(Database::is_live) {
+        world.note(format_args!("branch {database}"));
+        copy(world, &database, RestoreSource::Name(database.name.clone()), None).await;
+    }
+}
+
+/// Restores a live or dropped database to any time of its life.
+pub async fn restore(world: &mut World) {
+    let Some(database) = world.pick(|it| it.state != State::Purged) else {
+        return;
+    };
+    let (from_ms, share) = (database.restorable_from_ms, world.rng.random_range(0..=100));
+    let to_ms = match database.state {
+        State::Dropped { at_ms } if at_ms < from_ms => return,
+        State::Dropped { at_ms } => at_ms,
+        _ => now_ms().max(from_ms),
+    };
+    let time_ms = from_ms + (to_ms - from_ms) * share / 100;
+    world.note(format_args!("restore {database} to {time_ms}"));
+    let source = RestoreSource::Name(database.name.clone());
+    copy(world, &database, source, Some(time_ms)).await;
+}
+
+/// Copies a database as it was at a time, or its newest state, and checks the copy against its ledger.
+async fn copy(world: &mut World, database: &Database, source: RestoreSource, time_ms: Option<u64>) {
+    let place = world.pick_place(|it| it.server == database.place.server);
+    let name = match world.model.is_free(&database.name) {
+        true => database.name.clone(),
+        false => world.model.free_name(),
+    };
+    let request = StartRestore {
+        database: creation(name.clone(), &place),
+        source,
+        time_ms,
+        version: None,
+    };
+    let (server, began_ms) = (world.server_of(database), now_ms());
+    let what = format!("the copy {name} of {database} ({:?})", database.state);
+    if let Err(error) = run_restore(&server.client, &request).await {
+        panic!("{what} failed: {}", error.message);
+    }
+    let rows = server.rows(&name).await;
+    let period = time_ms.map_or(began_ms..=now_ms(), |at_ms| at_ms..=at_ms);
+    database.ledger.check(&what, &rows, period);
+    let created = server.client.get_database(&name).await.expect("the copy");
+    world.add(created, place, Ledger::with_rows(&rows));
+}
+
+/// Polls a restore to its end, and starts it again if it has met a move.
+async fn run_restore(client: &Client, request: &StartRestore) -> Result<(), ErrorBody> {
+    eventually("the restore ends", async || match client.restore(request).await {
+        Ok(job) if job.phase == JobPhase::Completed => Ok(Ok(())),
+        Ok(job) => match job.error.clone().filter(|it| it.code != Code::Fenced.as_str()) {
+            Some(error) => Ok(Err(error)),
+            None => Err(job),
+        },
+        Err(error) => Ok(Err(ErrorBody::new(
+            error.code().unwrap_or(Code::Internal),
+            error.to_string(),
+        ))),
+    })
+    .await
+}
+
+/// Drops a database without retention, and has its objects purged. No other database may suffer.
+pub async fn cleanup(world: &mut World) {
+    let Some(database) = world.pick(Database::is_live) else {
+        return;
+    };
+    let client = world.server_of(&database).client.clone();
+    let change = ChangeDatabase {
+        dropped_retention_ms: Some(Some(1)),
+        ..ChangeDatabase::default()
+    };
+    client
+        .change_database(&database.name, &change)
+        .await
+        .expect("a policy");
+    drop_this(world, &database).await;
+    sleep(Duration::from_millis(2)).await;
+    // A leader purges when it starts, and then only once a minute.
+    super::groups::restart(world, database.place.server).await;
+    let is_purged = |it: &admin::Database| it.id == database.id && it.purged_at_ms.is_some();
+    let list = async || client.all_databases(true).await;
+    until("the purge", list, |all| all.iter().any(is_purged)).await;
+    world.model.get_mut(database.id).state = State::Purged;
+
+    let mut left = world.root.files("");
+    left.retain(|file| file.to_string_lossy().contains(&database.id.to_string()));
+    assert!(left.is_empty(), "the purge of {database} has left {left:?}");
+    let request = StartRestore {
+        database: creation(database.name.clone(), &database.place),
+        source: RestoreSource::Dropped(database.name.clone()),
+        time_ms: None,
+        version: None,
+    };
+    let refused = run_restore(&client, &request)
+        .await
+        .expect_err("an undrop after the purge");
+    assert_eq!(refused.code, Code::DatabaseNotFound.as_str(), "{refused:?}");
+}

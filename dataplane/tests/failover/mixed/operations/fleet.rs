@@ -1,0 +1,73 @@
+//! The commands that act on all databases of a server.
+
+use crate::mixed::ledger;
+use crate::mixed::world::World;
+use orion_api::admin;
+use orion_core::clock::now_ms;
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// Adds a migration, and applies all of them. Migration `n` inserts the row `-n`, which the ledger tracks.
+pub async fn migrate(world: &mut World) {
+    let server = world.pick_server();
+    world.migrations += 1;
+    let (last, folder) = (world.migrations, world.files.path().join("migrations"));
+    world.note(format_args!("migrate server {server} to {last}"));
+    let sql = format!("CREATE TABLE step{last} (x);\nINSERT INTO ledger (n) VALUES (-{last});\n");
+    std::fs::create_dir_all(&folder).expect("a folder");
+    std::fs::write(folder.join(format!("{last:04}_step.sql")), sql).expect("a file");
+    let writes = || {
+        let databases = world.model.live_on(server);
+        databases.flat_map(|database| (1..=last).map(move |n| (&database.ledger, -n)))
+    };
+    writes().for_each(|(ledger, row)| ledger.begin(row));
+    let (site, command) = (
+        &world.servers[server].site,
+        format!("migrate --all {}", folder.display()),
+    );
+    site.db(&command).await.expect("the migration");
+    writes().for_each(|(ledger, row)| ledger.acknowledge(row));
+}
+
+pub async fn export(world: &mut World) {
+    let server = world.pick_server();
+    world.note(format_args!("export server {server}"));
+    let (folder, began_ms) = (tempfile::tempdir().expect("a folder"), now_ms());
+    let command = format!("export --all {}", folder.path().display());
+    world.servers[server].site.db(&command).await.expect("the export");
+    let period = began_ms..=now_ms();
+    let files = std::fs::read_dir(&folder).expect("the folder");
+    let files = BTreeSet::from_iter(files.map(|file| file.expect("a file").path()));
+    let file_of = |name| folder.path().join(format!("{name}.db"));
+    let expected = BTreeSet::from_iter(world.model.live_on(server).map(|it| file_of(&it.name)));
+    assert_eq!(files, expected, "the files of the export");
+    for database in world.model.live_on(server) {
+        let rows = rows_in(&file_of(&database.name)).expect("an SQLite file");
+        database
+            .ledger
+            .check(&format!("the export of {database}"), &rows, period.clone());
+    }
+}
+
+fn rows_in(file: &Path) -> rusqlite::Result<Vec<i64>> {
+    let connection = rusqlite::Connection::open(file)?;
+    let checked: String = connection.query_row("PRAGMA integrity_check", [], |row| row.get(0))?;
+    assert_eq!(checked, "ok", "{}", file.display());
+    let mut rows = connection.prepare(ledger::ROWS)?;
+    rows.query_map([], |row| row.get(0))?.collect()
+}
+
+/// The command's list. The lists of the API and of the views are read during every operation.
+pub async fn list(world: &mut World) {
+    let server = world.pick_server();
+    world.note(format_args!("list server {server}"));
+    let json = world.servers[server]
+        .site
+        .db("list -o json")
+        .await
+        .expect("the list");
+    let listed: Vec<admin::Database> = serde_json::from_str(&json).expect("a list");
+    let mut ids = Vec::from_iter(listed.iter().map(|it| it.id));
+    ids.sort();
+    assert_eq!(ids, Vec::from_iter(world.model.ids_on(server)), "`orion db list`");
+}

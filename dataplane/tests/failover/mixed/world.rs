@@ -1,0 +1,337 @@
+//! The [`World`] of one round: its servers, its writers and its model, and the comparison between them.
+
+use super::ledger::{self, Ledger};
+use super::listings::{Listing, Way};
+use super::model::{Database, Model, Place, State};
+use super::operations::{self, Operation};
+use super::writers::{Target, Writers};
+use crate::s3::FaultRates;
+use crate::site::{Root, Site, name, value};
+use futures::future::join_all;
+use orion_api::admin::{self, CreateGroup, DatabaseState};
+use orion_api::client::{Client, SqlOptions};
+use orion_api::hrana::Statement;
+use orion_api::{DatabaseId, DatabaseName, GroupName, Value};
+use orion_core::clock::now_ms;
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+/// Small enough that a round has flushes.
+const CONFIGURATION: &str = "materialize: {flush_bytes: 65536}\narchive: {interval_ms: 500}\n";
+
+/// The pause between two listings while databases move, and at other times.
+const LIST_PAUSES: [Duration; 2] = [Duration::from_millis(4), Duration::from_millis(250)];
+
+/// The index of the server that has two groups.
+pub const PAIRED: usize = 0;
+
+pub struct World {
+    pub rng: SmallRng,
+    pub model: Model,
+    pub writers: Writers,
+    pub servers: Vec<Server>,
+    pub root: Root,
+    /// The group that takes no new database at the moment.
+    pub draining: Option<GroupName>,
+    /// How many migrations the folder of migrations has.
+    pub migrations: i64,
+    pub files: TempDir,
+    /// The database that an operation must pick, because it is moving.
+    moving: watch::Sender<Option<DatabaseId>>,
+    wrong_listings: BTreeSet<String>,
+    groups_named: usize,
+    seed: u64,
+    began: Instant,
+}
+
+pub struct Server {
+    pub site: Site,
+    pub client: Client,
+    /// The home group comes first.
+    pub groups: Vec<GroupName>,
+    /// Cancelled before the server is lost for good.
+    pub lost: CancellationToken,
+}
+
+impl Server {
+    async fn start(root: &Root, groups: Vec<GroupName>) -> Server {
+        let site = root.site_with(groups[0].as_str(), 1, CONFIGURATION, None).await;
+        // Slow requests widen the gaps between the steps of an operation.
+        site.store.make(FaultRates {
+            slow: 30,
+            ..FaultRates::default()
+        });
+        let server = Server {
+            client: site.admin(),
+            site,
+            groups,
+            lost: CancellationToken::new(),
+        };
+        for group in &server.groups[1..] {
+            server.create_group(group).await;
+        }
+        server
+    }
+
+    pub async fn create_group(&self, group: &GroupName) {
+        let request = CreateGroup {
+            name: group.clone(),
+            mode: Default::default(),
+            members: Default::default(),
+            standby_targets: Vec::new(),
+        };
+        self.client
+            .create_group(&request)
+            .await
+            .expect("a group is created");
+    }
+
+    pub async fn value(&self, database: &DatabaseName, sql: &str) -> Value {
+        let client = self.client.with_database(database.as_str());
+        value(&client, sql, &SqlOptions::default()).await.expect(sql)
+    }
+
+    pub async fn rows(&self, database: &DatabaseName) -> Vec<i64> {
+        let client = self.client.with_database(database.as_str());
+        let result = client
+            .execute(Statement::new(ledger::ROWS), &SqlOptions::default())
+            .await;
+        let result = result.unwrap_or_else(|error| panic!("{database} cannot be read: {error}"));
+        let integer = |value| match value {
+            Value::Integer(row) => row,
+            other => panic!("{other:?} is no row number"),
+        };
+        result.rows.into_iter().flatten().map(integer).collect()
+    }
+}
+
+impl World {
+    pub async fn start(seed: u64) -> World {
+        let (root, mut rng) = (Root::new().await, SmallRng::seed_from_u64(seed));
+        let groups = [vec![name("g1"), name("g2")], vec![name("g3")]];
+        World {
+            servers: join_all(groups.map(|groups| Server::start(&root, groups))).await,
+            writers: Writers::start(&mut rng),
+            model: Model::default(),
+            draining: None,
+            migrations: 0,
+            files: tempfile::tempdir().expect("a folder"),
+            moving: watch::Sender::new(None),
+            wrong_listings: BTreeSet::new(),
+            groups_named: 3,
+            began: Instant::now(),
+            root,
+            rng,
+            seed,
+        }
+    }
+
+    pub fn note(&self, what: std::fmt::Arguments<'_>) {
+        println!("seed {} at {:.2?}: {what}", self.seed, self.began.elapsed());
+    }
+
+    /// Performs an operation while the servers are listed, and then compares everything with the model.
+    pub async fn step(&mut self, operation: &Operation) {
+        let (before, ended) = (self.model.clone(), CancellationToken::new());
+        let listers = self.servers.iter().enumerate().map(|(index, server)| {
+            let stop = [ended.clone(), server.lost.clone()];
+            keep_listing(index, server.client.clone(), self.moving.subscribe(), stop)
+        });
+        let listers = join_all(Vec::from_iter(listers));
+        let (listings, ()) = tokio::join!(listers, async {
+            self.perform(operation).await;
+            ended.cancel();
+        });
+        self.check_listings(&listings.concat(), &before);
+        self.compare().await;
+    }
+
+    /// A wrong listing changes nothing, so the round goes on, and fails at its end.
+    fn check_listings(&mut self, listings: &[Listing], before: &Model) {
+        for problem in listings.iter().flat_map(|it| it.problems(before, &self.model)) {
+            if self.wrong_listings.insert(problem.clone()) {
+                println!("seed {}: {problem}", self.seed);
+            }
+        }
+    }
+
+    pub async fn perform(&mut self, operation: &Operation) {
+        (operation.run)(self).await;
+        self.aim_writers(|_| true).await;
+    }
+
+    /// Makes the writers write to the live databases that are `wanted`.
+    pub async fn aim_writers(&self, wanted: impl Fn(&Database) -> bool) {
+        let target = |database: &Database| Target {
+            id: database.id,
+            client: self
+                .server_of(database)
+                .client
+                .with_database(database.name.as_str()),
+            ledger: Arc::clone(&database.ledger),
+        };
+        let targets = self.model.live().filter(|it| wanted(it)).map(target).collect();
+        self.writers.aim(targets).await;
+    }
+
+    async fn compare(&self) {
+        for database in self.model.live() {
+            let began_ms = now_ms();
+            let rows = self.server_of(database).rows(&database.name).await;
+            database
+                .ledger
+                .check(&database.to_string(), &rows, began_ms..=now_ms());
+            let missing = self.writers.called_missing(database.id);
+            assert_eq!(missing, None, "a writer was told that {database} does not exist");
+        }
+        for (index, server) in self.servers.iter().enumerate() {
+            for way in Way::ALL {
+                let listing = way.read(index, &server.client).await.expect("a listing");
+                let problems = listing.problems(&self.model, &self.model);
+                assert!(problems.is_empty(), "{problems:?}");
+            }
+            let all = server.client.all_databases(true).await.expect("a listing");
+            self.compare_with_tombstones(index, &all);
+        }
+    }
+
+    /// A server may also remember the databases that have left it, and those that it has purged.
+    fn compare_with_tombstones(&self, server: usize, listed: &[admin::Database]) {
+        let is_kept =
+            |it: &&admin::Database| it.state != DatabaseState::Released && it.purged_at_ms.is_none();
+        let listed = listed.iter().filter(is_kept);
+        let listed = Vec::from_iter(listed.map(|it| (&it.name, it.id, &it.group, it.deleted_at_ms)));
+        let own = self.model.databases.iter().filter(|it| it.place.server == server);
+        let expected = own.filter_map(|it| match it.state {
+            State::Live => Some((&it.name, it.id, &it.place.group, None)),
+            State::Dropped { at_ms } => Some((&it.name, it.id, &it.place.group, Some(at_ms))),
+            State::Purged => None,
+        });
+        let expected = Vec::from_iter(BTreeSet::from_iter(expected));
+        assert_eq!(
+            listed, expected,
+            "the list of server {server} with its dropped databases"
+        );
+    }
+
+    /// Brings back every dropped database, and has SQLite check all databases.
+    pub async fn finish(mut self) {
+        let dropped = self.model.databases.iter().filter(|it| it.is_dropped());
+        for database in Vec::from_iter(dropped.cloned()) {
+            operations::undrop_this(&mut self, &database).await;
+        }
+        self.writers.aim(Vec::new()).await;
+        self.compare().await;
+        for database in self.model.live() {
+            let checked = self
+                .server_of(database)
+                .value(&database.name, "PRAGMA integrity_check")
+                .await;
+            assert_eq!(checked, Value::Text("ok".into()), "{database}");
+        }
+        assert!(self.wrong_listings.is_empty(), "{:?}", self.wrong_listings);
+    }
+
+    /// Adds a new database to the model.
+    pub fn add(&mut self, created: admin::Database, place: Place, ledger: Ledger) {
+        assert_eq!(created.group, place.group, "the group of {}", created.name);
+        self.model.databases.push(Database {
+            id: created.id,
+            name: created.name,
+            place,
+            state: State::Live,
+            restorable_from_ms: (created.created_at_ms + 1)
+                .next_multiple_of(1000)
+                .max(now_ms() + 1),
+            ledger: Arc::new(ledger),
+        });
+    }
+
+    pub fn server_of(&self, database: &Database) -> &Server {
+        &self.servers[database.place.server]
+    }
+
+    /// The database that is moving, if it is `wanted`. Otherwise any database that is.
+    pub fn pick(&mut self, wanted: impl Fn(&Database) -> bool) -> Option<Database> {
+        let all = Vec::from_iter(self.model.databases.iter().filter(|it| wanted(it)));
+        let moving = all.iter().find(|it| Some(it.id) == self.moving());
+        let any = all.choose(&mut self.rng);
+        moving.or(any).copied().cloned()
+    }
+
+    /// The server of the database that is moving, or else any server that has a database.
+    pub fn pick_server(&mut self) -> usize {
+        self.pick(Database::is_live).map_or(PAIRED, |it| it.place.server)
+    }
+
+    /// The groups that take databases.
+    pub fn places(&self) -> Vec<Place> {
+        let mut places = Vec::new();
+        for (server, Server { groups, .. }) in self.servers.iter().enumerate() {
+            let open = groups
+                .iter()
+                .filter(|group| Some(*group) != self.draining.as_ref());
+            places.extend(open.cloned().map(|group| Place { server, group }));
+        }
+        places
+    }
+
+    pub fn pick_place(&mut self, wanted: impl Fn(&Place) -> bool) -> Place {
+        let mut places = self.places();
+        places.retain(wanted);
+        places.choose(&mut self.rng).expect("a group").clone()
+    }
+
+    pub fn moving(&self) -> Option<DatabaseId> {
+        *self.moving.borrow()
+    }
+
+    /// Directs the writers and the next operations to a database that is about to move, or releases them.
+    pub fn set_moving(&self, database: Option<DatabaseId>) {
+        self.moving.send_replace(database);
+        self.writers.set_busy(database);
+    }
+
+    pub fn new_group_name(&mut self) -> GroupName {
+        self.groups_named += 1;
+        name(&format!("g{}", self.groups_named))
+    }
+
+    /// Starts a server with new groups in place of a lost one.
+    pub async fn replace_server(&mut self, index: usize) {
+        let count = self.servers[index].groups.len();
+        let groups = Vec::from_iter((0..count).map(|_| self.new_group_name()));
+        self.servers[index] = Server::start(&self.root, groups).await;
+    }
+}
+
+/// Lists a server in all ways until one of the tokens is cancelled. A server that is down gives no listing.
+async fn keep_listing(
+    server: usize,
+    client: Client,
+    mut moving: watch::Receiver<Option<DatabaseId>>,
+    [ended, lost]: [CancellationToken; 2],
+) -> Vec<Listing> {
+    let mut listings = Vec::new();
+    let list = async {
+        for way in Way::ALL.into_iter().cycle() {
+            let listing = way.read(server, &client).await.ok();
+            let is_calm = listing.is_none() || server != PAIRED || moving.borrow_and_update().is_none();
+            listings.extend(listing);
+            tokio::select! {
+                () = sleep(LIST_PAUSES[usize::from(is_calm)]) => {}
+                _ = moving.changed() => {}
+            }
+        }
+    };
+    ended.run_until_cancelled(lost.run_until_cancelled(list)).await;
+    listings
+}

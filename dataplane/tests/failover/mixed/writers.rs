@@ -1,0 +1,106 @@
+//! The [`Writers`]: clients that insert rows into all live databases, and record each reply.
+
+use super::ledger::Ledger;
+use orion_api::client::{Client, SqlOptions};
+use orion_api::hrana::Statement;
+use orion_api::{Code, DatabaseId, Kind};
+use parking_lot::Mutex;
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+use tokio::sync::RwLock;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+const WRITERS: usize = 3;
+
+/// The pause after a write to the busy database, and after any other write.
+const PAUSES: [Duration; 2] = [Duration::from_millis(15), Duration::from_millis(150)];
+
+pub struct Writers {
+    shared: Arc<Shared>,
+    _tasks: JoinSet<()>,
+}
+
+pub struct Target {
+    pub id: DatabaseId,
+    pub client: Client,
+    pub ledger: Arc<Ledger>,
+}
+
+#[derive(Default)]
+struct Shared {
+    /// A writer holds this until it has recorded its reply.
+    targets: RwLock<Vec<Target>>,
+    busy: Mutex<Option<DatabaseId>>,
+    last_row: AtomicI64,
+    /// The last reply that called a database missing.
+    missing: Mutex<BTreeMap<DatabaseId, String>>,
+}
+
+impl Writers {
+    pub fn start(rng: &mut SmallRng) -> Writers {
+        let shared = Arc::<Shared>::default();
+        let writer = |_| Arc::clone(&shared).run(SmallRng::seed_from_u64(rng.random()));
+        Writers {
+            _tasks: (0..WRITERS).map(writer).collect(),
+            shared,
+        }
+    }
+
+    /// Replaces the databases that are written to. It waits for the writes under way, so that none of them
+    /// can reach a later database of the same name.
+    pub async fn aim(&self, targets: Vec<Target>) {
+        *self.shared.targets.write().await = targets;
+    }
+
+    /// Makes all writers write to one database with hardly a pause, or to all databases again.
+    pub fn set_busy(&self, database: Option<DatabaseId>) {
+        *self.shared.busy.lock() = database;
+    }
+
+    /// The error with which a server has called this database missing, if one has.
+    pub fn called_missing(&self, database: DatabaseId) -> Option<String> {
+        self.shared.missing.lock().get(&database).cloned()
+    }
+}
+
+impl Shared {
+    async fn run(self: Arc<Shared>, mut rng: SmallRng) {
+        loop {
+            let targets = self.targets.read().await;
+            let busy = *self.busy.lock();
+            let busy = targets.iter().find(|it| Some(it.id) == busy);
+            let mut pause = PAUSES[usize::from(busy.is_none())];
+            if let Some(target) = busy.or_else(|| targets.choose(&mut rng))
+                && !self.write(target, rng.random_range(0..2000)).await
+            {
+                pause = PAUSES[1];
+            }
+            drop(targets);
+            sleep(pause).await;
+        }
+    }
+
+    /// Returns whether the write was acknowledged.
+    async fn write(&self, target: &Target, bytes: u32) -> bool {
+        let row = self.last_row.fetch_add(1, Ordering::Relaxed) + 1;
+        let insert = Statement::new(format!("INSERT INTO ledger VALUES ({row}, randomblob({bytes}))"));
+        target.ledger.begin(row);
+        let Err(error) = target.client.execute(insert, &SqlOptions::default()).await else {
+            target.ledger.acknowledge(row);
+            return true;
+        };
+        if error.kind() != Kind::CommitUnknown {
+            target.ledger.refuse(row);
+        }
+        if error.code() == Some(Code::DatabaseNotFound) {
+            self.missing.lock().insert(target.id, error.to_string());
+        }
+        false
+    }
+}
