@@ -36,6 +36,7 @@ mod drain;
 mod driver;
 mod failover;
 mod heartbeat;
+mod probe;
 mod promotion;
 mod settings;
 mod source;
@@ -69,6 +70,7 @@ use std::sync::atomic::Ordering;
 use tokio::sync::{Semaphore, watch};
 
 pub(crate) use drain::status as drain_status;
+pub(crate) use probe::probe_forwarding;
 
 const DEFAULT_DRAIN_TIMEOUT_MS: u64 = 5_000;
 const DEFAULT_TIMEOUT_MS: u64 = 3_600_000;
@@ -364,22 +366,28 @@ impl Placement {
 
 /// Where the source forwards requests, after checking that it could.
 fn endpoint(request: &StartMove) -> Result<Option<Endpoint>, Error> {
-    let invalid = |field: &str, why| Error::new(Code::InvalidRequest, format!("{field}: {why}"));
-    let trust = request
-        .target_ca
-        .as_ref()
-        .map(|pem| Trust::with_pem(pem.as_bytes()));
-    let trust = trust.transpose().map_err(|why| invalid("target_ca", why))?;
+    let trust = trust_of(request.target_ca.as_deref())?;
     let Some(url) = &request.target_url else {
         let missing = || Error::new(Code::InvalidRequest, "a move to another root needs a target_url");
         return (!request.copies).then_some(None).ok_or_else(missing);
     };
-    Relay::<Body>::new(url, &trust.unwrap_or_default()).map_err(|why| invalid("target_url", why))?;
+    Relay::<Body>::new(url, &trust).map_err(|why| invalid("target_url", &why))?;
     Ok(Some(Endpoint {
         url: url.trim_end_matches('/').to_owned(),
         ca: request.target_ca.clone(),
         in_other_root: request.copies,
     }))
+}
+
+fn trust_of(target_ca: Option<&str>) -> Result<Trust, Error> {
+    let trust = target_ca.map(|pem| Trust::with_pem(pem.as_bytes())).transpose();
+    Ok(trust
+        .map_err(|why| invalid("target_ca", &why))?
+        .unwrap_or_default())
+}
+
+fn invalid(field: &str, why: &dyn std::fmt::Display) -> Error {
+    Error::new(Code::InvalidRequest, format!("{field}: {why}"))
 }
 
 /// What placement needs to know of the manifest object of a database.

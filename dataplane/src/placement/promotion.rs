@@ -3,6 +3,7 @@
 
 use super::checks::check_capacity;
 use super::heartbeat::HEARTBEAT;
+use super::probe::node_at;
 use super::standby::{FOLLOWER_WAIT, mirror_named, owner_of};
 use super::{ClientTransport, Error, HANDOVER_TIMEOUT_MS, Placement, endpoint, failed, takeover};
 use orion_api::admin::{
@@ -397,11 +398,9 @@ async fn judge(follower: &Follower) -> Verdict {
 async fn ready_at(archive: &Archive) -> Option<String> {
     let url = archive.catalog.profile()?.url?;
     let client = Client::new(&url, None).ok()?.of_server().within(PROBE);
-    let (version, _) = tokio::try_join!(client.text("/version"), client.text("/readyz")).ok()?;
+    let (node, _) = tokio::try_join!(node_at(&client), client.text("/readyz")).ok()?;
     // Another server may have the address by now.
-    let version: serde_json::Value = serde_json::from_str(&version).ok()?;
-    let node = version["node"].as_str()?.parse().ok()?;
-    archive.members.contains(&node).then_some(url)
+    archive.members.contains(&node?).then_some(url)
 }
 
 /// Whether a URL names a listening address that stands for all interfaces.

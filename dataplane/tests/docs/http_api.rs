@@ -200,6 +200,10 @@ const HEADERS: [[&str; 2]; 12] = [
         "Makes a pipeline or a write to a bucket safe to [retry](../transactions.md): it is applied once.",
     ],
     [
+        "x-orion-database-id",
+        "The id that the database must have. Nodes set it when they forward a request after a move.",
+    ],
+    [
         "x-orion-hops",
         "Set by nodes. It counts the groups that have forwarded the request after a move.",
     ],

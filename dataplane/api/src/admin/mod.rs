@@ -28,8 +28,8 @@ pub use import::{IMPORT_FORMAT, IMPORT_PART_BYTES, Import, ImportPart, ImportPha
 pub use metrics::{BlobMetrics, IdempotencyMetrics, Metrics, PlacementMetrics, RaftMetrics, StorageMetrics};
 pub use moves::{
     Arrival, ArrivalCheck, CancelOperation, CopyOptions, MOVE_FORMAT, MovePhase, MovePlan, Operation,
-    OperationId, OperationList, OperationStatus, PhaseChange, Refusal, RefusalReason, RepairOperation,
-    StartMove,
+    OperationId, OperationList, OperationStatus, PhaseChange, ProbeForwarding, Probed, Refusal,
+    RefusalReason, RepairOperation, StartMove,
 };
 pub use object::{AppliedObject, ObjectList, Outcome};
 pub use placement::{

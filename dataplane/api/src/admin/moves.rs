@@ -4,7 +4,7 @@
 //! leaders of the two groups carry it out by themselves, so the caller only starts it and watches.
 
 use super::{CopyProgress, Promotion, RemoteSource};
-use crate::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
+use crate::{DatabaseId, DatabaseName, Epoch, GroupName, NodeId, Version};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -135,6 +135,29 @@ pub struct ArrivalCheck {
     /// Whether the group is in another root than the source. The arrival then needs a `source`.
     #[serde(default)]
     pub copies: bool,
+}
+
+/// Body of `POST /forwarding/probe`: a URL to which a server would forward requests after a move.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[serde(expecting = "an object with a target_url")]
+pub struct ProbeForwarding {
+    /// The client URL of the target group.
+    pub target_url: String,
+    /// Additional CA certificates (PEM) to trust for that URL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_ca: Option<String>,
+}
+
+/// Response of `POST /forwarding/probe`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Probed {
+    /// The node with this id answered at the URL.
+    #[schema(value_type = String)]
+    Node(NodeId),
+    /// No Orion server answered, for this reason.
+    Unreachable(String),
 }
 
 /// One reason why a move cannot start.

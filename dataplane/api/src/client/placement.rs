@@ -3,8 +3,8 @@
 use super::{Client, Error};
 use crate::admin::{
     Arrival, ArrivalCheck, COPY_TIMEOUT_MS, CancelOperation, ChangePlacement, CreateGroup, Group,
-    MemberSettings, MovePlan, Operation, OperationId, OperationList, Refusal, RefusalReason, RepairOperation,
-    RequestGrant, StartMove,
+    MemberSettings, MovePlan, Operation, OperationId, OperationList, ProbeForwarding, Probed, Refusal,
+    RefusalReason, RepairOperation, RequestGrant, StartMove,
 };
 use crate::{Code, DatabaseName, GroupName, Kind, NodeId};
 use http::{HeaderMap, Method};
@@ -87,6 +87,12 @@ impl Client {
                 .await;
         }
         started.map(|operation| Started::Recorded(Box::new(operation)))
+    }
+
+    /// Asks the server which node it reaches at a URL. Before a move, check that this is a member of the target
+    /// group, because the URL cannot be changed afterwards.
+    pub async fn probe_forwarding(&self, request: &ProbeForwarding) -> Result<Probed, Error> {
+        self.call(Method::POST, "/forwarding/probe", request).await
     }
 
     /// The moves of a database that the server's groups have recorded, oldest first.

@@ -126,10 +126,11 @@ impl Databases {
 
     /// Why no group of this node serves the name.
     fn missing(&self, name: &str) -> Error {
-        if let Some(destination) = self.groups.destination(name)
+        if let Some((id, destination)) = self.groups.departed(name)
             && let Some(endpoint) = &destination.endpoint
         {
             let redirect = Redirect {
+                id,
                 name: name.to_owned(),
                 group: destination.group.clone(),
                 url: endpoint.url.clone(),

@@ -63,13 +63,16 @@ impl Groups {
 
     /// Where the last database of this name went, if it has moved to a group that this node is not in.
     pub fn destination(&self, name: &str) -> Option<Arc<Destination>> {
+        self.departed(name).map(|(_, destination)| destination)
+    }
+
+    /// Like [`Self::destination`], with the id of that database.
+    pub fn departed(&self, name: &str) -> Option<(DatabaseId, Arc<Destination>)> {
         let all = self.all.load();
         let named = all.iter().flat_map(|group| group.catalog.named(name));
-        let destination = named
-            .max_by_key(|database| database.recency())?
-            .destination
-            .load_full()?;
-        self.is_elsewhere(&destination).then_some(destination)
+        let last = named.max_by_key(|database| database.recency())?;
+        let destination = last.destination.load_full()?;
+        self.is_elsewhere(&destination).then_some((last.id, destination))
     }
 
     /// Whether this database was dropped, or has moved to a group that this node is not in.

@@ -4,6 +4,9 @@
 //! move to other servers the request is forwarded to the target's client port. A redirect would not do,
 //! because clients drop `Authorization` when the host changes. The target checks the client's token.
 //!
+//! INVARIANT: a forwarded request carries the id of its database, so it never reaches another database of the
+//! same name. Tested by `a_forwarded_request_reaches_no_other_database_of_its_name`.
+//!
 //! The source forwards requests only after it has seen the target's claim. Until then a cancellation can
 //! still win, and the target would respond "not found".
 //!
@@ -12,7 +15,7 @@
 
 use super::forward::{self, ForwardOutcome, Here};
 use super::replay::Replay;
-use super::resolve::{self, NAMESPACE, NAMESPACE_BIN};
+use super::resolve::{self, DATABASE_ID, NAMESPACE, NAMESPACE_BIN};
 use super::status::{CODE, HttpError};
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
@@ -193,6 +196,7 @@ impl Follower<'_> {
         }
         // The host or this server's default may have named the database, and neither applies at the target.
         headers.insert(NAMESPACE, HeaderValue::from_str(&redirect.name).ok()?);
+        headers.insert(DATABASE_ID, HeaderValue::try_from(redirect.id.to_string()).ok()?);
         headers.insert(HOPS, u16::from(hops).into());
         Some(request)
     }

@@ -17,11 +17,12 @@ use base64::Engine;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use http::{HeaderMap, HeaderName, Uri, header};
-use orion_api::Code;
+use orion_api::{Code, DatabaseId};
 use std::net::IpAddr;
 
 pub(super) const NAMESPACE_BIN: HeaderName = HeaderName::from_static("x-namespace-bin");
 pub(super) const NAMESPACE: HeaderName = HeaderName::from_static("x-namespace");
+pub(super) const DATABASE_ID: HeaderName = HeaderName::from_static("x-orion-database-id");
 pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
@@ -87,6 +88,15 @@ pub fn meant(headers: &HeaderMap, uri: &Uri, path: Option<&str>) -> Result<Meant
         .map_or(Meant::Unsaid, Meant::Host))
 }
 
+/// The id that the request's database must have, if the request states one.
+pub(super) fn required_id(headers: &HeaderMap) -> Result<Option<DatabaseId>, HttpError> {
+    let parse = |value: &http::HeaderValue| {
+        let id = value.to_str().ok().and_then(|text| text.parse().ok());
+        id.ok_or_else(|| invalid("x-orion-database-id is not the id of a database"))
+    };
+    headers.get(DATABASE_ID).map(parse).transpose()
+}
+
 /// Removes doubled slashes and a trailing slash from the path. Returns `None` if it has neither.
 pub(super) fn without_stray_slashes(uri: &Uri) -> Option<Uri> {
     let path = uri.path();
@@ -133,6 +143,18 @@ pub fn not_found(name: &str) -> HttpError {
     HttpError::new(
         Code::DatabaseNotFound,
         format!("there is no database {name:?}; create it with `orion db create {name}`"),
+    )
+}
+
+/// The error for a name that belongs to another database than the one with the required id.
+pub(super) fn other_database(name: &str, id: DatabaseId) -> HttpError {
+    HttpError::new(
+        Code::DatabaseNotFound,
+        format!(
+            "the request is for database {id}, but {name:?} is another database on the server that it reached; \
+             nothing was done; the database was replaced, or its move named a wrong --forward-url, so connect \
+             to a server of its group"
+        ),
     )
 }
 

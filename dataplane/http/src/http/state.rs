@@ -181,7 +181,7 @@ impl<D: Databases> Http<D> {
         let purpose = parts.extensions.get().copied().unwrap_or_default();
         let found = match &meant {
             // A dry run does not catch up: the first attempt did, and the leader may be down by now.
-            Ok(meant) if purpose == Purpose::Look => self.find_here(meant).await,
+            Ok(meant) if purpose == Purpose::Look => self.find_here(meant, &parts.headers).await,
             Ok(meant) => self.find(meant, &parts.headers).await,
             Err(error) => Err(error.clone()),
         };
@@ -414,12 +414,12 @@ impl<D: Databases> Http<D> {
     /// requests for the databases of all groups.
     async fn find(&self, meant: &Meant, headers: &HeaderMap) -> Found<D> {
         let was_current = self.databases.is_current();
-        let found = self.find_here(meant).await;
+        let found = self.find_here(meant, headers).await;
         if was_current || !self.is_in_doubt(meant, &found, headers) {
             return found;
         }
         self.databases.catch_up().await?;
-        self.find_here(meant).await
+        self.find_here(meant, headers).await
     }
 
     /// Whether the lookup missed a name that justifies catching up for this request.
@@ -440,7 +440,23 @@ impl<D: Databases> Http<D> {
         !missing.is_empty() && self.authorize(headers).is_ok_and(may_hear)
     }
 
-    async fn find_here(&self, meant: &Meant) -> Found<D> {
+    /// Looks at this node's state only. A database with another id than the required one counts as missing,
+    /// also if it has moved away.
+    async fn find_here(&self, meant: &Meant, headers: &HeaderMap) -> Found<D> {
+        let required = resolve::required_id(headers)?;
+        let found = self.find_by_name(meant).await;
+        let Some(id) = required else { return found };
+        match &found {
+            Ok((name, database)) if database.id() != id => Err(resolve::other_database(name, id)),
+            Err(HttpError {
+                elsewhere: Some(ForwardTo::Moved(to)),
+                ..
+            }) if to.id != id => Err(resolve::other_database(&to.name, id)),
+            _ => found,
+        }
+    }
+
+    async fn find_by_name(&self, meant: &Meant) -> Found<D> {
         match meant {
             Meant::Named(name) => match self.databases.find(name).await? {
                 Some(database) => return Ok((name.clone(), database)),

@@ -13,7 +13,7 @@ use futures::{Stream, StreamExt, TryStreamExt, future, stream};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
 use orion_api::client::cause;
-use orion_api::{GroupName, NodeId};
+use orion_api::{DatabaseId, GroupName, NodeId};
 use std::convert::Infallible;
 use std::sync::Arc;
 use tonic::{Code, Status, Streaming};
@@ -41,6 +41,8 @@ pub enum ForwardTo {
 /// Where requests for a database go after it has moved to other servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Redirect {
+    /// The id of the database.
+    pub id: DatabaseId,
     /// The name of the database.
     pub name: String,
     /// The group that it has moved to.

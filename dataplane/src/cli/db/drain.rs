@@ -42,7 +42,9 @@ pub(super) async fn run(
         Some([target]) => Some(options.target.connect(target)?),
         _ => bail!("--target-url needs exactly one group in --standby-targets"),
     };
-    moves::check_reachable(remote.as_ref().and_then(|(_, target)| target.as_ref())).await?;
+    if let Some((request, target)) = &remote {
+        options.target.check(client, target.as_ref(), request).await?;
+    }
     let change = ChangePlacement {
         drain: Some(!options.stop),
         standby_targets: options.standby_targets.clone(),

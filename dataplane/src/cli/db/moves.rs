@@ -4,11 +4,11 @@ use super::tables::databases;
 use crate::cli::output::{Format, Rows, size};
 use anyhow::{Context, bail};
 use orion_api::admin::{
-    CancelOperation, DatabaseState, MovePhase, MovePlan, Operation, OperationId, OperationStatus, Refusal,
-    RepairOperation, StartMove,
+    CancelOperation, DatabaseState, MovePhase, MovePlan, Operation, OperationId, OperationStatus,
+    ProbeForwarding, Probed, Refusal, RepairOperation, StartMove,
 };
 use orion_api::client::{Client, Started, Trust};
-use orion_api::{DatabaseName, GroupName, Kind};
+use orion_api::{Code, DatabaseName, GroupName, Kind, NodeId};
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -124,6 +124,11 @@ impl Target {
         self.target_url.is_some()
     }
 
+    /// Whether the source's servers are to reach the target at another URL than this command.
+    pub(super) fn has_forward_url(&self) -> bool {
+        self.forward_url.is_some()
+    }
+
     /// The URL at which the source's servers reach the target, if the options name one.
     fn forward_url(&self) -> Option<&String> {
         self.forward_url.as_ref().or(self.target_url.as_ref())
@@ -151,6 +156,57 @@ impl Target {
         (request.copy.source_url, request.copy.bandwidth) = (self.source_url.clone(), self.bandwidth);
         let client = Client::trusting(url, self.target_token.as_deref(), &trust)?;
         Ok((request, Some(client.of_server())))
+    }
+
+    /// Checks that this command reaches the target, and that the source would forward requests to it.
+    pub(super) async fn check(
+        &self,
+        source: &Client,
+        target: Option<&Client>,
+        request: &StartMove,
+    ) -> anyhow::Result<()> {
+        check_reachable(target).await?;
+        let (Some(target), Some(url)) = (target, &request.target_url) else {
+            return Ok(());
+        };
+        let probe = ProbeForwarding {
+            target_url: url.clone(),
+            target_ca: request.target_ca.clone(),
+        };
+        let group = &request.target_group;
+        let problem = match source.probe_forwarding(&probe).await {
+            Ok(Probed::Node(node)) if is_outside(target, group, node).await? => {
+                format!("it leads to node {node}, which is not a member of group \"{group}\"")
+            }
+            Ok(Probed::Node(_)) => return Ok(()),
+            Ok(Probed::Unreachable(why)) if self.has_forward_url() => why,
+            // The groups may be meant to have no connection, if applications are pointed at the target.
+            Ok(Probed::Unreachable(why)) => {
+                eprintln!(
+                    "The source cannot forward requests to {url}: {why}. Point applications at the target, or \
+                     pass --forward-url."
+                );
+                return Ok(());
+            }
+            Err(error) if error.code() == Some(Code::NotFound) => {
+                eprintln!("The source is too old to check that {url} leads to group \"{group}\".");
+                return Ok(());
+            }
+            Err(error) => return Err(error.into()),
+        };
+        bail!(
+            "the source cannot forward requests to {url}: {problem}\n\
+             help: nothing was changed; pass the URL at which the source's servers reach group \"{group}\" with \
+             --forward-url"
+        )
+    }
+}
+
+/// Whether the target has the group, and the node is no member of it. The plan reports a missing group.
+async fn is_outside(target: &Client, group: &GroupName, node: NodeId) -> anyhow::Result<bool> {
+    match target.get_group(group).await {
+        Err(error) if error.code() == Some(Code::NotFound) => Ok(false),
+        group => Ok(group?.members.iter().all(|member| member.node != node)),
     }
 }
 
@@ -189,9 +245,9 @@ pub(super) async fn ask(
             target_group,
             target,
         } => {
-            let (request, target) = target.connect(target_group)?;
-            check_reachable(target.as_ref()).await?;
-            let plan = client.plan_move(target.as_ref(), name, &request).await?;
+            let (request, remote) = target.connect(target_group)?;
+            target.check(client, remote.as_ref(), &request).await?;
+            let plan = client.plan_move(remote.as_ref(), name, &request).await?;
             format.print(&plan, plan_table, out)?;
             refuse_if_any(name, &plan.refusals)
         }
@@ -203,12 +259,12 @@ pub(super) async fn ask(
             no_wait,
             target,
         } => {
-            let (mut request, target) = target.connect(target_group)?;
+            let (mut request, remote) = target.connect(target_group)?;
             (request.drain_timeout_ms, request.timeout_ms) = (*drain_timeout_ms, *timeout_ms);
             let database = client.get_database(name).await?;
             let is_settled = database.operation.is_none() && database.state != DatabaseState::Dropped;
             let is_there = database.group == *target_group;
-            if let Some(target) = target.as_ref().filter(|_| is_settled && is_there)
+            if let Some(target) = remote.as_ref().filter(|_| is_settled && is_there)
                 && target
                     .get_database(name)
                     .await
@@ -225,8 +281,8 @@ pub(super) async fn ask(
                 eprintln!("Database \"{name}\" is in group \"{target_group}\" already.");
                 return format.print(&database, |it| databases(std::slice::from_ref(it)), out);
             }
-            check_reachable(target.as_ref()).await?;
-            let mut operation = start(client, target.as_ref(), name, database.operation, &request).await?;
+            target.check(client, remote.as_ref(), &request).await?;
+            let mut operation = start(client, remote.as_ref(), name, database.operation, &request).await?;
             if !no_wait {
                 operation = wait(client, operation, show_phase).await?;
             }

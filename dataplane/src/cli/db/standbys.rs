@@ -135,8 +135,14 @@ pub(super) async fn ask(
                 target_ca: start.target_ca.clone(),
                 ..StartPromotion::to(target_group.clone())
             };
-            let Some(operation) =
-                promote(holder, remote.as_ref().map(|_| (client, &start)), name, &request).await?
+            let Some(operation) = promote(
+                holder,
+                remote.as_ref().map(|_| (client, &start)),
+                target,
+                name,
+                &request,
+            )
+            .await?
             else {
                 eprintln!("Database \"{name}\" is in group \"{target_group}\" already.");
                 let database = holder.get_database(name).await?;
@@ -253,6 +259,7 @@ async fn refresh(
 async fn promote(
     target: &Client,
     source: Option<(&Client, &StartMove)>,
+    options: &Target,
     name: &DatabaseName,
     request: &StartPromotion,
 ) -> anyhow::Result<Option<Operation>> {
@@ -280,11 +287,18 @@ async fn promote(
             }
             Err(_) => {}
             Ok(_) => {
+                options.check(source, Some(target), start).await?;
                 let running = source.get_database(name).await?.operation;
                 let operation = moves::start(source, Some(target), name, running, start).await?;
                 return moves::wait(source, operation, moves::show_phase).await.map(Some);
             }
         }
+    }
+    // Only a source that still answers will forward requests.
+    if let Some((source, start)) = source.filter(|_| copies && options.has_forward_url())
+        && source.clone().within(SOURCE_ANSWER).list_nodes().await.is_ok()
+    {
+        options.check(source, Some(target), start).await?;
     }
     match start_promotion(target, name, request).await {
         Ok(operation) => moves::wait(target, operation, moves::show_phase).await.map(Some),

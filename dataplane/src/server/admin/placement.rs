@@ -1,14 +1,14 @@
 //! The admin API's operations for moves, drains, standbys and group creation.
 
 use super::{NodeAdmin, error};
-use crate::placement::no_operation;
+use crate::placement::{no_operation, probe_forwarding};
 use async_trait::async_trait;
 use bytes::Bytes;
 use orion_api::admin::{
     Arrival, ArrivalCheck, CancelOperation, ChangeMembers, ChangePlacement, CreateGroup, DeclareStandby,
     Grant, Group, MOVE_FORMAT, MemberSettings, MovePlan, Operation, OperationId, OperationList,
-    OperationStatus, RepairOperation, RequestGrant, Standby, StandbyList, StartMove, StartPromotion,
-    TransferRequest,
+    OperationStatus, ProbeForwarding, Probed, RepairOperation, RequestGrant, Standby, StandbyList, StartMove,
+    StartPromotion, TransferRequest,
 };
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
 use orion_engine::database::Databases;
@@ -45,6 +45,10 @@ impl PlacementAdmin for NodeAdmin {
     async fn plan_move(&self, name: DatabaseName, request: StartMove) -> Result<MovePlan, Error> {
         self.find_in_all_groups(&name).await?;
         self.placement.plan(&name, &request).await
+    }
+
+    async fn probe_forwarding(&self, request: ProbeForwarding) -> Result<Probed, Error> {
+        probe_forwarding(&request).await
     }
 
     async fn start_move(

@@ -281,3 +281,94 @@ async fn the_drain_command_moves_databases_to_another_server() {
     assert_eq!(eu.admin().all_databases(false).await.expect("listed").len(), 3);
     assert_eq!(code_of(&us.database("b", &us.token_for("b"))).await, None);
 }
+
+/// Three servers without tokens. `us` and `eu` share a root. `staging` has its own, with a group of the same
+/// name as the target. `us` and `staging` each have a database `app` with an empty table.
+async fn us_eu_and_staging(root: &Path) -> [Running; 3] {
+    let server = async |root: &Path, group: &str| {
+        let mut config = config(root, &format!("group: {group}\n"));
+        config.data_dir = root.join(group);
+        let server = Running::start(config).await.expect("starts");
+        wait_for_format(&server.client, group).await;
+        server
+    };
+    let other_root = root.join("other");
+    std::fs::create_dir(&other_root).expect("a folder");
+    let (us, eu, staging) = tokio::join!(server(root, "us"), server(root, "eu"), server(&other_root, "eu"));
+    for server in [&us, &staging] {
+        orion_db(server, "create app").await.expect("created");
+        value(&server.client.with_database("app"), "CREATE TABLE t (x)").await;
+    }
+    [us, eu, staging]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forward_url_that_does_not_lead_to_the_target_is_refused() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let [us, eu, staging] = us_eu_and_staging(dir.path()).await;
+    let target = format!("--target-url {} --forward-url", eu.url());
+    for (url, why) in [
+        (staging.url(), "not a member of group \"eu\""),
+        (us.url(), "not a member of group \"eu\""),
+        (format!("{}/no/such/prefix", eu.url()), "status 404"),
+        (eu.url().replace("http:", "https:"), "cannot connect"),
+    ] {
+        for command in [
+            "plan app --target-group eu",
+            "move app --target-group eu",
+            "promote app --target-group eu",
+            "groups drain us --standby-targets eu",
+        ] {
+            let error = orion_db(&us, &format!("{command} {target} {url}")).await;
+            let error = error.expect_err(command);
+            assert!(error.contains(why) && error.contains("--forward-url"), "{error}");
+        }
+    }
+    let group = us.client.get_group(&name("us")).await.expect("known");
+    assert_eq!((group.databases, group.drain), (1, None));
+
+    let other_spelling = eu.url().replace("127.0.0.1", "localhost");
+    let command = format!("move app --target-group eu {target} {other_spelling}");
+    orion_db(&us, &command).await.expect("moved");
+    assert_eq!(code_of(&us.client.with_database("app")).await, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forwarded_request_reaches_no_other_database_of_its_name() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let [us, eu, staging] = us_eu_and_staging(dir.path()).await;
+    // The library does not check the URL, and a URL can lead elsewhere later.
+    let request = StartMove {
+        target_url: Some(staging.url()),
+        ..StartMove::to(name("eu"))
+    };
+    let operation = start(&us.client, Some(&eu.client), "app", &request).await;
+    assert_eq!(
+        ended(&us.client, &operation).await.status,
+        OperationStatus::Completed
+    );
+    let is_refused = async || {
+        let (old, insert) = (
+            us.client.with_database("app"),
+            Statement::new("INSERT INTO t VALUES (1)"),
+        );
+        let error = old
+            .execute(insert, &SqlOptions::default())
+            .await
+            .expect_err("refused");
+        assert_eq!(error.code(), Some(Code::DatabaseNotFound));
+        assert!(error.to_string().contains("is another database"), "{error}");
+        let rows = value(&staging.client.with_database("app"), "SELECT count(*) FROM t").await;
+        assert_eq!(rows, Value::Integer(0));
+    };
+    is_refused().await;
+
+    // The wrong server does not pass the request on under the id of its own database either.
+    let mut config = config(&dir.path().join("other"), "group: asia\n");
+    config.data_dir = dir.path().join("asia");
+    let asia = Running::start(config).await.expect("starts");
+    wait_for_format(&asia.client, "asia").await;
+    let command = format!("move app --target-group asia --target-url {}", asia.url());
+    orion_db(&staging, &command).await.expect("moved");
+    is_refused().await;
+}

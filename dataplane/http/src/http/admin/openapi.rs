@@ -43,6 +43,7 @@ use utoipa::{Modify, OpenApi};
         super::list_nodes,
         super::metrics,
         super::placement::plan_move,
+        super::placement::probe_forwarding,
         super::placement::start_move,
         super::placement::list_operations,
         super::placement::get_operation,

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use http::HeaderMap;
 use orion_api::admin::{
     Arrival, ArrivalCheck, CancelOperation, ChangePlacement, CreateGroup, DeclareStandby, Grant, Group,
-    MemberSettings, MovePlan, Operation, OperationId, OperationList, RepairOperation, RequestGrant, Standby,
-    StandbyList, StartMove, StartPromotion, TransferRequest,
+    MemberSettings, MovePlan, Operation, OperationId, OperationList, ProbeForwarding, Probed,
+    RepairOperation, RequestGrant, Standby, StandbyList, StartMove, StartPromotion, TransferRequest,
 };
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
@@ -24,6 +24,8 @@ use std::sync::Arc;
 pub trait PlacementAdmin: Send + Sync {
     /// Returns what a move would do, or why it cannot start.
     async fn plan_move(&self, name: DatabaseName, request: StartMove) -> Result<MovePlan, Error>;
+    /// Returns which node this one reaches at a URL.
+    async fn probe_forwarding(&self, request: ProbeForwarding) -> Result<Probed, Error>;
     /// Starts a move at its source.
     async fn start_move(
         &self,
@@ -127,6 +129,7 @@ pub(super) fn routes() -> Router<Arc<dyn Admin>> {
             "/databases/{name}/operations/{operation}/repair",
             post(repair_operation),
         )
+        .route("/forwarding/probe", post(probe_forwarding))
         .route("/reconcile", post(reconcile))
         .route("/groups", post(create_group))
         .route("/groups/{name}/members/{node}", put(set_member))
@@ -153,6 +156,21 @@ async fn plan_move(
     Ok(Json(
         placement(&admin)?.plan_move(parse_name(&name)?, request).await?,
     ))
+}
+
+/// Find out which node this server reaches at a URL. Before a move to other servers, check that it is a member
+/// of the target group.
+#[utoipa::path(post, path = "/_orion/v1/forwarding/probe", tag = "placement",
+    request_body = ProbeForwarding, responses(
+    (status = 200, body = Probed, description = "the node that answered, or why none did")
+))]
+async fn probe_forwarding(
+    State(admin): Server,
+    headers: HeaderMap,
+    sent: Body,
+) -> Result<Json<Probed>, Error> {
+    let request = body(&headers, sent).await?;
+    Ok(Json(placement(&admin)?.probe_forwarding(request).await?))
 }
 
 /// Start a move with an operation id (a UUID) of your choice. If the target group is on other servers,
