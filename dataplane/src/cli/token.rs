@@ -120,6 +120,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
                 a: Some((*access).into()),
                 admin: *admin,
                 exp: expires.0.map(|lifetime| (now + lifetime).as_secs() as f64),
+                iat: Some(now.as_secs() as f64),
                 ..Claims::default()
             };
             let token = match subject {

@@ -238,17 +238,7 @@ impl Driver {
     /// INVARIANT: a recovery knows of every move that can have changed the owner chain (`archive/moves.rs`).
     /// Tested by `a_target_that_loses_its_disks_after_the_claim_recovers_the_database`.
     pub(super) async fn wait_until_archived(&self, record: &MoveRecord) {
-        self.wait_until_index_is_archived(record.index).await;
-    }
-
-    pub(super) async fn wait_until_index_is_archived(&self, index: u64) {
-        let group = self.group();
-        let mut pause = Duration::from_millis(2);
-        while self.hosted.is_archived && group.archived_below() <= index {
-            group.fencing.wake_archiver();
-            sleep(pause).await;
-            pause = (pause * 2).min(RETRY[0]);
-        }
+        self.hosted.wait_until_archived(record.index).await;
     }
 
     /// Claims the epoch after the offer's for this group. Returns the group that owns that epoch.

@@ -62,10 +62,13 @@ pub(super) fn patience(archive: &Archive, target: &GroupName) -> Option<Duration
 }
 
 /// The archive of a source that is due to be taken over by `target`.
+///
+/// INVARIANT: a database counts from the start of its move, because the archive may lack its arrival. Tested
+/// by `a_group_that_dies_right_after_its_first_database_arrived_is_taken_over`.
 fn due<'a>(progress: &'a Progress, target: &GroupName) -> Option<&'a Archive> {
     let archive = progress.archive.as_ref().filter(|_| progress.error.is_none())?;
-    let is_candidate = archive.has_begun && !archive.is_taken && archive.catalog.served() > 0;
-    (is_candidate && archive.silence() >= patience(archive, target)?).then_some(archive)
+    let is_silent = archive.has_begun && !archive.is_taken && archive.silence() >= patience(archive, target)?;
+    (is_silent && archive.catalog.has_data()).then_some(archive)
 }
 
 /// Starts a takeover if one is due. `reported` holds the last obstacles that were logged for each source.

@@ -262,7 +262,7 @@ impl Placement {
             &target.group.name,
             archive.catalog.served() + archive.catalog.moves.arrivals(),
         );
-        if arriving == 0 {
+        if !archive.catalog.has_data() {
             return Vec::new();
         }
         let mut obstacles = Vec::from_iter(archive.end.defect().map(Obstacle::forcible));

@@ -5,8 +5,8 @@
 //! 2. Seal the archive, unless it has grown. Up to here, a source that shows up again is left alone.
 //! 3. End the source's incarnation with the `taken` record. Of several takers, only the first goes on.
 //! 4. Wait until any lease of the source has expired.
-//! 5. Store each database in its next epoch, write its offer, and record a move that only has to claim the
-//!    epoch and attach the database (`target.rs`). The database is served from then on.
+//! 5. Inherit the dropped databases. Store each other database in its next epoch, write its offer, and record a
+//!    move that only has to claim the epoch and attach it (`target.rs`). The database is served from then on.
 //! 6. Prepare the source's next, empty incarnation.
 //!
 //! [`orion_group::archive::Takeover`] has the steps that it shares with a recovery.
@@ -18,10 +18,11 @@ use futures::{FutureExt, StreamExt, stream};
 use orion_api::admin::{OperationId, OperationStatus, Takeover as Shown};
 use orion_api::{DatabaseId, GroupName};
 use orion_core::clock::now_ms;
-use orion_core::entry::{self, MoveStep, MoveTerms, Offer, keys_at_target};
+use orion_core::entry::{self, MoveStep, MoveTerms, Offer, TokenKeys, keys_at_target};
 use orion_engine::node::Hosted;
 use orion_engine::standby::{Archive, Follower};
 use orion_group::archive::{self, End, Tail, Takeover};
+use orion_group::group::copies::Departure;
 use orion_group::group::moves::MoveRecord;
 use orion_group::group::standby::TakeoverRecord;
 use orion_group::group::{self, Database, lease_expiry};
@@ -114,14 +115,15 @@ pub(super) async fn run(placement: Arc<Placement>, target: Arc<Hosted>, record: 
         follower: Arc::clone(&follower),
         record,
         has_seen_outage: false,
+        inherited: 0,
     };
     loop {
         let result = job
             .attempt()
             .await
             .and_then(|()| match job.record.takeover.databases {
-                0 => Err(Stop::GiveUp(
-                    "a recovery took the databases first, or they were dropped".to_owned(),
+                0 if job.inherited == 0 => Err(Stop::GiveUp(
+                    "a recovery took the databases first, or the source had none left".to_owned(),
                 )),
                 _ => Ok(()),
             });
@@ -156,6 +158,8 @@ struct Job {
     record: TakeoverRecord,
     /// Whether the object store has failed this takeover. The source may then be silent for the same reason.
     has_seen_outage: bool,
+    /// The number of dropped databases that this group has inherited.
+    inherited: usize,
 }
 
 impl Job {
@@ -239,6 +243,8 @@ impl Job {
         }
         let complete_until_ms = takeover.replayed.complete_until_ms;
         self.record.takeover.complete_until_ms = (complete_until_ms > 0).then_some(complete_until_ms);
+        self.inherit(&takeover, &takeover.replayed.state.databases())
+            .await?;
         // An attempt that failed in the last step has marked the databases as moved, so they are not counted.
         self.record.takeover.databases = self
             .take_all(&takeover)
@@ -246,7 +252,13 @@ impl Job {
             .max(self.record.takeover.databases);
         self.save().await?;
         fail::fail_point!("takeover::before_seed");
-        takeover.finish().await?;
+        let remainder = takeover.remainder().await?;
+        self.inherited = self.inherit(&takeover, &remainder).await?;
+        self.adopt_departures(&takeover).await?;
+        let delete_at_ms = self.target.history_ends_at_ms();
+        takeover
+            .finish(remainder, &self.target.group, delete_at_ms)
+            .await?;
         fail::fail_point!("takeover::after_seed");
         Ok(())
     }
@@ -405,20 +417,38 @@ impl Job {
         if mailbox.offer::<Offer>().await?.is_some() {
             return Ok(true);
         }
-        let of_source = takeover
-            .replayed
-            .state
-            .catalog()
-            .profile()
-            .unwrap_or_default()
-            .token_keys;
-        let of_target = self.placement.auth.public_keys().unwrap_or_default();
-        let keys = keys_at_target(database.token_keys.load().as_deref(), &of_source, &of_target);
+        let keys = self.keys_here(takeover, database.token_keys.load().as_deref());
         let Some(offer) = takeover.offer(database, object, keys).await? else {
             return Ok(false);
         };
         mailbox.put_offer(offer).await?;
         Ok(true)
+    }
+
+    /// The token keys that keep a database's tokens valid in this group.
+    fn keys_here(&self, takeover: &Takeover<'_>, own: Option<&TokenKeys>) -> Option<TokenKeys> {
+        let of_source = takeover.replayed.state.catalog().profile().unwrap_or_default();
+        let of_target = self.placement.auth.public_keys().unwrap_or_default();
+        keys_at_target(own, &of_source.token_keys, &of_target)
+    }
+
+    async fn inherit(&self, takeover: &Takeover<'_>, databases: &[Arc<Database>]) -> Result<usize, Stop> {
+        let inherited = self
+            .target
+            .inherit(databases, |own| self.keys_here(takeover, own));
+        Ok(inherited.await?)
+    }
+
+    /// Takes on the deletion of the bases that databases left behind when they moved to another root.
+    async fn adopt_departures(&self, takeover: &Takeover<'_>) -> Result<(), Stop> {
+        for departure in takeover.replayed.state.catalog().settings::<Departure>() {
+            let key = departure.key();
+            self.target
+                .group
+                .set_setting(None, &key, Some(&departure))
+                .await?;
+        }
+        Ok(())
     }
 
     /// The id of a database's move. Every attempt derives the same one.

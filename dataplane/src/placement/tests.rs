@@ -342,6 +342,7 @@ fn the_keys_of_the_source_group_travel_only_where_they_counted() {
             .map(|key| Bytes::copy_from_slice(key.as_bytes()))
             .collect(),
         with_group,
+        revoked: None,
     };
     let (of_a, of_b) = ([a.to_base64()], [b.to_base64()]);
     assert_eq!(keys_at_target(None, &of_a, &of_b), Some(keys(&[&a], true)));

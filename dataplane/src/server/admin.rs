@@ -449,7 +449,8 @@ impl Admin for NodeAdmin {
 
     async fn end_group(&self, name: GroupName) -> Result<Group, Error> {
         let hosted = self.hosted(&name)?;
-        hosted.end().await.map_err(|why| error(&name, why))?;
+        let ended = self.node.end_group(&hosted).await;
+        ended.map_err(|(group, why)| error(&group, why))?;
         Ok(self.group(&hosted))
     }
 
@@ -688,6 +689,7 @@ fn requested_keys(keys: TokenKeys) -> Result<entry::TokenKeys, Error> {
     Ok(entry::TokenKeys {
         own: keys.own.iter().map(parse).collect::<Result<_, Error>>()?,
         with_group: keys.with_group,
+        revoked: None,
     })
 }
 
@@ -695,7 +697,7 @@ fn keys_of(keys: &entry::TokenKeys) -> TokenKeys {
     let own = keys.own.iter().filter_map(|key| PublicKey::from_bytes(key).ok());
     TokenKeys {
         own: own.map(|key| key.to_base64()).collect(),
-        with_group: keys.with_group,
+        with_group: keys.with_group && !keys.own.is_empty(),
     }
 }
 

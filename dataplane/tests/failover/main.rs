@@ -7,6 +7,7 @@
 
 mod automatic;
 mod crashes;
+mod dropped;
 mod partition;
 mod promotion;
 mod rebuild;

@@ -19,14 +19,14 @@ pub const EAGER: &str = "materialize: {age_seconds: 1}\n";
 pub const DIGEST: &str =
     "SELECT count(*) || ':' || total(id * length(filler)) || ':' || total(id * unicode(hex(filler))) FROM t";
 
-fn at(time_ms: u64) -> String {
+pub fn at(time_ms: u64) -> String {
     Timestamp::from_millisecond(time_ms as i64)
         .expect("a time")
         .to_string()
 }
 
 /// Returns a time that is later than all writes so far, and earlier than all further ones.
-async fn mark() -> u64 {
+pub async fn mark() -> u64 {
     sleep(Duration::from_millis(3)).await;
     let time_ms = now_ms();
     sleep(Duration::from_millis(3)).await;
@@ -34,7 +34,7 @@ async fn mark() -> u64 {
 }
 
 /// Waits for the first whole second of a database, from which it can be restored.
-async fn restorable(site: &Site, database: &str) {
+pub async fn restorable(site: &Site, database: &str) {
     let read = async || site.admin().history(&name(database), Duration::ZERO).await;
     until("it can be restored", read, |it| {
         it.earliest_ms.is_some_and(|at_ms| at_ms < now_ms())

@@ -171,8 +171,13 @@ impl Process {
 
     /// Starts the server. With a failpoint, it kills itself when it first passes that.
     pub fn spawn(&mut self, dies_at: Option<&str>) {
+        self.spawn_with(dies_at.map(|point| ("ORION_DIE_AT", format!("{point}:1"))));
+    }
+
+    /// Starts the server with an environment variable that injects a fault.
+    pub fn spawn_with(&mut self, fault: Option<(&str, String)>) {
         let mut command = self.command("server");
-        command.envs(dies_at.map(|point| ("ORION_DIE_AT", format!("{point}:1"))));
+        command.envs(fault);
         self.child = Some(command.stdout(Stdio::null()).spawn().expect("the server starts"));
     }
 

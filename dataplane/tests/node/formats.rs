@@ -1,12 +1,15 @@
 //! The current server opens data that earlier releases wrote. `../formats/README.md` describes the archives.
 
 use crate::moves::{move_to, wait_for_format};
-use crate::running::{Running, config};
+use crate::running::{Running, config, output_of};
+use orion::auth::{Claims, SigningKey};
+use orion::entry::FORMAT_LEVEL;
 use orion_api::Value;
 use orion_api::admin::{Database, DatabaseChecksum, DatabaseState};
-use orion_api::client::SqlOptions;
+use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
@@ -66,6 +69,64 @@ async fn data_of_format_level_5_opens_and_takes_writes() {
     fixture.node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_level_5_dropped_comes_back_whole() {
+    let fixture = Fixture::open("5-final").await;
+    fixture.check_contents().await;
+    for (name, rows) in [("raced", "raced,during the drop"), ("dropped", "dropped")] {
+        fixture.db(&["undrop", name]).await;
+        let found = fixture.value(name, "SELECT group_concat(name) FROM t").await;
+        assert_eq!(found, Value::Text(rows.into()));
+    }
+    fixture.check_writes().await;
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tokens_that_level_5_revoked_stay_revoked() {
+    let fixture = Fixture::open("5-final").await;
+    let group = "default".parse().expect("a name");
+    let raised = fixture.node.client.change_format_level(&group, FORMAT_LEVEL);
+    let mut raised = raised.await;
+    // The member first has to record the level that it reads.
+    for _ in 0..600 {
+        if raised.is_err() {
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            raised = fixture
+                .node
+                .client
+                .change_format_level(&group, FORMAT_LEVEL)
+                .await;
+        }
+    }
+    raised.expect("raised");
+    fixture.db(&["create", "keyed"]).await;
+    fixture.node.stop().await;
+
+    let key = SigningKey::generate().expect("a key");
+    let more = format!(
+        "more_groups: [eu]\nauth: {{public_keys: [{}]}}\n",
+        key.public().to_base64()
+    );
+    let node = Running::start(config(fixture.dir.path(), &more))
+        .await
+        .expect("it starts");
+    for (name, is_valid) in [("keyed", false), ("fresh", true)] {
+        let claims = Claims {
+            id: Some(name.to_owned()),
+            ..Claims::default()
+        };
+        let client = Client::new(&node.url(), Some(&claims.sign(&key).expect("signed")));
+        let (database, options) = (
+            client.expect("a client").with_database(name),
+            SqlOptions::default(),
+        );
+        let read = database.execute(Statement::new("SELECT 1"), &options).await;
+        assert_eq!(read.is_ok(), is_valid, "{name}: {read:?}");
+    }
+    node.stop().await;
+}
+
 /// A server that runs on an unpacked archive.
 struct Fixture {
     node: Running,
@@ -73,7 +134,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    async fn open(level: u32) -> Fixture {
+    async fn open(level: impl Display) -> Fixture {
         let dir = tempfile::tempdir().expect("a folder");
         let formats = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats");
         let archive = formats.join(format!("level-{level}.tar.gz"));
@@ -172,6 +233,13 @@ impl Fixture {
             let integrity = self.value(name, "PRAGMA integrity_check").await;
             assert_eq!(integrity, Value::Text("ok".into()), "{name}");
         }
+    }
+
+    async fn db(&self, arguments: &[&str]) {
+        let mut orion = Command::new(env!("CARGO_BIN_EXE_orion"));
+        orion.args(["db", "--url", &self.node.url()]).args(arguments);
+        let output = output_of(orion).await;
+        assert!(output.status.success(), "{output:?}");
     }
 
     fn checksums(&self) -> BTreeMap<String, DatabaseChecksum> {

@@ -1,6 +1,6 @@
 //! The log's commands, except [`Commit`], which has its own file.
 
-use super::{Commit, Limits, Move, PageChange, Policy, TokenKeys};
+use super::{Commit, Inherit, Limits, Move, PageChange, Policy, TokenKeys};
 use crate::replica::Replica;
 use bytes::Bytes;
 
@@ -10,7 +10,7 @@ pub struct Command {
     /// What to do.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21"
     )]
     pub kind: Option<Kind>,
 }
@@ -78,6 +78,9 @@ pub enum Kind {
     /// Records what an embedded replica has. Since level 5.
     #[prost(message, tag = "20")]
     SetReplica(SetReplica),
+    /// Adds the dropped databases of another group. Since level 6.
+    #[prost(message, tag = "21")]
+    Inherit(Inherit),
 }
 
 impl Kind {
@@ -104,6 +107,7 @@ impl Kind {
             Kind::Import(_) => "import",
             Kind::Heartbeat(()) => "heartbeat",
             Kind::SetReplica(_) => "set_replica",
+            Kind::Inherit(_) => "inherit",
         }
     }
 }
@@ -163,6 +167,9 @@ pub struct Create {
     /// Position in the name chain that the name was claimed at.
     #[prost(uint64, tag = "6")]
     pub name_position: u64,
+    /// The token keys that it starts with. Since level 6.
+    #[prost(message, optional, boxed, tag = "7")]
+    pub token_keys: Option<Box<TokenKeys>>,
 }
 
 /// Creates a database at version 1, with the pages of a checkpoint. Without pages, it stays at version 0.

@@ -13,6 +13,7 @@ mod limits;
 mod moves;
 mod policy;
 mod token_keys;
+mod tombstone;
 
 use bytes::Bytes;
 use prost::Message;
@@ -27,7 +28,8 @@ pub use commit::{Commit, CommitBody, PageChange, PageContent, Record};
 pub use limits::Limits;
 pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer, Progress, Promotion};
 pub use policy::Policy;
-pub use token_keys::{TokenKeys, keys_at_target};
+pub use token_keys::{Revoked, TokenKeys, keys_at_target};
+pub use tombstone::{Inherit, LastState, Tombstone};
 
 use crate::page::{Image, PageNo};
 
@@ -35,8 +37,15 @@ use crate::page::{Image, PageNo};
 ///
 /// Level 2 added token keys of databases, level 3 their policies and the end of groups, level 4 the removal
 /// of old tombstones, and level 5 imports, moves between groups, failover, the times of commits, embedded
-/// replicas and the change feed.
-pub const FORMAT_LEVEL: u32 = orion_api::admin::MOVE_FORMAT;
+/// replicas and the change feed. Level 6 added the last state of dropped databases, their transfer to another
+/// group, and revocations that outlast a drop.
+pub const FORMAT_LEVEL: u32 = 6;
+
+/// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.
+pub const TOMBSTONE_FORMAT: u32 = 6;
+
+/// The level since which a database can start with [`Revoked`] tokens.
+pub const REVOCATION_FORMAT: u32 = 6;
 
 /// The level since which tombstones leave the catalog.
 pub const FORGET_FORMAT: u32 = 4;

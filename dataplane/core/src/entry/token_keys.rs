@@ -12,6 +12,27 @@ pub struct TokenKeys {
     /// Whether the group's keys are accepted too.
     #[prost(bool, tag = "2")]
     pub with_group: bool,
+    /// The tokens that an earlier database of the same name had revoked. Since level 6.
+    #[prost(message, optional, tag = "3")]
+    pub revoked: Option<Revoked>,
+}
+
+/// A token gets no access through a database's name, unless it states that it was issued late enough.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Revoked {
+    /// The name of the database.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// The lowest accepted value of the claim `iat`, in Unix seconds.
+    #[prost(uint64, tag = "2")]
+    pub before_s: u64,
+}
+
+impl TokenKeys {
+    /// Whether the same tokens are valid as without any `TokenKeys`.
+    pub fn is_empty(&self) -> bool {
+        self.own.is_empty() && self.revoked.is_none()
+    }
 }
 
 /// The token keys that keep every token valid that was valid for the database at the source.
@@ -37,8 +58,10 @@ pub fn keys_at_target(own: Option<&TokenKeys>, source: &[String], target: &[Stri
             keys.push(key);
         }
     }
-    (!keys.is_empty()).then_some(TokenKeys {
+    let keys = TokenKeys {
         own: keys,
         with_group: true,
-    })
+        revoked: own.and_then(|own| own.revoked.clone()),
+    };
+    (!keys.is_empty()).then_some(keys)
 }

@@ -1,27 +1,35 @@
-//! Ends a group that has no databases, and deletes its data from the object store regardless of retention.
+//! Ends a group that has no databases, and deletes its data from the object store.
 //!
-//! Only the name chains (`names/<name>`) remain, one or two small objects for each name that was ever used.
-//! They record that the name is free, and other groups in the same object store rely on them.
+//! If the group has an *heir* on the same node, that group inherits its dropped databases. Otherwise they are
+//! purged regardless of retention. While a database that has moved or was inherited exists, a copy of the log
+//! archive is [retained], so that the database can still be restored to a time in this group.
+//!
+//! Apart from that, only the small objects about names remain (`names/<name>`, `revocations/<name>`). Other
+//! groups in the same object store rely on them.
 //!
 //! INVARIANT: only a group without databases can end, and an ended group accepts none. The log decides, so
 //! all members agree. Tested by `a_group_is_deleted_only_when_empty_and_then_takes_no_database`.
 //! CRASH: after the entry, any leader continues the deletion when the request is repeated. The founding
 //! record is deleted last.
 
-use super::Hosted;
 use super::lifecycle::{LifecycleError, PURGES_AT_ONCE};
-use futures::{StreamExt, TryStreamExt, stream};
+use super::{Hosted, Node, history};
+use futures::future::{BoxFuture, Shared};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
+use orion_api::GroupName;
 use orion_api::admin::END_FORMAT;
 use orion_core::entry::{End, Kind};
 use orion_core::error_chain;
+use orion_group::archive::retained;
 use orion_group::group;
+use orion_storage::owner::{Location, Retained};
 use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 /// How long one request spends deleting. There may be thousands of databases, so the client repeats the
 /// request.
@@ -43,36 +51,104 @@ impl Archivers {
     }
 }
 
+/// The outcome of copying an ended group's archive. That can take longer than a request, so it has a task.
+pub(super) type Keeping = Shared<BoxFuture<'static, Result<(), String>>>;
+
+type IsInherited<'a> = &'a (dyn Fn(&group::Database) -> bool + Sync);
+
+impl Node {
+    /// Like [`Hosted::end`], but first gives the dropped databases to the group's heir. The two groups may
+    /// have different leaders, so an error names the group that it is about.
+    pub async fn end_group(&self, hosted: &Hosted) -> Result<(), (GroupName, LifecycleError)> {
+        let own = |error| (hosted.group.name.clone(), error);
+        let mut others = self.hosted();
+        others.retain(|other| other.group.name != hosted.group.name && other.can_inherit());
+        let is_inherited = |database: &group::Database| {
+            others
+                .iter()
+                .any(|it| it.group.catalog.has_tombstone(database.id))
+        };
+        let heir = hosted.heir_among(&others);
+        if !hosted.group.catalog.has_ended() {
+            hosted.log_end(heir.is_some()).await.map_err(own)?;
+        }
+        if let Some(heir) = heir.filter(|_| !hosted.dropped().is_empty()) {
+            let of_heir = |error: group::Error| (heir.group.name.clone(), error.into());
+            heir.group.catch_up(false).await.map_err(of_heir)?;
+            let dropped = hosted.dropped().into_iter().map(|(database, _)| database);
+            let left = Vec::from_iter(dropped.filter(|it| !is_inherited(it)));
+            if !left.is_empty() {
+                heir.group.check_leads().map_err(of_heir)?;
+                heir.inherit(&left, |keys| keys.cloned()).await.map_err(of_heir)?;
+                if !hosted.group.serves() {
+                    // The next request goes to the ended group's leader.
+                    return Ok(());
+                }
+            }
+        }
+        hosted.delete_for_a_while(&is_inherited).await.map_err(own)
+    }
+}
+
 impl Hosted {
     /// Ends the group, and deletes what it has in the object store for a while. It is to be asked again until
     /// [`Hosted::is_empty`] says that nothing is left.
     pub async fn end(&self) -> Result<(), LifecycleError> {
-        self.group.check_leads()?;
-        // A member that was cut off during a recovery would delete the data of the new incarnation.
-        let own = self.group.incarnation;
-        if self.chains.taken(&self.group.name, own).await?.is_some() {
-            return Err(LifecycleError::Over(self.group.name.clone()));
-        }
         if !self.group.catalog.has_ended() {
-            let refuse = || match self.group.catalog.served() + self.group.catalog.moves.arrivals() {
-                0 => Ok(()),
-                served => Err(LifecycleError::Holds(served)),
-            };
-            refuse()?;
-            self.check_format("ending a group", END_FORMAT)?;
-            match self.group.write(Kind::End(End {})).await {
-                // One was made meanwhile.
-                Err(group::Error::Refused(_)) => return refuse(),
-                written => written?,
-            };
+            self.log_end(false).await?;
         }
+        self.delete_for_a_while(&|_| false).await
+    }
+
+    /// The first standby target among `others`, or else the first of them that a database has moved to.
+    fn heir_among<'a>(&self, others: &'a [Arc<Hosted>]) -> Option<&'a Arc<Hosted>> {
+        let databases = self.group.catalog.all().into_iter();
+        let destinations = databases.filter_map(|it| Some(it.destination.load().as_ref()?.group.clone()));
+        let mut names = self.placement().standby_targets.into_iter().chain(destinations);
+        names.find_map(|name| others.iter().find(|other| other.group.name == name))
+    }
+
+    /// A member that was cut off during a recovery would delete the data of the new incarnation.
+    async fn check_leads_newest(&self) -> Result<(), LifecycleError> {
+        self.group.check_leads()?;
+        match self
+            .chains
+            .taken(&self.group.name, self.group.incarnation)
+            .await?
+        {
+            Some(_) => Err(LifecycleError::Over(self.group.name.clone())),
+            None => Ok(()),
+        }
+    }
+
+    async fn log_end(&self, has_heir: bool) -> Result<(), LifecycleError> {
+        self.check_leads_newest().await?;
+        let catalog = &self.group.catalog;
+        let refuse = || match catalog.served() + catalog.moves.arrivals() {
+            0 => Ok(()),
+            served => Err(LifecycleError::Holds(served)),
+        };
+        refuse()?;
+        self.check_format("ending a group", END_FORMAT)?;
+        if has_heir || catalog.all().iter().any(|it| it.has_left()) {
+            self.complete_archive().await?;
+        }
+        match self.group.write(Kind::End(End {})).await {
+            // One was made meanwhile.
+            Err(group::Error::Refused(_)) => Err(LifecycleError::Holds(catalog.served().max(1))),
+            written => Ok(written.map(drop)?),
+        }
+    }
+
+    async fn delete_for_a_while(&self, is_inherited: IsInherited<'_>) -> Result<(), LifecycleError> {
+        self.check_leads_newest().await?;
         // INVARIANT: after the deletion, a new group may take the name, and its data is never deleted. Tested
         // by `a_repeated_deletion_does_not_affect_a_successor`.
         if self.is_empty() || !self.store_knows_group().await? {
             self.is_empty.store(true, Ordering::Relaxed);
             return Ok(());
         }
-        match tokio::time::timeout(TIME_SLICE, self.delete_all()).await {
+        match tokio::time::timeout(TIME_SLICE, self.delete_all(is_inherited)).await {
             Ok(Ok(())) => self.is_empty.store(true, Ordering::Relaxed),
             Ok(Err(error)) => {
                 let error = error_chain::text(&*error);
@@ -90,10 +166,12 @@ impl Hosted {
         self.is_empty.load(Ordering::Relaxed)
     }
 
-    async fn delete_all(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
+    async fn delete_all(&self, is_inherited: IsInherited<'_>) -> Result<(), Box<dyn Error + Send + Sync>> {
         self.archivers.end().await;
         let purge = |(database, _): (Arc<group::Database>, _)| async move { self.purge(&database).await };
-        let dropped = stream::iter(self.dropped()).map(Ok);
+        let mut dropped = self.dropped();
+        dropped.retain(|(database, _)| !is_inherited(database));
+        let dropped = stream::iter(dropped).map(Ok);
         dropped.try_for_each_concurrent(PURGES_AT_ONCE, purge).await?;
         self.tidy_copies(u64::MAX).await?;
         for id in self.group.catalog.copied() {
@@ -106,6 +184,7 @@ impl Hosted {
                 self.group.pages.bases.delete_base(id, copy.base).await?;
             }
         }
+        self.keep_history().await?;
         let name = self.group.name.as_str();
         let begun = self
             .chains
@@ -116,6 +195,34 @@ impl Hosted {
             while self.store.delete_below(&path, |path| *path != begun).await? > 0 {}
         }
         Ok(self.store.delete_all(vec![begun]).await?)
+    }
+
+    /// Retains the archive if a database needs it. Also sweeps those of other groups, because this group may
+    /// be the last one in the root.
+    async fn keep_history(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
+        let group = self.group.name.clone();
+        let Some(founder) = self.chains.founder(&group, self.group.incarnation).await? else {
+            return Err("another member has deleted it meanwhile".into());
+        };
+        let start = || {
+            let archive = Retained {
+                group,
+                location: Location::Copied(founder),
+                databases: retained::users(&self.group.catalog.all()),
+                delete_at_ms: self.history_ends_at_ms(),
+            };
+            let store = self.store.clone();
+            let task = AbortOnDropHandle::new(tokio::spawn(async move {
+                let kept = retained::keep(&store, &archive).await;
+                kept.map_err(|error| error_chain::text(&error))?;
+                history::sweep(&store).await;
+                Ok(())
+            }));
+            let outcome = task.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string())));
+            outcome.boxed().shared()
+        };
+        let keeping = self.keeping.lock().get_or_insert_with(start).clone();
+        Ok(keeping.await.inspect_err(|_| *self.keeping.lock() = None)?)
     }
 }
 

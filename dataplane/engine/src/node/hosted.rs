@@ -2,7 +2,7 @@
 //! materialize its databases and maintain its membership.
 
 use super::cluster::Companion;
-use super::group_deletion::Archivers;
+use super::group_deletion::{Archivers, Keeping};
 use super::lineage::LineageCheck;
 use super::problems::Unsettled;
 use super::{Cluster, Error, Options, created, duplicate_id, first_entries, incarnation, superseded};
@@ -59,6 +59,8 @@ pub struct Hosted {
     /// Set when the store has shown that it is this group's.
     pub trusted: Arc<SetOnce<()>>,
     pub(super) archivers: Archivers,
+    /// The task that copies the archive after the group has ended.
+    pub(super) keeping: Mutex<Option<Keeping>>,
     /// The group has ended, and this node has deleted the last of it.
     pub(super) is_empty: AtomicBool,
 }
@@ -190,6 +192,7 @@ impl Shared {
             store: self.store.clone(),
             trusted: Arc::clone(&trusted),
             archivers,
+            keeping: Mutex::default(),
             is_empty: AtomicBool::new(false),
         });
         tasks.spawn(once(

@@ -11,6 +11,7 @@ mod duplicate_id;
 mod error;
 mod first_entries;
 mod group_deletion;
+mod history;
 mod hosted;
 mod identity;
 mod incarnation;

@@ -177,7 +177,7 @@ impl Node {
     pub fn standby_state(&self, progress: &Progress) -> (StandbyState, Option<String>) {
         let source = progress.archive.as_ref().map(|archive| &archive.catalog);
         // A group that has only just begun has no format level yet, and no databases either.
-        let source = source.filter(|source| source.served() > 0);
+        let source = source.filter(|source| source.holds_databases());
         if source.is_some_and(|source| self.databases.standbys.would_expose(source)) {
             let why = "the source requires tokens, or is below format level 5, and this server requires none";
             return (StandbyState::Failed, Some(why.to_owned()));

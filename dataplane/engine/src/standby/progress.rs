@@ -113,7 +113,7 @@ impl Progress {
             format!("the standby has not reached the end of the source's log archive lately: {why}")
         });
         // Without heartbeats, an old archive is normal for an idle source.
-        let is_judged = archive.catalog.served() > 0 && (set_ms.is_some() || archive.has_heartbeats());
+        let is_judged = archive.catalog.holds_databases() && (set_ms.is_some() || archive.has_heartbeats());
         match unread.or_else(|| archive.excess(limit_ms).filter(|_| is_judged)) {
             Some(why) => (StandbyState::Stale, Some(why)),
             None => (StandbyState::Fresh, None),

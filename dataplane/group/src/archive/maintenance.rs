@@ -108,31 +108,10 @@ impl Maintenance {
         }
     }
 
-    /// Deletes the snapshots before `index` and the entries up to `index`.
-    ///
-    /// CRASH: the snapshots are deleted first. The rest of the chain then cannot be mistaken for a complete
-    /// one: either it does not begin at index 0, or it is complete.
     async fn forget(&self, incarnation: Incarnation, index: u64) -> Result<(), Error> {
-        let chain = self.of(incarnation);
-        let old = snapshots::older(&chain.store, &chain.archive_id, index).await?;
-        chain.store.delete_all(old).await?;
-        let (parts, next) = (chain.parts(0).await?, index.saturating_add(1));
-        let mut old = before(&parts, next);
-        // A part that begins right after the snapshot may follow a gap, so its predecessor may overlap it.
-        if parts.iter().any(|part| part.first == next)
-            && let Some(last) = overlapping(parts, next)
-            && chain.reaches(last, next).await?
-        {
-            old.retain(|part| *part != last);
-        }
-        if incarnation < self.chain.archive_id.incarnation {
-            keep_seals(&chain, &mut old).await?;
-        }
-        if let Some((oldest, others)) = old.split_first() {
-            // A bulk delete has no order, and the oldest object must be deleted first.
-            let deleted = chain.delete(&[*oldest]).await? + chain.delete(others).await?;
-            self.counters.deleted.fetch_add(deleted, Relaxed);
-        }
+        let has_ended = incarnation < self.chain.archive_id.incarnation;
+        let deleted = forget(&self.of(incarnation), index, has_ended).await?;
+        self.counters.deleted.fetch_add(deleted, Relaxed);
         Ok(())
     }
 
@@ -175,6 +154,32 @@ impl Maintenance {
         self.chain.delete(objects).await?;
         self.counters.merged.fetch_add(objects.len() as u64, Relaxed);
         Ok(())
+    }
+}
+
+/// Deletes the snapshots before `index` and the entries up to `index`. Returns the number of deleted parts.
+///
+/// CRASH: the snapshots are deleted first. The rest of the chain then cannot be mistaken for a complete
+/// one: either it does not begin at index 0, or it is complete.
+pub(super) async fn forget(chain: &Chain, index: u64, has_ended: bool) -> Result<u64, Error> {
+    let old = snapshots::older(&chain.store, &chain.archive_id, index).await?;
+    chain.store.delete_all(old).await?;
+    let (parts, next) = (chain.parts(0).await?, index.saturating_add(1));
+    let mut old = before(&parts, next);
+    // A part that begins right after the snapshot may follow a gap, so its predecessor may overlap it.
+    if parts.iter().any(|part| part.first == next)
+        && let Some(last) = overlapping(parts, next)
+        && chain.reaches(last, next).await?
+    {
+        old.retain(|part| *part != last);
+    }
+    if has_ended {
+        keep_seals(chain, &mut old).await?;
+    }
+    match old.split_first() {
+        // A bulk delete has no order, and the oldest object must be deleted first.
+        Some((oldest, others)) => Ok(chain.delete(&[*oldest]).await? + chain.delete(others).await?),
+        None => Ok(0),
     }
 }
 

@@ -46,6 +46,7 @@ mod moves;
 mod object;
 mod recover;
 mod replayed;
+pub mod retained;
 mod retention;
 mod seal;
 mod snapshots;

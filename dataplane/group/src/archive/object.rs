@@ -277,6 +277,7 @@ fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
             | Kind::SetObject(_)
             | Kind::End(_)
             | Kind::Heartbeat(())
+            | Kind::Inherit(_)
             | Kind::Forget(_),
         )
         | None => (None, None),

@@ -11,14 +11,14 @@
 
 use super::recover::{LARGE_AT_ONCE, must_reach};
 use super::replayed::{self, Replayed};
-use super::{Error, Recovery, Tail, moves};
-use crate::group::{Database, State};
+use super::{Error, Recovery, Tail, moves, retained};
+use crate::group::{Database, Group, State};
 use crate::materialize;
 use futures::future::OptionFuture;
 use orion_api::DatabaseId;
 use orion_core::entry::{Offer, TokenKeys};
 use orion_storage::base::Checkpoint;
-use orion_storage::owner::{Incarnation, Plan, Taking};
+use orion_storage::owner::{Incarnation, Location, Plan, Retained, Taking};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
@@ -113,12 +113,38 @@ impl<'a> Takeover<'a> {
         Ok(Some(offer))
     }
 
-    /// Prepares the old group's next incarnation. It keeps the tombstones, and any database that was not
-    /// taken.
-    pub async fn finish(self) -> Result<(), Error> {
-        let (recovery, new) = (self.recovery, Incarnation(self.taking.incarnation.0 + 1));
-        let databases = recovery.carry_all(self.replayed, &self.plan, new).await?;
-        let seeded = recovery.seed(self.replayed, &databases, new, self.taking.operation);
+    /// The catalog entries that are left for the old group's next incarnation. They include the tombstones of
+    /// databases that were dropped after the end of the archive.
+    pub async fn remainder(&self) -> Result<Vec<Arc<Database>>, Error> {
+        (self.recovery.carry_all(self.replayed, &self.plan, self.next())).await
+    }
+
+    /// Prepares the old group's next incarnation with the [remainder](Takeover::remainder), except for the
+    /// tombstones that `taker` has inherited. The old archive may be deleted at `delete_at_ms`.
+    pub async fn finish(
+        self,
+        mut databases: Vec<Arc<Database>>,
+        taker: &Group,
+        delete_at_ms: u64,
+    ) -> Result<(), Error> {
+        let recovery = self.recovery;
+        let archive = Retained {
+            group: recovery.group.clone(),
+            location: Location::InPlace(self.taking.clone()),
+            databases: retained::users(&databases),
+            delete_at_ms,
+        };
+        retained::keep(&recovery.store, &archive).await?;
+        for database in &mut databases {
+            if database.unpurged_since_ms().is_some() && taker.catalog.has_tombstone(database.id) {
+                *database = database.as_inherited_by(taker.name.clone());
+            }
+        }
+        let seeded = recovery.seed(self.replayed, &databases, self.next(), self.taking.operation);
         seeded.await.map(drop)
+    }
+
+    fn next(&self) -> Incarnation {
+        Incarnation(self.taking.incarnation.0 + 1)
     }
 }

@@ -283,13 +283,15 @@ impl Catalog {
         self.placement_changes.send_replace(());
     }
 
-    /// Adds a database in an epoch that a move began. It replaces what the group had of an earlier epoch.
+    /// Adds a database that arrives from another group. It replaces what this group had of it before.
     pub(super) fn attach_database(&self, database: Arc<Database>) {
         let mut listed = self.listed.write();
         let (mut databases, mut names) = (self.databases.write(), self.names.write());
         self.count(&database.published.load());
         self.mark(database.id, false);
-        names.insert(database.name.clone(), database.id);
+        if database.holds_name() {
+            names.insert(database.name.clone(), database.id);
+        }
         listed.insert(place(&database.name, database.id), Arc::clone(&database));
         if let Some(earlier) = databases.insert(database.id, database) {
             // Requests that hold it look the name up again.

@@ -5,15 +5,13 @@ use super::WriteRegions;
 use super::moves::Destination;
 use super::parts::Parts;
 use arc_swap::{ArcSwap, ArcSwapOption};
-use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
-use orion_core::entry::{self, Limits, Policy, TokenKeys};
+use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
+use orion_core::entry::{self, LastState, Limits, Policy, TokenKeys};
 use orion_core::secret::Secret;
 use orion_storage::overlay::Snapshot;
-use orion_storage::owner::{Cause, Incarnation, Owner};
 use parking_lot::{Mutex, RwLock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
-use uuid::Uuid;
 
 /// Whether a database is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +62,8 @@ pub struct Database {
     pub created_at_ms: u64,
     /// Whether the database is served, moving or dropped.
     pub state: RwLock<State>,
+    /// What it had at its drop. Below level 6, a member knows that only until it loads a snapshot.
+    pub(super) last: ArcSwapOption<LastState>,
     /// The limits that are set for the database.
     pub limits: ArcSwap<Limits>,
     /// The keys that verify its tokens. `None` means the group's keys.
@@ -124,8 +124,9 @@ impl Database {
             destination: ArcSwapOption::empty(),
             created_at_ms: create.created_at_ms,
             state: RwLock::new(State::Active),
+            last: ArcSwapOption::empty(),
             limits: ArcSwap::from_pointee(create.limits.unwrap_or_default()),
-            token_keys: ArcSwapOption::empty(),
+            token_keys: ArcSwapOption::new(detached(create.token_keys.as_deref().cloned())),
             policy: ArcSwapOption::empty(),
             replicas: Mutex::default(),
             published: ArcSwap::from_pointee(Snapshot::empty(id, epoch)),
@@ -136,6 +137,19 @@ impl Database {
             parts: Mutex::default(),
             writing_base: tokio::sync::Mutex::default(),
             origins: Vec::new(),
+        }
+    }
+
+    /// The entry that [`Database::new`] turns into this database, with these limits and no token keys.
+    pub(super) fn create_entry(&self, limits: Limits) -> entry::Create {
+        entry::Create {
+            database: bytes::Bytes::copy_from_slice(self.id.as_bytes()),
+            name: self.name.to_string(),
+            epoch: self.epoch.0,
+            created_at_ms: self.created_at_ms,
+            limits: Some(limits),
+            name_position: self.name_position,
+            token_keys: None,
         }
     }
 
@@ -174,28 +188,13 @@ impl Database {
         self.parts.lock().arrived().to_vec()
     }
 
-    /// The final entry of the owner chain, which `group` writes when it drops the database.
-    pub fn tombstone(&self, group: &GroupName, incarnation: Incarnation, operation: Uuid) -> Owner {
-        let snapshot = self.published.load();
-        Owner {
-            database: self.id,
-            epoch: self.epoch.next(),
-            group: group.clone(),
-            incarnation,
-            start_version: snapshot.version,
-            checkpoint: snapshot.checkpoint.as_deref().copied(),
-            chain: snapshot.chain,
-            cause: Cause::Dropped,
-            operation,
-        }
-    }
-
     /// Adopts the state that the same database has in a snapshot.
     ///
     /// INVARIANT: an unchanged database keeps its published version, whose page version index locates its
     /// cached pages. Tested by `a_database_that_a_snapshot_does_not_change_keeps_its_cached_pages`.
     pub(super) fn take_over(&self, other: &Database) {
         self.destination.store(other.destination.load_full());
+        self.last.store(other.last.load_full());
         *self.state.write() = *other.state.read();
         self.limits.store(other.limits.load_full());
         self.token_keys.store(other.token_keys.load_full());
@@ -229,12 +228,7 @@ impl Database {
 
     /// Replaces the keys for the database's tokens.
     pub(super) fn set_token_keys(&self, keys: Option<TokenKeys>) {
-        let mut keys = keys.filter(|keys| !keys.own.is_empty());
-        for key in keys.iter_mut().flat_map(|keys| &mut keys.own) {
-            // Copy the key, so that it does not keep the buffer of a whole snapshot alive.
-            *key = bytes::Bytes::copy_from_slice(key);
-        }
-        self.token_keys.store(keys.map(Arc::new));
+        self.token_keys.store(detached(keys));
     }
 
     /// Its policies.
@@ -312,4 +306,13 @@ impl Database {
             _ => None,
         }
     }
+}
+
+/// Copies the keys, so that they do not keep the buffer of a whole snapshot alive.
+fn detached(keys: Option<TokenKeys>) -> Option<Arc<TokenKeys>> {
+    let mut keys = keys.filter(|keys| !keys.is_empty())?;
+    for key in &mut keys.own {
+        *key = bytes::Bytes::copy_from_slice(key);
+    }
+    Some(Arc::new(keys))
 }

@@ -195,6 +195,7 @@ impl Machine {
                     .map(|()| None)
             }
             Kind::Drop(drop) => self.drop_database(drop).map(|()| None),
+            Kind::Inherit(inherit) => self.catalog.apply_inherit(inherit).map(|()| None),
             Kind::Purged(purged) => self.purged(purged).map(|()| None),
             Kind::Forget(forget) => self.forget(forget).map(|()| None),
             Kind::Materialized(materialized) => self.materialized(materialized).map(|()| None),
@@ -221,7 +222,7 @@ impl Machine {
                 }
                 database.replicas.lock().set(&set.replica).map(|()| None)
             }
-            Kind::End(_) if self.catalog.served() + self.catalog.moves.arrivals() > 0 => Err(Refused::Holds),
+            Kind::End(_) if self.catalog.holds_databases() => Err(Refused::Holds),
             Kind::End(_) => {
                 self.catalog.has_ended.store(true, Ordering::Relaxed);
                 Ok(None)
@@ -346,9 +347,7 @@ impl Machine {
 
     fn drop_database(&self, drop: &entry::Drop) -> Result<(), Refused> {
         let database = self.active(&drop.database)?;
-        *database.state.write() = State::Dropped {
-            at_ms: drop.dropped_at_ms,
-        };
+        database.mark_dropped(drop.dropped_at_ms);
         self.catalog.release_name(&database);
         self.catalog
             .fail_departure(database.id, "the database was dropped", drop.dropped_at_ms);

@@ -42,6 +42,7 @@ mod snapshots;
 pub mod standby;
 #[cfg(test)]
 pub(crate) mod tests;
+mod tombstones;
 mod without_store;
 mod write_regions;
 

@@ -12,7 +12,7 @@ use super::snapshot_file::{Captured, Loaded};
 use super::{Error, WriteRegions, snapshot_file};
 use crate::group::snapshot_file::ReadSnapshot;
 use openraft::Membership;
-use orion_api::{DatabaseId, Epoch, NodeId};
+use orion_api::{DatabaseId, Epoch, GroupName, NodeId};
 use orion_core::clock::now_ms;
 use orion_core::entry::{FORMAT_LEVEL, Offer};
 use orion_raft::log::log_id;
@@ -163,6 +163,7 @@ impl Database {
             destination: arc_swap::ArcSwapOption::empty(),
             created_at_ms: self.created_at_ms,
             state: RwLock::new(State::Active),
+            last: arc_swap::ArcSwapOption::empty(),
             limits: arc_swap::ArcSwap::from(self.limits.load_full()),
             token_keys: arc_swap::ArcSwapOption::from(self.token_keys.load_full()),
             policy: arc_swap::ArcSwapOption::from(self.policy.load_full()),
@@ -184,6 +185,15 @@ impl Database {
         let dropped = self.in_epoch(self.epoch, Snapshot::empty(self.id, self.epoch));
         *dropped.state.write() = State::Dropped { at_ms };
         dropped
+    }
+
+    /// Returns an entry that points to `group`, which has inherited this tombstone.
+    pub(crate) fn as_inherited_by(&self, group: GroupName) -> Arc<Database> {
+        let moved = self.in_epoch(self.epoch, Snapshot::empty(self.id, self.epoch));
+        let endpoint = None;
+        (moved.destination).store(Some(Arc::new(Destination { group, endpoint })));
+        *moved.state.write() = State::Moved { at_ms: now_ms() };
+        moved
     }
 }
 

@@ -59,6 +59,16 @@ impl Grant {
         })
     }
 
+    /// Removes the access through a name whose earlier tokens are revoked. Fails if nothing else is left.
+    pub(super) fn without_name(mut self, name: &str) -> Result<Grant, AuthError> {
+        match self.databases.remove(name) {
+            Some(_) if self.everywhere.is_none() && self.databases.is_empty() => Err(AuthError::Stranger(
+                "an earlier database of this name revoked its tokens; use a new token with the claim iat, or one for the database's id",
+            )),
+            _ => Ok(self),
+        }
+    }
+
     /// Returns the name or id of the database, if the grant covers exactly one.
     pub(super) fn into_only_database(self) -> Option<String> {
         let is_single = self.everywhere.is_none() && self.databases.len() == 1;

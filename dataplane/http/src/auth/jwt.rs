@@ -3,6 +3,7 @@
 //! Only `alg: EdDSA` is accepted, because a verifier that lets the token choose the algorithm can be tricked.
 //! The claims are:
 //! - `exp`, `nbf`: seconds since 1970. `nbf` allows [`LEEWAY_SECONDS`] of clock skew, and `exp` allows none.
+//! - `iat`: when the token was issued. It matters only for a name whose earlier tokens are revoked.
 //! - `aud`: the services that the token is for. If it is present, one of them must be a configured audience.
 //! - `p`: permissions by database, as `{"ro"|"rw"|"roa"|"rwa"|"ddl": {"ns":
 //!   [names]}}`. `ddl` includes writing. If `p` is present, `id` and `a` give no access to databases, as in
@@ -51,9 +52,21 @@ pub struct Claims {
     /// The time from which the token is valid, in seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nbf: Option<f64>,
+    /// The time at which the token was issued, in seconds since 1970.
+    #[serde(
+        default,
+        deserialize_with = "number_or_none",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub iat: Option<f64>,
     /// The services that the token is for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aud: Option<Audience>,
+}
+
+/// Few tokens need `iat`, so a malformed one does not invalidate a token.
+fn number_or_none<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<f64>, D::Error> {
+    Ok(serde_json::Value::deserialize(deserializer)?.as_f64())
 }
 
 /// The `aud` claim: one service or several.

@@ -11,6 +11,7 @@
 //! - A token signed by one of the group's keys keeps the access that it has to all databases. Access that it
 //!   gets by naming this database applies only while `with_group` is set.
 //! - Static tokens, which cover all databases, are not affected.
+//! - After a drop, the next database of that name rejects the tokens that name it and predate it.
 //!
 //! The transports call this module. It does not parse headers or classify statements.
 
@@ -147,7 +148,11 @@ impl Verifier {
         let signer =
             |message: &str, signature: &str| Signer::find(&self.keys, keys, hash, message, signature);
         let (claims, signer) = jwt::verify(token, signer, &self.audience, seconds)?;
-        signer.limit(claims.grant())
+        let revoked = keys.and_then(|keys| keys.revoked.as_ref());
+        match revoked.filter(|it| claims.iat.is_none_or(|issued| issued < it.before_s as f64)) {
+            Some(revoked) => signer.limit(claims.grant().without_name(&revoked.name)?),
+            None => signer.limit(claims.grant()),
+        }
     }
 }
 

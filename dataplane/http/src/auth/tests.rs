@@ -266,6 +266,7 @@ fn keys(own: &[&SigningKey], with_group: bool) -> TokenKeys {
     TokenKeys {
         own: own.collect(),
         with_group,
+        revoked: None,
     }
 }
 

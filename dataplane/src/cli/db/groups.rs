@@ -3,10 +3,10 @@
 use super::tables::{groups, members, runtime};
 use super::{drain, settings, standbys};
 use crate::cli::output::Format;
-use orion_api::admin::{ChangeMembers, CreateGroup, MemberSettings, PlacementMode, Role};
+use orion_api::admin::{ChangeMembers, CreateGroup, Database, Group, MemberSettings, PlacementMode, Role};
 use orion_api::client::Client;
 use orion_api::{GroupName, NodeId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io::Write;
 
 #[derive(Debug, clap::Subcommand)]
@@ -82,8 +82,10 @@ pub(super) enum Command {
         /// The node id of the new leader. It must be a voter that has caught up.
         node: NodeId,
     },
-    /// Delete a group that holds no databases, with all of its data in the object store. This cannot be
-    /// undone.
+    /// Delete a group that holds no databases, with its data in the object store. This cannot be undone.
+    ///
+    /// Databases that have moved away keep their history. Dropped databases pass to a group of this server
+    /// that is a standby target or that a database has moved to. Without such a group, they are purged.
     End {
         /// The name of the group.
         name: GroupName,
@@ -160,17 +162,41 @@ pub(super) async fn ask(
         Command::SetLeader { name, node } => {
             format.print(&client.change_leader(name, *node).await?, members, out)
         }
-        Command::End { name } => loop {
-            // Each request makes progress for a few seconds and then returns.
-            let group = client.end_group(name).await?;
-            if group.ended {
-                return format.print(&group, |group| groups(std::slice::from_ref(group)), out);
-            }
-        },
+        Command::End { name } => {
+            let group = end(client, name).await?;
+            format.print(&group, |group| groups(std::slice::from_ref(group)), out)
+        }
         Command::SetFormatLevel { name, level } => {
             format.print(&client.change_format_level(name, *level).await?, members, out)
         }
     }
+}
+
+/// Ends a group, and says what has become of its dropped databases.
+async fn end(client: &Client, name: &GroupName) -> anyhow::Result<Group> {
+    let can_be_undropped = |it: &Database| it.deleted_at_ms.is_some() && it.purged_at_ms.is_none();
+    // The list only serves the message, so another group that is down does not prevent the end.
+    let mut dropped = client.all_databases(true).await.unwrap_or_default();
+    dropped.retain(|it| it.group == *name && can_be_undropped(it));
+    // Each request makes progress for a few seconds and then returns.
+    let mut group = client.end_group(name).await?;
+    while !group.ended {
+        group = client.end_group(name).await?;
+    }
+    if !dropped.is_empty()
+        && let Ok(all) = client.all_databases(true).await
+    {
+        let ids = HashSet::<_>::from_iter(dropped.iter().map(|it| it.id));
+        let count = ids.len();
+        match all.iter().find(|it| ids.contains(&it.id) && can_be_undropped(it)) {
+            Some(it) => eprintln!(
+                "Group \"{}\" has taken over the dropped databases ({count}).",
+                it.group
+            ),
+            None => eprintln!("The dropped databases ({count}) were purged, and can no longer be restored."),
+        }
+    }
+    Ok(group)
 }
 
 fn member_role(text: &str) -> Result<(NodeId, Role), String> {

@@ -196,7 +196,8 @@ impl Driver {
 
     /// Asks the source to give the next epoch to this group. Returns whether it has.
     pub(in crate::placement) async fn claim_at_source(&self, record: &MoveRecord) -> Result<bool, StepError> {
-        self.wait_until_index_is_archived(self.group().applied_index().0)
+        self.hosted
+            .wait_until_archived(self.group().applied_index().0)
             .await;
         let mirror = self.group().catalog.mirror(record.database);
         let mirror = mirror.ok_or(StepError::State("the group has no mirror of the database"))?;

@@ -223,7 +223,8 @@ impl Histories {
             self.check_time(&history, source, time_ms).await?;
         }
         let newest = self.newest(&history, source).await?;
-        let version = newest.as_ref().map(|it| it.version);
+        let last = source.info.as_ref().and_then(|it| it.last_version);
+        let version = newest.as_ref().map(|it| it.version).or(last);
         if let Some((wanted, newest)) = request
             .version
             .zip(version)

@@ -35,6 +35,12 @@ impl Retention {
         Duration::from_millis((now_ms - self.horizon_ms(now_ms)).saturating_add(self.capture_ms()))
     }
 
+    /// The longest time for which a commit stays after the horizon.
+    pub fn longest(self) -> Duration {
+        self.0
+            .saturating_add(Duration::from_millis(self.widest_step_ms()))
+    }
+
     /// An archive snapshot has no commit that is later than its timestamp by more than this.
     pub fn capture_ms(self) -> u64 {
         CAPTURE_MS.min(self.period_ms() / 12)

@@ -16,6 +16,8 @@ pub struct Created {
     pub name: NameClaim,
     /// The claim of the first epoch. It never fails for a new id.
     pub owner: Claim,
+    /// Whether another database had the name before.
+    pub is_reused: bool,
 }
 
 impl Chains {
@@ -27,9 +29,14 @@ impl Chains {
     /// Claims the name and the first epoch of a new database concurrently; see [`crate::owner`]. It may be
     /// repeated with the same id and operation until its outcome is known.
     pub async fn create(&self, name: &DatabaseName, first: &Owner) -> Result<Created, Error> {
-        let named = self.claim_name(name, first.database, first.operation);
-        let (name, owner) = tokio::try_join!(named, self.claim(first))?;
-        Ok(Created { name, owner })
+        let named = self.claim_name_at(name, first.database, first.operation);
+        let ((name, number), owner) = tokio::try_join!(named, self.claim(first))?;
+        let is_reused = number > 1;
+        Ok(Created {
+            name,
+            owner,
+            is_reused,
+        })
     }
 
     pub(super) fn store(&self) -> &Store {

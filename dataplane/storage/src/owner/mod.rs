@@ -7,6 +7,8 @@
 //! groups/<group>/begun/<n>          the founder of a group's n-th incarnation; see `groups`
 //! groups/<group>/successor/…        the group that takes over from a lost one; see `failover`
 //! groups/<group>/forgotten/<id>     a database that the group had, and whose tombstone has left its catalog
+//! revocations/<name>/<n>            tokens for the name that stay revoked; see `revocations`
+//! history/…                         the log archives of ended and lost groups; see `retained`
 //! ```
 //! Numbers start at 1 and have no gaps. They have 20 digits, so that listings are sorted. Objects are never
 //! modified. Only the purge of a dropped database removes its owner chain, as a whole.
@@ -39,6 +41,8 @@ mod moves;
 mod names;
 mod owners;
 mod record;
+mod retained;
+mod revocations;
 mod sequence;
 
 use crate::store;
@@ -56,6 +60,7 @@ pub use orion_core::incarnation::Incarnation;
 pub use owners::{Cause, Claim, Owner};
 #[cfg(any(test, feature = "testing"))]
 pub use owners::{follows, outcome};
+pub use retained::{Location, Retained};
 #[cfg(any(test, feature = "testing"))]
 pub use sequence::Added;
 

@@ -58,6 +58,16 @@ impl Chains {
         database: DatabaseId,
         operation: Uuid,
     ) -> Result<NameClaim, Error> {
+        Ok(self.claim_name_at(name, database, operation).await?.0)
+    }
+
+    /// Like [`Chains::claim_name`]. Also returns the number of the chain's highest entry.
+    pub(super) async fn claim_name_at(
+        &self,
+        name: &DatabaseName,
+        database: DatabaseId,
+        operation: Uuid,
+    ) -> Result<(NameClaim, u64), Error> {
         let chain = self.names(name);
         let entry = Entry {
             name: name.clone(),
@@ -69,7 +79,7 @@ impl Chains {
         let mut number = 1;
         for _ in 0..ATTEMPTS {
             let had_won = match chain.add(number, &entry).await? {
-                Added::Now => return Ok(NameClaim::Won),
+                Added::Now => return Ok((NameClaim::Won, number)),
                 Added::Before => true,
                 Added::Occupied(_) => false,
             };
@@ -77,9 +87,9 @@ impl Chains {
                 continue;
             };
             match last.database {
-                Some(holder) if holder == database => return Ok(NameClaim::Won),
-                Some(holder) => return Ok(NameClaim::Taken(holder)),
-                None if had_won || last.ends == Some(operation) => return Ok(NameClaim::Over),
+                Some(holder) if holder == database => return Ok((NameClaim::Won, highest)),
+                Some(holder) => return Ok((NameClaim::Taken(holder), highest)),
+                None if had_won || last.ends == Some(operation) => return Ok((NameClaim::Over, highest)),
                 None => number = highest + 1,
             }
         }

@@ -166,6 +166,7 @@ async fn creating_takes_two_requests_and_a_taken_name_decides() {
     let won = Created {
         name: NameClaim::Won,
         owner: Claim::Won,
+        is_reused: false,
     };
     assert_eq!((created, store.metrics().requests()), (won, 2));
     let second = owner(DatabaseId::random(), 1, Cause::Created);

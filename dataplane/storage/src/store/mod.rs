@@ -25,6 +25,7 @@ mod uploads;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::path::Path;
+use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, ObjectStoreExt};
 use std::sync::Arc;
 use std::time::Duration;
@@ -84,6 +85,18 @@ impl Store {
             objects: Arc::new(Metered::new(objects, metrics.clone(), uploads)),
             metrics,
             timeout: Retry::default().total,
+        }
+    }
+
+    /// The part of this store below `prefix`, with paths that are relative to it.
+    pub fn below(&self, prefix: &Path) -> Store {
+        let below = |objects: &Arc<dyn ObjectStore>| -> Arc<dyn ObjectStore> {
+            Arc::new(PrefixStore::new(Arc::clone(objects), prefix.clone()))
+        };
+        Store {
+            objects: below(&self.objects),
+            throttled: below(&self.throttled),
+            ..self.clone()
         }
     }
 

@@ -11,6 +11,7 @@ async fn revoke(setup: &Setup) {
     let keys = TokenKeys {
         own: vec![vec![7; 32].into()],
         with_group: false,
+        revoked: None,
     };
     setup.node.set_token_keys("app", keys).await.expect("set");
 }

@@ -10,7 +10,7 @@ use futures::future;
 use orion_api::admin::{OperationStatus, Takeover};
 use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
 use orion_core::clock::now_ms;
-use orion_core::entry::{self, Kind, Limits};
+use orion_core::entry::{self, Kind, Limits, TokenKeys};
 use orion_core::error_chain;
 use orion_core::page::Chain;
 use orion_group::group;
@@ -111,13 +111,21 @@ impl Hosted {
         let is_others = is_keyed && made != id;
         let limits = if is_others { Limits::default() } else { limits };
         let imported = imported.filter(|_| !is_others);
-        let created = self.commit_create(made, &name, limits, imported).await;
+        let mut keys = imported.and_then(|import| import.token_keys.clone());
+        if created.is_reused {
+            keys = self.with_revocations(keys, &name, of_node).await?;
+        }
+        let created = self.commit_create(made, &name, limits, keys, imported).await;
         if created.is_err() && self.group.catalog.has_ended() {
             // Nobody would ever free the name.
             self.undo(made, &name, &first, Epoch(1)).await?;
             self.purge_unmade(made).await;
         }
         created?;
+        if self.group.catalog.lease_length().is_some() {
+            // A standby starts no failover for a group whose archive shows no database.
+            self.try_to_archive().await;
+        }
         match is_others {
             true => Err(LifecycleError::Exists(name)),
             false => self.get(name.as_str()),
@@ -306,6 +314,7 @@ impl Hosted {
         id: DatabaseId,
         name: &DatabaseName,
         limits: Limits,
+        token_keys: Option<TokenKeys>,
         imported: Option<&entry::Import>,
     ) -> Result<(), LifecycleError> {
         let create = entry::Create {
@@ -315,10 +324,18 @@ impl Hosted {
             created_at_ms: now_ms(),
             limits: Some(limits),
             name_position: 0,
+            token_keys: None,
         };
         let kind = match imported.cloned() {
-            Some(import) => Kind::Import(Box::new(entry::Import { create, ..import })),
-            None => Kind::Create(create),
+            Some(import) => Kind::Import(Box::new(entry::Import {
+                create,
+                token_keys,
+                ..import
+            })),
+            None => Kind::Create(entry::Create {
+                token_keys: token_keys.map(Box::new),
+                ..create
+            }),
         };
         match self.group.write(kind).await {
             Ok(_) => Ok(()),

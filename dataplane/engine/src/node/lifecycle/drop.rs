@@ -6,15 +6,15 @@
 
 use super::{DatabaseInfo, LifecycleError, Meant};
 use crate::database::Databases;
-use crate::node::Hosted;
+use crate::node::{Hosted, history};
 use bytes::Bytes;
 use futures::{StreamExt, future, stream};
 use orion_api::DatabaseId;
 use orion_core::clock::now_ms;
 use orion_core::entry::{self, Kind};
 use orion_core::error_chain;
-use orion_group::group::{self, State};
-use orion_storage::owner::{Claim, Owner};
+use orion_group::group;
+use orion_storage::owner::Claim;
 use std::collections::HashSet;
 use std::error::Error;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ const FINISHED_PER_PASS_MAX: usize = 1000;
 /// After this time, a drop is no longer recorded in the object store until the database is purged.
 const FINISHED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
-/// Earlier bases are thinned once a day, and first after this node has led for an hour.
+/// Earlier bases and retained archives are cleaned up once a day, and first after this node has led for an hour.
 const PASSES_A_DAY: u64 = 24 * 60;
 const FIRST_THINNING: u64 = 60;
 
@@ -52,8 +52,6 @@ impl Hosted {
         self.check_owns(&database).await?;
         let flushed = tokio::time::timeout(FLUSH_MAX, self.flush_for_undrop(&database, databases));
         let _write_lock = flushed.await;
-        // As long as its versions are there to be named.
-        let tombstone = self.tombstone(&database);
         fail::fail_point!("lifecycle::before_drop");
         let drop = entry::Drop {
             database: Bytes::copy_from_slice(database.id.as_bytes()),
@@ -67,7 +65,9 @@ impl Hosted {
             }
         }
         fail::fail_point!("lifecycle::after_drop");
-        self.bury(&database, tombstone).await?;
+        // An undrop reads the last commits from the archive, also if the group is lost right after the drop.
+        self.try_to_archive().await;
+        self.finish_drop(&database).await?;
         Ok(self.info(&database))
     }
 
@@ -91,10 +91,6 @@ impl Hosted {
         let write_lock = handle.lock_writes(Duration::ZERO).await.ok()?;
         self.flush(database).await;
         Some(write_lock)
-    }
-
-    fn tombstone(&self, database: &group::Database) -> Owner {
-        database.tombstone(&self.group.name, self.group.incarnation, Uuid::new_v4())
     }
 
     /// Fails if the database now belongs to another group. Returns true if the object store shows it as
@@ -125,16 +121,14 @@ impl Hosted {
         &self,
         database: &group::Database,
     ) -> Result<(), LifecycleError> {
-        self.bury(database, self.tombstone(database)).await
-    }
-
-    async fn bury(&self, database: &group::Database, tombstone: Owner) -> Result<(), LifecycleError> {
+        let tombstone = database.tombstone(&self.group.name, self.group.incarnation, Uuid::new_v4());
         if !self.check_owns(database).await?
             && let Claim::Lost(owner) = self.chains.claim(&tombstone).await?
             && !owner.is_dropped()
         {
             return Err(LifecycleError::NotOwner(database.name.clone()));
         }
+        self.record_revocation(database).await?;
         self.chains
             .release_name(&database.name, database.id, tombstone.operation)
             .await?;
@@ -162,6 +156,7 @@ impl Hosted {
             passes += 1;
             if passes % PASSES_A_DAY == FIRST_THINNING {
                 stop.run_until_cancelled(self.thin_earlier_bases()).await;
+                stop.run_until_cancelled(history::sweep(&self.store)).await;
             }
             if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms())).await {
                 tracing::warn!(group = %self.group.name, error = error_chain::text(&error), "cannot remove old tombstones; retrying later");
@@ -204,9 +199,7 @@ impl Hosted {
     /// Those that are not purged yet, and when they were dropped.
     pub(in crate::node) fn dropped(&self) -> Vec<(Arc<group::Database>, u64)> {
         let dropped = |database: Arc<group::Database>| {
-            let State::Dropped { at_ms } = *database.state.read() else {
-                return None;
-            };
+            let at_ms = database.unpurged_since_ms()?;
             Some((database, at_ms))
         };
         self.group.catalog.all().into_iter().filter_map(dropped).collect()

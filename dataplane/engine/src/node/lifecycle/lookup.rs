@@ -37,6 +37,8 @@ pub struct DatabaseInfo {
     pub created_at_ms: u64,
     /// When it was dropped.
     pub dropped_at_ms: Option<u64>,
+    /// The version that it had at its drop, if this node knows it.
+    pub last_version: Option<Version>,
     /// When its objects were deleted.
     pub purged_at_ms: Option<u64>,
     /// Its limits; 0 is the node's default.
@@ -222,6 +224,7 @@ impl Hosted {
             is_unmergeable: self.group.catalog.unmergeable.lock().contains(&database.id),
             created_at_ms: database.created_at_ms,
             dropped_at_ms,
+            last_version: database.last_version(),
             purged_at_ms,
             limits: **database.limits.load(),
             token_keys: database.token_keys.load_full(),

@@ -10,6 +10,7 @@ mod import;
 mod leftovers;
 mod lookup;
 mod rebuild;
+mod revocations;
 mod routing;
 mod settings;
 

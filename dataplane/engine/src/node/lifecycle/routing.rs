@@ -33,12 +33,12 @@ impl Node {
 
     /// Merges the lists of all groups, by name and id. A database that has moved is shown in its last epoch.
     fn gather(&self, of_group: impl Fn(&Hosted) -> Vec<DatabaseInfo>) -> Vec<DatabaseInfo> {
-        let mut infos: Vec<_> = self
-            .all_hosted()
-            .iter()
-            .flat_map(|hosted| of_group(hosted))
-            .collect();
-        infos.sort_by(|a, b| (&a.name, a.id, b.epoch).cmp(&(&b.name, b.id, a.epoch)));
+        // A group and its heir have the same tombstone, and the heir's is the one that counts.
+        let mut groups = self.all_hosted();
+        groups.sort_by_key(|it| it.group.catalog.has_ended() || it.group.superseded().is_some());
+        let mut infos: Vec<_> = groups.iter().flat_map(|hosted| of_group(hosted)).collect();
+        let rank = |it: &DatabaseInfo| (it.epoch, it.dropped_at_ms.is_some(), it.purged_at_ms.is_some());
+        infos.sort_by(|a, b| (&a.name, a.id, rank(b)).cmp(&(&b.name, b.id, rank(a))));
         infos.dedup_by_key(|info| info.id);
         infos
     }

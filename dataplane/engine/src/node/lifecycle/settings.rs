@@ -40,7 +40,13 @@ impl Hosted {
         let one = self.changing_settings.begin().await;
         let database = self.find_meant(meant).await?;
         let before = database.token_keys.load_full();
-        if before.as_deref() != Some(&keys).filter(|keys| !keys.own.is_empty()) {
+        // The first step of a rotation still accepts the group's key, and must not revive revoked tokens.
+        let revoked = before.as_ref().and_then(|before| before.revoked.clone());
+        let keys = TokenKeys {
+            revoked: revoked.filter(|_| keys.with_group && !keys.own.is_empty()),
+            ..keys
+        };
+        if before.as_deref() != Some(&keys).filter(|keys| !keys.is_empty()) {
             self.check_format("a database's own key", TOKEN_KEYS_FORMAT)?;
             let set = entry::SetTokenKeys {
                 database: Bytes::copy_from_slice(database.id.as_bytes()),

@@ -130,6 +130,7 @@ async fn create(running: &RunningNode) {
             created_at_ms: 1,
             limits: None,
             name_position: 1,
+            token_keys: None,
         };
         // This fails on a follower and for an existing database.
         let _ = running.group.write(Kind::Create(create)).await;

@@ -178,6 +178,7 @@ pub(super) async fn do_something(node: &Arc<Node>, random: &mut StdRng) {
             let keys = TokenKeys {
                 own,
                 with_group: random.random(),
+                revoked: None,
             };
             writes(node, FORMAT_LEVEL).await;
             node.set_token_keys(&name, keys).await.expect("set");

@@ -15,6 +15,7 @@ fn keys() -> TokenKeys {
     TokenKeys {
         own: vec![vec![7; 32].into()],
         with_group: true,
+        revoked: None,
     }
 }
 

@@ -33,16 +33,21 @@ enum ArchiveStart {
 
 /// Caches where archives start, because all databases of a group share that and it needs a whole snapshot.
 #[derive(Debug, Default)]
-pub struct ArchiveStarts(Mutex<HashMap<Path, (Instant, Arc<ArchiveStart>)>>);
+pub struct ArchiveStarts(Mutex<HashMap<Key, (Instant, Arc<ArchiveStart>)>>);
+
+/// The prefix of an archive's copy, and the archive's path.
+type Key = (Option<Path>, Path);
 
 impl ArchiveStarts {
     async fn of(
         &self,
-        (history, chain): (&History, &Chain),
+        (history, segment): (&History, usize),
         max_age: Duration,
         dir: &std::path::Path,
     ) -> Result<Arc<ArchiveStart>, Error> {
-        let (mut all, key) = (self.0.lock().await, chain.archive_id.path());
+        let chain = &history.chain(segment);
+        let key = (history.copies[segment].clone(), chain.archive_id.path());
+        let mut all = self.0.lock().await;
         all.retain(|_, (at, _)| at.elapsed() < KEPT_FOR);
         let known = match all.get(&key).cloned() {
             Some((at, start)) if at.elapsed() < max_age => return Ok(start),
@@ -99,7 +104,7 @@ impl History {
                 // No commit was made in this epoch, so no replay reads its archive.
                 continue;
             }
-            let start = starts.of((self, &self.chain(segment)), max_age, dir).await?;
+            let start = starts.of((self, segment), max_age, dir).await?;
             let (standing, captured_ms) = match &*start {
                 ArchiveStart::Whole => (Standing::Before, 0),
                 ArchiveStart::Missing => (Standing::After, 0),

@@ -26,10 +26,13 @@ pub use replay::{Reconstruction, Step};
 
 use super::chain::Chain;
 use super::object::ArchiveId;
+use super::retained;
+use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch, Version};
 use orion_storage::base::{self, Bases, Checkpoint};
 use orion_storage::overlay::{Pages, WalkError};
 use orion_storage::owner::{Cause, Chains, Owner};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Why a state cannot be reconstructed.
@@ -103,6 +106,8 @@ pub struct History {
     database: DatabaseId,
     /// The owners of the segments, oldest first. Never empty.
     owners: Vec<Owner>,
+    /// For each segment whose group has ended, the prefix of its archive's copy.
+    copies: Vec<Option<Path>>,
     /// The tombstone, if the database was dropped.
     tombstone: Option<Owner>,
     /// Oldest first.
@@ -154,7 +159,15 @@ impl History {
             }));
         }
         points.sort_by_key(|point| (point.version(), point.made_ms));
+        // The group that serves the database has not ended.
+        let past = &owners[..owners.len() - usize::from(tombstone.is_none())];
+        let mut archives = Vec::new();
+        for group in BTreeSet::from_iter(past.iter().map(|owner| &owner.group)) {
+            archives.extend(chains.retained(Some(group)).await?);
+        }
+        let copies = owners.iter().map(|it| retained::folder_of(&archives, it));
         Ok(Some(History {
+            copies: copies.collect(),
             pages: Arc::clone(pages),
             database,
             owners,
@@ -231,8 +244,9 @@ impl History {
         let Owner {
             group, incarnation, ..
         } = self.owners[segment].clone();
+        let (store, copy) = (self.pages.bases.store(), self.copies[segment].as_ref());
         Chain {
-            store: self.pages.bases.store().clone(),
+            store: copy.map_or_else(|| store.clone(), |prefix| store.below(prefix)),
             archive_id: ArchiveId { group, incarnation },
         }
     }

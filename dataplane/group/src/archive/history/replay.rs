@@ -78,6 +78,8 @@ struct Run {
     epoch: Epoch,
     /// The version at which the next segment starts.
     end: Option<Version>,
+    /// The version that the tombstone names, if the goal is in its segment and names no version.
+    dropped_at: Option<Version>,
     /// The time of the last applied commit.
     at_ms: u64,
 }
@@ -129,7 +131,7 @@ impl Reconstruction<'_> {
             Goal {
                 version: None,
                 time_ms: None,
-            } => self.is_final(point),
+            } => self.is_final(point) && history.pages.bases.retention().is_none(),
             Goal { version, .. } => version == Some(start.version),
         };
         let anchor = match is_goal {
@@ -146,12 +148,15 @@ impl Reconstruction<'_> {
             return Ok(file);
         };
         loop {
+            let end = history.end_of(start.segment);
+            let tombstone = (history.tombstone.as_ref()).filter(|_| end.or(self.goal.version).is_none());
             let run = Run {
                 anchor,
                 file,
                 goal: self.goal,
                 epoch: history.owners[start.segment].epoch,
-                end: history.end_of(start.segment),
+                end,
+                dropped_at: tombstone.map(|it| it.start_version),
                 at_ms: start.at_ms,
             };
             let (run, reached) = self.replay(&history.chain(start.segment), run).await?;
@@ -169,6 +174,9 @@ impl Reconstruction<'_> {
 
     /// Whether the tombstone names `point` as the last state. A drop flushes the database if its retention
     /// outlasts the archive.
+    ///
+    /// INVARIANT: this counts only where no archive can show the drop, because a tombstone of format level 5
+    /// may name a version before the last. Tested by `a_database_that_level_5_dropped_comes_back_whole`.
     fn is_final(&self, point: Point) -> bool {
         let tombstone = self.history.tombstone.as_ref();
         tombstone.is_some_and(|it| point.checkpoint.is_some() && it.start_version == point.version())
@@ -274,6 +282,8 @@ impl Run {
                 }
                 // If this object had entries that are still needed, the next one shows a gap.
                 Ok(Object::Seal(_)) | Err(archive::Error::Damaged { .. }) if first < self.anchor.next => {}
+                // The group was lost before it had archived the drop itself.
+                Ok(Object::Seal(_)) if self.has_dropped_state()? => return Ok(Some(Ok(Reached::Goal))),
                 Ok(Object::Seal(_)) => return Ok(Some(Err("ends with the loss of the group".to_owned()))),
                 Err(error @ archive::Error::Damaged { .. }) => {
                     return Ok(Some(Err(format!("is unreadable ({error})"))));
@@ -353,6 +363,11 @@ impl Run {
         }?;
         self.at_ms = at_ms;
         Ok(self.reached_by_version())
+    }
+
+    fn has_dropped_state(&self) -> Result<bool, Error> {
+        let is_present = matches!(self.check_has_all()?, Standing::Within { .. });
+        Ok(is_present && self.dropped_at.is_some_and(|last| self.file.version >= last))
     }
 
     fn reached_by_version(&self) -> Option<Reached> {

@@ -42,14 +42,7 @@ impl Catalog {
         });
         let origins = database.origins.iter();
         Some(Offer {
-            create: Some(entry::Create {
-                database: Bytes::copy_from_slice(database.id.as_bytes()),
-                name: database.name.to_string(),
-                epoch: database.epoch.0,
-                created_at_ms: database.created_at_ms,
-                limits: Some(**database.limits.load()),
-                name_position: database.name_position,
-            }),
+            create: Some(database.create_entry(**database.limits.load())),
             base_epoch: database.base_of(snapshot).0,
             version: snapshot.version.0,
             chain: Bytes::copy_from_slice(snapshot.chain.as_bytes()),

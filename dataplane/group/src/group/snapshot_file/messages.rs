@@ -98,6 +98,9 @@ pub(super) struct DatabaseMessage {
     pub(in crate::group) moved: Option<MovedMessage>,
     #[prost(message, repeated, tag = "23")]
     pub(in crate::group) replicas: Vec<orion_core::replica::Replica>,
+    /// Since level 6.
+    #[prost(message, optional, tag = "24")]
+    pub(in crate::group) last: Option<entry::LastState>,
 }
 
 /// Where a database went, and when.

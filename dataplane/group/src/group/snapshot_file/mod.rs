@@ -80,6 +80,7 @@ pub(crate) struct Captured {
 pub(super) struct CapturedDatabase {
     database: Arc<Database>,
     state: State,
+    last: Option<Arc<orion_core::entry::LastState>>,
     destination: Option<Arc<Destination>>,
     limits: Limits,
     token_keys: Option<Arc<TokenKeys>>,

@@ -224,6 +224,7 @@ fn restore(message: DatabaseMessage) -> Option<Database> {
     let database = Database::new(&create, id, create.name.parse().ok()?);
     database.set_token_keys(message.token_keys);
     database.set_policy(message.policy);
+    database.last.store(message.last.map(Arc::new));
     *database.replicas.lock() = message.replicas.into();
     let state = match (message.dropped_at_ms, message.purged_at_ms) {
         (None, _) if message.is_fenced => State::Fenced,

@@ -34,6 +34,7 @@ impl Captured {
     pub(in crate::group) fn database(database: &Arc<Database>) -> CapturedDatabase {
         CapturedDatabase {
             state: *database.state.read(),
+            last: database.last.load_full(),
             destination: database.destination.load_full(),
             limits: **database.limits.load(),
             token_keys: database.token_keys.load_full(),
@@ -124,7 +125,7 @@ impl Captured {
         write_frame(out, &head)?;
         self.databases
             .iter()
-            .try_for_each(|database| write_database(out, database))?;
+            .try_for_each(|database| write_database(out, database, self.format_level))?;
         self.objects.iter().try_for_each(|object| {
             let message = ObjectMessage {
                 kind: object.key.kind.clone(),
@@ -151,11 +152,16 @@ fn write_header(out: &mut impl Write, len: usize, checksum: u64) -> std::io::Res
 
 /// Writes a database as one frame. A large frame is written in pieces with its header last, to avoid a second
 /// copy of the overlay in memory. Protobuf reads concatenated messages as one, and joins their lists.
-fn write_database(out: &mut (impl Write + Seek), database: &CapturedDatabase) -> std::io::Result<()> {
+fn write_database(
+    out: &mut (impl Write + Seek),
+    database: &CapturedDatabase,
+    level: u32,
+) -> std::io::Result<()> {
     let mut slots = database.snapshot.slots().map(slot_message);
     let mut next_slots = || slots.by_ref().take(SLOTS_AT_ONCE).collect::<Vec<_>>();
     let message = DatabaseMessage {
         slots: next_slots(),
+        last: (database.last.as_deref().cloned()).filter(|_| level >= entry::TOMBSTONE_FORMAT),
         ..database.message()
     };
     if database.parts.is_empty() && message.slots.len() < SLOTS_AT_ONCE {
@@ -185,7 +191,7 @@ fn write_database(out: &mut (impl Write + Seek), database: &CapturedDatabase) ->
 }
 
 impl CapturedDatabase {
-    /// The database's message, without its slots and chunks.
+    /// The database's message, without its slots, its chunks and its last state.
     fn message(&self) -> DatabaseMessage {
         let (database, snapshot) = (&self.database, &self.snapshot);
         let (dropped_at_ms, purged_at_ms) = match self.state {
@@ -212,12 +218,8 @@ impl CapturedDatabase {
         };
         DatabaseMessage {
             create: Some(entry::Create {
-                database: Bytes::copy_from_slice(database.id.as_bytes()),
-                name: database.name.to_string(),
                 epoch: snapshot.epoch.0,
-                created_at_ms: database.created_at_ms,
-                limits: Some(self.limits),
-                name_position: database.name_position,
+                ..database.create_entry(self.limits)
             }),
             dropped_at_ms,
             purged_at_ms,
@@ -263,6 +265,7 @@ impl CapturedDatabase {
             is_released: self.state == State::Released,
             moved,
             replicas: self.replicas.to_vec(),
+            last: None,
         }
     }
 }

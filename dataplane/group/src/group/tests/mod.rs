@@ -111,6 +111,7 @@ fn create(id: DatabaseId, name: &str, epoch: u64) -> Create {
         name: name.to_owned(),
         epoch,
         created_at_ms: 5,
+        token_keys: None,
         limits: Some(Limits {
             streams: 3,
             ..Limits::default()
@@ -580,6 +581,7 @@ fn token_keys(id: DatabaseId, own: &[u8]) -> entry::SetTokenKeys {
         keys: Some(entry::TokenKeys {
             own: own.iter().map(|byte| Bytes::from(vec![*byte; 32])).collect(),
             with_group: own.len() == 1,
+            revoked: None,
         }),
     }
 }

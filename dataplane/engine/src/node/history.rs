@@ -1,0 +1,97 @@
+//! What a group does so that histories outlive groups. It waits for its own archive, inherits the dropped
+//! databases of a lost or ended group, and deletes the archives that such groups have left behind.
+
+use super::Hosted;
+use super::lifecycle::LifecycleError;
+use orion_core::clock::now_ms;
+use orion_core::entry::{Inherit, Kind, TOMBSTONE_FORMAT, TokenKeys};
+use orion_core::error_chain;
+use orion_group::archive::retained;
+use orion_group::group::{self, Database};
+use orion_storage::store::Store;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// The shortest and the longest pause between two looks at the archive's progress.
+const POLL: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(50)];
+
+/// How long a request waits for the archive.
+const ARCHIVE_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// LIMIT: the tombstones in one log entry. Each has about 200 bytes.
+const INHERITED_AT_ONCE: usize = 1000;
+
+impl Hosted {
+    /// Waits until the log archive, if there is one, has the entry at `index`.
+    pub async fn wait_until_archived(&self, index: u64) {
+        let mut pause = POLL[0];
+        while self.is_archived && self.group.archived_below() <= index {
+            self.group.fencing.wake_archiver();
+            sleep(pause).await;
+            pause = (pause * 2).min(POLL[1]);
+        }
+    }
+
+    /// Waits a few seconds at most until the archive has all applied entries. Returns whether it has them.
+    pub(super) async fn try_to_archive(&self) -> bool {
+        let archived = self.wait_until_archived(self.group.applied_index().0);
+        timeout(ARCHIVE_WAIT_MAX, archived).await.is_ok()
+    }
+
+    /// Whether the group can take over the dropped databases of another.
+    pub fn can_inherit(&self) -> bool {
+        let catalog = &self.group.catalog;
+        catalog.format_level() >= TOMBSTONE_FORMAT && !catalog.has_ended() && self.group.retired().is_none()
+    }
+
+    /// Takes over those of another group's `databases` that can be undropped, and returns their number.
+    /// `keys` translates their token keys. The call may be repeated.
+    pub async fn inherit(
+        &self,
+        databases: &[Arc<Database>],
+        keys: impl Fn(Option<&TokenKeys>) -> Option<TokenKeys>,
+    ) -> Result<usize, group::Error> {
+        if !self.can_inherit() {
+            return Ok(0);
+        }
+        let is_known = |database: &Database| self.group.catalog.has_tombstone(database.id);
+        let new = databases.iter().filter(|it| !is_known(it));
+        let new =
+            Vec::from_iter(new.filter_map(|it| it.tombstone_entry(keys(it.token_keys.load().as_deref()))));
+        for some in new.chunks(INHERITED_AT_ONCE) {
+            let tombstones = some.to_vec();
+            self.group.write(Kind::Inherit(Inherit { tombstones })).await?;
+        }
+        let dropped = databases.iter().filter(|it| it.unpurged_since_ms().is_some());
+        Ok(dropped.filter(|it| is_known(it)).count())
+    }
+
+    /// When no restore or undrop needs the commits that have been archived so far.
+    pub fn history_ends_at_ms(&self) -> u64 {
+        let restorable = self.group.pages.bases.retention().map(|it| it.longest());
+        let kept = restorable.unwrap_or(self.drop_retention).as_millis();
+        now_ms().saturating_add(u64::try_from(kept).unwrap_or(u64::MAX))
+    }
+
+    /// Fails unless the archive has the whole log. The archiver stops when the group ends.
+    pub(super) async fn complete_archive(&self) -> Result<(), LifecycleError> {
+        match self.try_to_archive().await || !self.store_knows_group().await? {
+            true => Ok(()),
+            false => Err(LifecycleError::NotDeleted(
+                "its log archive lacks commits that restores in other groups need".to_owned(),
+            )),
+        }
+    }
+}
+
+/// Deletes the archives of ended and lost groups that nothing needs any more.
+pub(super) async fn sweep(store: &Store) {
+    if let Err(error) = retained::sweep(store, now_ms()).await {
+        let error = error_chain::text(&error);
+        tracing::warn!(
+            error,
+            "cannot delete the expired log archive of a former group; retrying later"
+        );
+    }
+}

@@ -1,0 +1,171 @@
+//! Keeps the log archive of a group that has ended or was taken over, and deletes it when it has expired.
+//!
+//! A restore to a time before a move or a takeover replays the archive of the group that had the database
+//! then. That group no longer maintains it, so the leaders of all other groups [`sweep`] it.
+//!
+//! CRASH: a record is written after its copy is complete, and deleted after its objects. Every step may be
+//! repeated.
+
+use super::Error;
+use super::chain::Chain;
+use super::maintenance::forget;
+use super::object::ArchiveId;
+use crate::group::Database;
+use futures::{StreamExt, TryStreamExt, stream};
+use object_store::path::Path;
+use orion_api::{DatabaseId, Epoch};
+use orion_storage::owner::{Cause, Chains, Incarnation, Location, Owner, Retained, Taking};
+use orion_storage::store::Store;
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+/// LIMIT: the objects that are copied at the same time. Each has up to 16 MiB.
+const COPIES_AT_ONCE: usize = 4;
+
+/// The owner chains that are read at the same time.
+const READS_AT_ONCE: usize = 16;
+
+/// The databases that may need the archive of a group with these catalog entries.
+pub fn users(databases: &[Arc<Database>]) -> BTreeMap<DatabaseId, Epoch> {
+    let kept = databases.iter().filter(|it| it.purged_at_ms().is_none());
+    kept.map(|it| (it.id, it.epoch)).collect()
+}
+
+/// Records an archive, and first copies it if its group has ended. Does nothing if no database needs it.
+pub async fn keep(store: &Store, retained: &Retained) -> Result<(), Error> {
+    let chains = Chains::new(store.clone());
+    if let Some(folder) = retained.folder() {
+        if chains.is_retained(retained).await? || !is_needed(&chains, retained).await? {
+            return Ok(());
+        }
+        let (copy, group) = (store.below(&folder), retained.group.as_str());
+        copy_all(store, &copy, &Path::from_iter(["archive", group])).await?;
+        // These records tell which seed an incarnation started from.
+        copy_all(store, &copy, &Path::from_iter(["groups", group, "recovered"])).await?;
+    }
+    Ok(chains.retain(retained).await?)
+}
+
+async fn copy_all(from: &Store, to: &Store, prefix: &Path) -> Result<(), Error> {
+    let copied: HashSet<Path> = to.list(prefix).await?.into_iter().collect();
+    let mut paths = from.list(prefix).await?;
+    paths.retain(|path| !copied.contains(path));
+    let copy = |path: Path| async move {
+        if let Some(content) = from.get(&path).await? {
+            to.put_if_absent(&path, content).await?;
+        }
+        Ok(())
+    };
+    let paths = stream::iter(paths).map(Ok);
+    paths.try_for_each_concurrent(COPIES_AT_ONCE, copy).await
+}
+
+/// The prefix of the copy that has the commits of an owner's epoch. `None` if they were not copied.
+pub(super) fn folder_of(all: &[Retained], owner: &Owner) -> Option<Path> {
+    // Several groups may have had the name, one after the other.
+    let last_epoch = |it: &Retained| it.databases.get(&owner.database).copied();
+    let copies = all
+        .iter()
+        .filter(|it| it.group == owner.group && last_epoch(it) >= Some(owner.epoch));
+    let copies = copies.filter_map(|it| Some((last_epoch(it), it.folder()?)));
+    copies.min().map(|(_, folder)| folder)
+}
+
+/// Deletes the retained archives that have expired at `now_ms`, and those whose databases are all gone.
+pub async fn sweep(store: &Store, now_ms: u64) -> Result<(), Error> {
+    let chains = Chains::new(store.clone());
+    for retained in chains.retained(None).await? {
+        if retained.delete_at_ms > now_ms && is_needed(&chains, &retained).await? {
+            continue;
+        }
+        if let Location::InPlace(taking) = &retained.location
+            && !delete_in_place(store, taking).await?
+        {
+            continue;
+        }
+        if let Some(folder) = retained.folder() {
+            store.delete_below(&folder, |_| true).await?;
+        }
+        chains.forget_retained(&retained).await?;
+    }
+    Ok(())
+}
+
+/// Deletes all but the seals of the incarnations up to the one that was taken over. Returns false if the
+/// takeover has not finished, and so still needs them.
+///
+/// INVARIANT: the archive of a later group with the same name stays. Tested by
+/// `a_sweep_spares_a_later_group_of_the_same_name`.
+async fn delete_in_place(store: &Store, taking: &Taking) -> Result<bool, Error> {
+    let (chains, group, last) = (Chains::new(store.clone()), &taking.group, taking.incarnation);
+    if chains.taken(group, last).await?.as_ref() != Some(taking) {
+        return Ok(true);
+    }
+    if chains.recovered(group, Incarnation(last.0 + 1)).await?.is_none() {
+        return Ok(false);
+    }
+    for incarnation in (1..=last.0).map(Incarnation) {
+        let (store, group) = (store.clone(), group.clone());
+        let archive_id = ArchiveId { group, incarnation };
+        forget(&Chain { store, archive_id }, u64::MAX, true).await?;
+    }
+    Ok(true)
+}
+
+/// Whether one of the databases is still in this root, alive or dropped.
+async fn is_needed(chains: &Chains, retained: &Retained) -> Result<bool, Error> {
+    let ids = Vec::from_iter(retained.databases.keys().copied());
+    let owners = stream::iter(ids).map(|id| chains.current(id));
+    let mut owners = owners.buffer_unordered(READS_AT_ONCE);
+    while let Some(owner) = owners.try_next().await? {
+        if owner.is_some_and(|it| it.cause != Cause::OtherRoot) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use orion_storage::owner::Recovered;
+    use uuid::Uuid;
+
+    #[tokio::test]
+    async fn a_sweep_spares_a_later_group_of_the_same_name() {
+        let store = Store::memory();
+        let chains = Chains::new(store.clone());
+        let taking = || Taking {
+            group: "us".parse().expect("a name"),
+            incarnation: Incarnation(1),
+            operation: Uuid::new_v4(),
+        };
+        let (earlier, later) = (taking(), taking());
+        let snapshot = Path::from(format!(
+            "archive/us/{:020}/snapshots/{:020}-{:020}-x/head",
+            1, 1, 1
+        ));
+        store.put_if_absent(&snapshot, "x".into()).await.expect("put");
+        chains.take(&later).await.expect("taken");
+        let recovered = Recovered {
+            group: later.group.clone(),
+            incarnation: Incarnation(2),
+            operation: later.operation,
+            seed: String::new(),
+            index: 1,
+        };
+        chains.recover(&recovered).await.expect("recovered");
+        for (taking, is_left) in [(earlier, true), (later, false)] {
+            let retained = Retained {
+                group: taking.group.clone(),
+                location: Location::InPlace(taking),
+                databases: BTreeMap::new(),
+                delete_at_ms: 0,
+            };
+            keep(&store, &retained).await.expect("kept");
+            sweep(&store, 1).await.expect("swept");
+            assert_eq!(chains.retained(None).await.expect("listed"), []);
+            assert_eq!(store.get(&snapshot).await.expect("read").is_some(), is_left);
+        }
+    }
+}
