@@ -7,6 +7,7 @@
 
 mod automatic;
 mod crashes;
+mod dropped;
 mod mixed;
 mod partition;
 mod promotion;
