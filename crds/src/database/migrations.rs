@@ -19,7 +19,7 @@ pub struct MigrationSource {
 pub struct MigrationSummary {
     /// The number of files.
     pub files: u32,
-    /// The file that sorts last.
+    /// The file that sorts last, not counting repeatable ones.
     #[schemars(length(max = 253))]
     pub last: String,
     /// A SHA-256 of the names and contents of all files.

@@ -7,7 +7,7 @@
 use crate::lexer::lexemes;
 
 /// What a statement does to a table or view. All names are unquoted and in lower case.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Effect {
     Create(String, TableKind),
     Drop(String),

@@ -19,6 +19,9 @@ pub enum Error {
     /// A pending file sorts before an applied file of its feature.
     #[error("{file} is new, but sorts before {applied}, which is already applied; give it a higher number")]
     OutOfOrder { file: FileName, applied: FileName },
+    /// A pending file cannot run as it is. No file was applied.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
     /// A statement changes a table of another feature.
     #[error(
         "{file}, line {line}: table \"{table}\" is owned by {owner}; make this change in a migration there"
@@ -54,6 +57,9 @@ pub enum Error {
         child: String,
         parent: String,
     },
+    /// The file was applied, but the VACUUM after its transaction failed.
+    #[error("{file} was applied, but its VACUUM failed: {error}; run VACUUM yourself")]
+    Vacuum { file: FileName, error: hrana::Error },
     /// Another runner has applied a file since the history was read.
     #[error("{0} was not applied, because another client keeps changing _orion_migrations")]
     Overtaken(FileName),
@@ -84,6 +90,31 @@ impl Error {
     }
 }
 
+/// Why a file cannot run: it is ambiguous, its own tool would reject it, or it does not fit one transaction.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{file}{}: {reason}", line.map(|line| format!(", line {line}")).unwrap_or_default())]
+pub struct Refusal {
+    file: FileName,
+    line: Option<usize>,
+    reason: String,
+}
+
+impl Refusal {
+    pub(crate) fn new(file: &FileName, reason: impl Into<String>) -> Refusal {
+        Refusal {
+            file: file.clone(),
+            line: None,
+            reason: reason.into(),
+        }
+    }
+
+    /// Adds the number of the line that `before` ends in.
+    pub(crate) fn after(self, before: &str) -> Refusal {
+        let line = Some(before.matches('\n').count() + 1);
+        Refusal { line, ..self }
+    }
+}
+
 /// Why a folder or a ConfigMap is not a valid set of migrations.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "the messages describe the fields")]
@@ -94,13 +125,6 @@ pub enum FileError {
     /// A file has an unsupported encoding.
     #[error("{file}: {error}")]
     Encoding { file: FileName, error: TextError },
-    /// A file cannot run as one transaction.
-    #[error("{file}, line {line}: {reason}")]
-    Script {
-        file: FileName,
-        line: usize,
-        reason: &'static str,
-    },
     /// A file lies below a feature's folder.
     #[error("{0} is nested too deeply; migrations belong in the top folder or in one subfolder per feature")]
     Nested(FileName),

@@ -1,13 +1,14 @@
 //! Reads a database's [`History`] from `_orion_migrations`, and compares it with the files.
 
-use crate::migration::Migration;
+use crate::marker::Tool;
+use crate::migration::{Migration, Role};
 use crate::schema::Schema;
 use crate::transaction::{Chain, first_error, rows};
-use crate::{Error, FileName, Migrations};
+use crate::{Error, FileName, Migrations, Refusal};
 use orion_api::Value::{self, Integer, Text};
 use orion_api::client::Client;
 use orion_api::hrana::Statement;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 /// `owned_tables` is a JSON array of all tables that the file's feature owned after the file.
 ///
@@ -24,9 +25,10 @@ pub(crate) const CREATE: &str = "CREATE TABLE IF NOT EXISTS _orion_migrations (
 const SELECT_SCHEMA: &str =
     "SELECT iif(type = 'table' AND rootpage = 0, 'virtual', type), name, tbl_name FROM sqlite_schema";
 
-/// Only the last row of each feature has its current tables.
+/// Only the last row of each feature has its current tables. The folder of one migration is no feature.
 const SELECT_HISTORY: &str = "SELECT applied_order, file, checksum, iif(applied_order IN \
-    (SELECT max(applied_order) FROM _orion_migrations GROUP BY substr(file, 1, instr(file, '/'))), \
+    (SELECT max(applied_order) FROM _orion_migrations GROUP BY \
+    iif(substr(file, instr(file, '/')) IN ('/migration.sql', '/up.sql'), '', substr(file, 1, instr(file, '/')))), \
     owned_tables, '[]') FROM _orion_migrations ORDER BY applied_order";
 
 /// The applied files and the schema, from one snapshot.
@@ -79,35 +81,92 @@ impl History {
         self.applied.iter().any(|(name, _)| name == file)
     }
 
-    /// The files that are not applied yet, in order. Fails if the files contradict the history.
+    /// The files to run, in order. Fails if the files contradict the history, or if one to run is refused.
+    ///
+    /// INVARIANT: how a file is read does not matter once it is applied, so stricter rules invalidate no
+    /// history. Tested by `histories_of_the_earlier_release_stay_valid`.
     pub(crate) fn pending<'a>(&self, migrations: &'a Migrations) -> Result<Vec<&'a Migration>, Error> {
-        let checksums: HashMap<_, _> = migrations
-            .0
+        self.check_applied(migrations)?;
+        let applied: HashMap<_, _> = self
+            .applied
             .iter()
-            .map(|file| (&file.name, &file.checksum))
+            .map(|(name, checksum)| (name, checksum))
             .collect();
+        let start = self.baseline(migrations);
+        let (mut pending, mut first_pending, mut out_of_order) = (Vec::new(), HashMap::new(), None);
+        for (at, migration) in migrations.files.iter().enumerate().skip(start.unwrap_or(0)) {
+            let name = &migration.name;
+            match (migration.role, applied.get(name)) {
+                (Role::Repeatable, checksum) if checksum == Some(&&migration.checksum) => {}
+                (Role::Repeatable, _) => pending.push(migration),
+                (Role::Baseline, None) if start != Some(at) => {}
+                (_, None) => {
+                    first_pending.entry(name.feature()).or_insert(name);
+                    pending.push(migration);
+                }
+                (_, Some(_)) => {
+                    out_of_order =
+                        out_of_order.or(first_pending.get(&name.feature()).map(|&file| (file, name)));
+                }
+            }
+        }
+        if let Some(refusal) = refusal(migrations, &pending) {
+            return Err(refusal.into());
+        }
+        out_of_order.map_or(Ok(pending), |(file, applied)| {
+            Err(Error::OutOfOrder {
+                file: file.clone(),
+                applied: applied.clone(),
+            })
+        })
+    }
+
+    fn check_applied(&self, migrations: &Migrations) -> Result<(), Error> {
+        let files: HashMap<_, _> = migrations.files.iter().map(|file| (&file.name, file)).collect();
         for (name, checksum) in &self.applied {
-            match checksums.get(name) {
+            match files.get(name) {
+                None if migrations.skipped.contains(name) => {}
                 // It may have been renamed, and would then run a second time.
                 None => return Err(Error::Missing(name.clone())),
-                Some(&now) if now != checksum => return Err(Error::Changed(name.clone())),
+                Some(file) if file.checksum != *checksum && file.role != Role::Repeatable => {
+                    return Err(Error::Changed(name.clone()));
+                }
                 Some(_) => {}
             }
         }
-        let applied: HashSet<_> = self.applied.iter().map(|(name, _)| name).collect();
-        let (mut pending, mut first_pending) = (Vec::new(), HashMap::new());
-        for migration in &migrations.0 {
-            let name = &migration.name;
-            if !applied.contains(name) {
-                first_pending.entry(name.feature()).or_insert(name);
-                pending.push(migration);
-            } else if let Some(&file) = first_pending.get(&name.feature()) {
-                return Err(Error::OutOfOrder {
-                    file: file.clone(),
-                    applied: name.clone(),
-                });
-            }
-        }
-        Ok(pending)
+        Ok(())
     }
+
+    /// The position of the baseline with which this database has started, or will start.
+    fn baseline(&self, migrations: &Migrations) -> Option<usize> {
+        let is_first = |file: &Migration| self.applied.first().is_none_or(|(name, _)| *name == file.name);
+        migrations
+            .files
+            .iter()
+            .rposition(|file| file.role == Role::Baseline && is_first(file))
+    }
+}
+
+/// Why these files cannot run.
+fn refusal(migrations: &Migrations, pending: &[&Migration]) -> Option<Refusal> {
+    pending.first()?;
+    let mut refusals = migrations
+        .refusal
+        .iter()
+        .chain(pending.iter().flat_map(|file| &file.refusal));
+    refusals.next().cloned().or_else(|| {
+        // dbmate sorts its pending files as text. It never has subfolders.
+        let is_of_dbmate =
+            |file: &Migration| file.tool == Some(Tool::Dbmate) && file.name.folder().is_empty();
+        let pair = pending.windows(2).find(|pair| pair[0].name > pair[1].name)?;
+        let reason = format!(
+            "dbmate would run it before {}, which has a lower number; pad the numbers with zeros",
+            pair[0].name
+        );
+        migrations
+            .files
+            .iter()
+            .all(is_of_dbmate)
+            .then(|| Refusal::new(&pair[1].name, reason))
+    })
 }

@@ -6,10 +6,13 @@ use std::ops::Range;
 pub const STATEMENTS_MAX: usize = 1_000_000;
 
 /// A token, classified just enough to find the ends of statements.
-enum Token<'a> {
+pub(crate) enum Token<'a> {
+    /// One character of white space.
+    Space,
+    /// A `--` comment includes its line break.
+    Comment,
     Semicolon,
     Word(&'a str),
-    /// Anything else that is no space and no comment.
     Other,
 }
 
@@ -76,33 +79,33 @@ fn begins_trigger(sql: &str) -> bool {
     )
 }
 
-/// The tokens with their byte ranges.
+/// The tokens with their byte ranges, without spaces and comments.
 fn tokens(sql: &str) -> impl Iterator<Item = (Range<usize>, Token<'_>)> {
     let mut at = 0;
-    std::iter::from_fn(move || {
-        loop {
-            let rest = &sql[at..];
-            let next = rest.chars().next()?;
-            let (length, token) = match next {
-                ';' => (1, Some(Token::Semicolon)),
-                _ if next.is_whitespace() || next == '\u{feff}' => (next.len_utf8(), None),
-                '-' if rest.starts_with("--") => (until(rest, 2, "\n"), None),
-                '/' if rest.starts_with("/*") => (until(rest, 2, "*/"), None),
-                // A quote that is doubled ends one text and begins the next.
-                '\'' | '"' | '`' => (until(rest, 1, next.encode_utf8(&mut [0; 4])), Some(Token::Other)),
-                '[' => (until(rest, 1, "]"), Some(Token::Other)),
-                _ if is_of_word(next) => {
-                    let length = rest.find(|next| !is_of_word(next)).unwrap_or(rest.len());
-                    (length, Some(Token::Word(&rest[..length])))
-                }
-                _ => (next.len_utf8(), Some(Token::Other)),
-            };
-            let begin = at;
-            at += length;
-            if let Some(token) = token {
-                return Some((begin..at, token));
-            }
+    let all = std::iter::from_fn(move || {
+        let (length, token) = first(&sql[at..])?;
+        at += length;
+        Some((at - length..at, token))
+    });
+    all.filter(|(_, token)| !matches!(token, Token::Space | Token::Comment))
+}
+
+/// The first token of a text, and its length in bytes.
+pub(crate) fn first(sql: &str) -> Option<(usize, Token<'_>)> {
+    let next = sql.chars().next()?;
+    Some(match next {
+        ';' => (1, Token::Semicolon),
+        _ if next.is_whitespace() || next == '\u{feff}' => (next.len_utf8(), Token::Space),
+        '-' if sql.starts_with("--") => (until(sql, 2, "\n"), Token::Comment),
+        '/' if sql.starts_with("/*") => (until(sql, 2, "*/"), Token::Comment),
+        // A quote that is doubled ends one text and begins the next.
+        '\'' | '"' | '`' => (until(sql, 1, next.encode_utf8(&mut [0; 4])), Token::Other),
+        '[' => (until(sql, 1, "]"), Token::Other),
+        _ if is_of_word(next) => {
+            let length = sql.find(|next| !is_of_word(next)).unwrap_or(sql.len());
+            (length, Token::Word(&sql[..length]))
         }
+        _ => (next.len_utf8(), Token::Other),
     })
 }
 

@@ -7,21 +7,31 @@
 //!
 //! Each subfolder is a [`Feature`] that owns the tables it creates. The runner checks a file against the
 //! owners before it sends the file.
+//!
+//! The folder may have the layout of another tool. Where its meaning is in doubt, the result is a [`Refusal`],
+//! which counts only for a database that has yet to run the file.
 
 mod effect;
 mod error;
+mod files;
+mod flyway;
 mod history;
+mod index;
+mod layout;
 pub mod lexer;
+mod marker;
 mod migration;
 mod migrations;
 mod name;
 mod runner;
 mod schema;
+mod sections;
 #[cfg(test)]
 mod tests;
 mod transaction;
+mod undo;
 
-pub use error::{Error, FileError};
+pub use error::{Error, FileError, Refusal};
 pub use migrations::Migrations;
 pub use name::{Feature, FileName};
 pub use runner::{Runner, is_transient};

@@ -81,16 +81,20 @@ impl<'a> Runner<'a> {
     async fn attempt(&mut self) -> Result<(), Error> {
         let mut history = History::read(self.client).await?;
         self.advance_to(history.last);
-        self.applied
-            .extend(self.in_doubt.take_if(|file| history.has(file)));
-        for migration in history.pending(self.migrations)? {
+        let pending = history.pending(self.migrations)?;
+        let is_applied = |file: &mut FileName| history.has(file) && pending.iter().all(|it| it.name != *file);
+        self.applied.extend(self.in_doubt.take_if(is_applied));
+        for migration in pending {
             let owned_tables = history.schema.admit(migration)?;
-            Transaction::new(migration, self.last, owned_tables)
+            let result = Transaction::new(migration, self.last, owned_tables)
                 .commit(self.client)
-                .await?;
-            self.in_doubt = None;
-            self.applied.push(migration.name.clone());
-            self.advance_to(self.last.saturating_add(1));
+                .await;
+            if matches!(result, Ok(()) | Err(Error::Vacuum { .. })) {
+                self.in_doubt = None;
+                self.applied.push(migration.name.clone());
+                self.advance_to(self.last.saturating_add(1));
+            }
+            result?;
         }
         Ok(())
     }

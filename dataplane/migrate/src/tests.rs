@@ -1,11 +1,18 @@
 //! Tests of names, parsing and ownership. The tests with a server are in `dataplane/tests/node/migrations`.
 
+mod layouts;
+
 use crate::migration::Migration;
 use crate::schema::Schema;
-use crate::{Error, FileError, FileName, Migrations};
+use crate::{Error, FileError, Migrations};
 
-fn parse(name: &str, sql: impl AsRef<[u8]>) -> Result<Migration, FileError> {
-    Migration::parse(&FileName(name.to_owned()), sql.as_ref())
+fn parse(name: &str, sql: impl AsRef<[u8]>) -> Result<Migration, String> {
+    let files = Migrations::from_keys([(name.to_owned(), sql.as_ref().to_vec())]);
+    let file = files.map_err(|error| error.to_string())?.files.remove(0);
+    file.refusal
+        .as_ref()
+        .map(ToString::to_string)
+        .map_or(Ok(file), Err)
 }
 
 fn order(keys: &str) -> String {
@@ -86,7 +93,7 @@ fn a_file_cannot_end_the_transaction() {
         (b"DELETE FROM t\n\0 WHERE 0", "line 2: the line has a zero byte"),
         (b"\nSELECT 'caf\xe9'", "line 2 is not UTF-8"),
     ] {
-        let error = parse("1.sql", sql).unwrap_err().to_string();
+        let error = parse("1.sql", sql).unwrap_err();
         assert!(error.starts_with("1.sql") && error.contains(expected), "{error}");
     }
 }

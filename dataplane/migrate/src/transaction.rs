@@ -6,17 +6,20 @@
 //! statement. Tested by `lost_and_repeated_requests_apply_each_file_once` and
 //! `concurrent_runners_apply_each_file_once`.
 
-use crate::migration::Migration;
+use crate::migration::{FOREIGN_KEYS_OFF, Migration};
 use crate::{Error, history, is_transient};
 use orion_api::Kind;
 use orion_api::Value::{self, Integer, Text};
 use orion_api::client::{self, Client, SqlOptions};
 use orion_api::hrana::{self, Batch, BatchResult, Condition, ReadPolicy, Statement, Step};
 
-/// Violates NOT NULL unless `?1` is still the end of the history.
+/// Violates NOT NULL unless `?1` is still the end of the history. A repeatable file that runs again moves its
+/// row to the end.
 const RECORD: &str = "INSERT INTO _orion_migrations (applied_order, file, checksum, applied_at, owned_tables) \
     VALUES (?1 + 1, (SELECT iif(coalesce(max(applied_order), 0) = ?1, ?2, NULL) FROM _orion_migrations), ?3, \
-    strftime('%Y-%m-%dT%H:%M:%SZ', 'now'), ?4)";
+    strftime('%Y-%m-%dT%H:%M:%SZ', 'now'), ?4) ON CONFLICT (file) DO UPDATE SET \
+    applied_order = excluded.applied_order, checksum = excluded.checksum, applied_at = excluded.applied_at, \
+    owned_tables = excluded.owned_tables";
 
 /// Violates NOT NULL if a row has no parent. The conditions of a batch can test errors, but not rows.
 const CHECK_FOREIGN_KEYS: &str =
@@ -40,7 +43,7 @@ impl<'a> Transaction<'a> {
     pub(crate) fn new(migration: &'a Migration, last: i64, owned_tables: Vec<String>) -> Transaction<'a> {
         let mut chain = Chain::default();
         if migration.disables_foreign_keys {
-            chain.then(Statement::new("PRAGMA foreign_keys = OFF"));
+            chain.then(Statement::new(FOREIGN_KEYS_OFF));
         }
         chain.then(Statement::new("BEGIN IMMEDIATE"));
         chain.then(Statement::new(history::CREATE));
@@ -60,6 +63,9 @@ impl<'a> Transaction<'a> {
             .disables_foreign_keys
             .then(|| chain.then(Statement::new(CHECK_FOREIGN_KEYS)));
         let commit = chain.then(Statement::new("COMMIT"));
+        if migration.vacuums {
+            chain.then(Statement::new("VACUUM"));
+        }
         let find_orphan = check.map(|check| chain.if_failed(check, Statement::new(FIND_ORPHAN)));
         Transaction {
             migration,
@@ -74,7 +80,8 @@ impl<'a> Transaction<'a> {
         let file = self.migration.name.clone();
         let error = match std::mem::take(&mut self.chain).send(client).await {
             Ok(result) if matches!(result.step_results.get(self.commit as usize), Some(Some(_))) => {
-                return Ok(());
+                let failure = first_error(&result).map(|(_, error)| error.clone());
+                return failure.map_or(Ok(()), |error| Err(Error::Vacuum { file, error }));
             }
             Ok(result) => self.explain(&result),
             Err(error) => Error::Transaction { file, error },

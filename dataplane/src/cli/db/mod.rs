@@ -100,8 +100,9 @@ enum Command {
     /// Apply a folder of SQL migrations to one database, or to many.
     ///
     /// Files apply in the order of their numbers, each once and in its own transaction. Each subfolder is a
-    /// feature that owns the tables it creates. The command stops at the first failure, and resumes when it
-    /// is run again.
+    /// feature that owns the tables it creates. The layouts of Prisma, Drizzle, Diesel, sqlx, golang-migrate,
+    /// goose, dbmate, Flyway, Atlas and node-pg-migrate work too, and their undo scripts never run. Without
+    /// --keep-going, the command stops at the first failure. It resumes when it is run again.
     Migrate(migrate::Options),
     /// Read every page of a database on the node and show the checksum. All members show the same checksum
     /// for the same version.

@@ -1,23 +1,17 @@
 //! `orion db migrate`, as a process.
 
-use super::{count, start};
+use super::{count, start, write};
 use crate::manifests::{printed, run};
 use crate::running::TIMEOUT;
 use futures::StreamExt;
 use orion_api::admin::CreateDatabase;
 use orion_api::hrana::Statement;
 use orion_testkit::tier;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::os::unix::process::ExitStatusExt;
-use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
-
-fn write(dir: &Path, name: &str, text: &str) {
-    let path = dir.join(name);
-    std::fs::create_dir_all(path.parent().expect("a folder")).expect("it is created");
-    std::fs::write(path, text).expect("it is written");
-}
 
 fn states(output: &Output) -> Vec<String> {
     let reports: Vec<Value> = serde_json::from_slice(&output.stdout).expect("JSON");
@@ -52,15 +46,22 @@ async fn a_fleet_stops_at_the_first_failure_and_resumes() {
         ("a empty", "there are no migrations"),
         ("nobody m", "DATABASE_NOT_FOUND"),
         ("--group mars m", "mars"),
+        ("a m --exclude b", "--exclude needs --all or --group"),
+        ("--all m --exclude a,z", "\"z\", which does not exist"),
     ] {
         assert_fails(&orion(line).await, expected);
     }
 
+    let sql = json!({"2.sql": ["CREATE TABLE s (v)"], "shop/10.sql": ["CREATE TABLE t (v)"]});
     let pending: Value = serde_json::from_str(&printed(&orion("a --dry-run m -o json").await)).expect("JSON");
     assert_eq!(
         pending,
-        json!([{"database": "a", "state": "pending", "files": ["2.sql", "shop/10.sql"]}])
+        json!([{"database": "a", "state": "pending", "files": ["2.sql", "shop/10.sql"], "sql": sql}])
     );
+    assert!(printed(&orion("--all --dry-run m").await).ends_with(
+        "d         shop/10.sql\n\n-- 2.sql\nCREATE TABLE s (v);\n\n-- shop/10.sql\nCREATE TABLE t (v);\n\n\
+         Databases: 4 with pending files\n"
+    ));
     assert_eq!(count(&server, "a", "sqlite_schema").await, 0);
     assert_eq!(
         printed(&orion("--group eu m").await),
@@ -82,6 +83,85 @@ async fn a_fleet_stops_at_the_first_failure_and_resumes() {
     assert_eq!(
         states(&orion("m --all -o json").await),
         ["up_to_date", "migrated", "migrated", "up_to_date"]
+    );
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fleet_goes_on_past_failed_and_excluded_databases() {
+    let (dir, server) = start(&["a", "b", "c", "d"]).await;
+    let orion = async |line: &str| run(&server.url(), dir.path(), &format!("db migrate {line}")).await;
+    write(dir.path(), "m/1.sql", "CREATE TABLE t (v)");
+    for name in ["a", "b"] {
+        server.run(name, "CREATE TABLE t (other)").await.expect("it runs");
+    }
+    assert_fails(&orion("--all m --concurrency 1").await, "use --keep-going");
+    let output = orion("--all m --concurrency 1 --keep-going --exclude c").await;
+    for expected in [
+        "database \"a\": 1.sql",
+        "database \"b\": 1.sql",
+        "2 of 4 databases failed",
+    ] {
+        assert_fails(&output, expected);
+    }
+    assert_eq!(
+        String::from_utf8_lossy(&output.stdout),
+        "DATABASE  APPLIED\nd         1.sql\nDatabases: 1 migrated, 1 excluded, 2 failed\n"
+    );
+    assert_eq!(count(&server, "c", "sqlite_schema").await, 0);
+    let rest = orion("--all m --exclude a --exclude b -o json").await;
+    printed(&rest);
+    assert_eq!(states(&rest), ["excluded", "excluded", "migrated", "up_to_date"]);
+    assert!(
+        rest.stderr
+            .ends_with(b"Databases: 1 migrated, 1 up to date, 2 excluded\n")
+    );
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_fleet_ends_with_its_summary() {
+    let (dir, server) = start(&["a", "b", "c"]).await;
+    write(dir.path(), "m/1.sql", "CREATE TABLE t (v)");
+    // This file takes long only in the database that has a row in `slow`.
+    let endless =
+        "WITH RECURSIVE n (v) AS (SELECT 1 FROM slow UNION ALL SELECT v FROM n) SELECT count(*) FROM n";
+    write(dir.path(), "m/2.sql", endless);
+    for name in ["a", "b", "c"] {
+        server.run(name, "CREATE TABLE slow (v)").await.expect("it runs");
+    }
+    server
+        .run("b", "INSERT INTO slow VALUES (1)")
+        .await
+        .expect("it runs");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_orion"));
+    command.args([
+        "db",
+        "migrate",
+        "--all",
+        "m",
+        "--concurrency",
+        "1",
+        "--url",
+        &server.url(),
+    ]);
+    command
+        .current_dir(&dir)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let child = command.spawn().expect("it starts");
+    let end = Instant::now() + TIMEOUT;
+    while count(&server, "b", "sqlite_schema WHERE name = 't'").await == 0 && Instant::now() < end {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    kill_process(Pid::from_child(&child), Signal::INT).expect("it is running");
+    let output = tokio::task::block_in_place(|| child.wait_with_output()).expect("it ends");
+    assert_fails(&output, "database \"b\": the run was interrupted");
+    assert_fails(&output, "interrupted by SIGINT");
+    assert_eq!(
+        String::from_utf8_lossy(&output.stdout),
+        "DATABASE  APPLIED\na         1.sql\na         2.sql\nb         1.sql\n\
+         Databases: 1 migrated, 1 interrupted, 1 not started\n"
     );
     server.stop().await;
 }

@@ -80,6 +80,33 @@ async fn a_database_in_any_group_follows_its_config_map() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_config_map_has_the_layouts_of_a_folder() {
+    let (_dir, server) = start(&[]).await;
+    let mut files = json!({
+        "1_a--up.sql": "CREATE TABLE t (v)",
+        "1_a--down.sql": "DROP TABLE t",
+        "2_b--up.sql": "ALTER TABLE t ADD w; INSERT INTO t VALUES (1, 2)",
+    });
+    server.apply(&config_map(&files)).await;
+    server.apply(&migrated("app", json!({}))).await;
+    until_applied(&server, "app", 2).await;
+
+    files["3_c--up.sql"] = "INSERT INTO t VALUES (3, 4);\n-- ROLLBACK\nDELETE FROM t".into();
+    server.apply(&config_map(&files)).await;
+    let message = server.until_phase("app", "Degraded").await["status"]["message"].to_string();
+    assert!(
+        message.contains(r#"3_c/up.sql, line 2: \"-- ROLLBACK\" looks like"#),
+        "{message}"
+    );
+    assert_eq!(count(&server, "app", "t").await, 1);
+    files["3_c--up.sql"] = "INSERT INTO t VALUES (3, 4)".into();
+    server.apply(&config_map(&files)).await;
+    until_applied(&server, "app", 3).await;
+    assert_eq!(count(&server, "app", "t").await, 2);
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn more_databases_than_slots_share_a_config_map() {
     let (_dir, server) = start(&[]).await;
     let names: Vec<String> = (0..24).map(|n| format!("db{n}")).collect();

@@ -1,11 +1,13 @@
 //! Migrations against a real server: the runner, `orion db migrate`, and manifests.
 
 mod command;
+mod layouts;
 mod manifests;
 mod runner;
 
 use crate::running::{Running, config};
 use orion_api::Value;
+use std::path::Path;
 use tempfile::TempDir;
 
 /// A server with the groups `default` and `eu`, and these databases.
@@ -18,6 +20,12 @@ async fn start(databases: &[&str]) -> (TempDir, Running) {
         server.create(name).await;
     }
     (dir, server)
+}
+
+fn write(dir: &Path, name: &str, text: &str) {
+    let path = dir.join(name);
+    std::fs::create_dir_all(path.parent().expect("a folder")).expect("it is created");
+    std::fs::write(path, text).expect("it is written");
 }
 
 /// The number of rows in `from`, which is a table with an optional WHERE clause.

@@ -33,11 +33,7 @@ impl MigrationSummaries {
         let summary = match Migrations::from_keys(config_map_entries(config_map)) {
             Ok(migrations) => Ok(MigrationSummary {
                 files: migrations.names().count() as u32,
-                last: migrations
-                    .names()
-                    .next_back()
-                    .map(ToString::to_string)
-                    .unwrap_or_default(),
+                last: migrations.newest().map(ToString::to_string).unwrap_or_default(),
                 checksum: migrations.checksum(),
             }),
             Err(error) => Err(format!("ConfigMap {name}: {error}")),
