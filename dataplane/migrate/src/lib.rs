@@ -8,8 +8,8 @@
 //! Each subfolder is a [`Feature`] that owns the tables it creates. The runner checks a file against the
 //! owners before it sends the file.
 //!
-//! The folder may have the layout of another tool. Where its meaning is in doubt, the result is a [`Refusal`],
-//! which counts only for a database that has yet to run the file.
+//! The folder may have the layout of another tool. Where its meaning is in doubt, the result is a
+//! [`Refusal`], which counts only for a database that has yet to run the file.
 
 mod effect;
 mod error;

@@ -44,8 +44,8 @@ impl Migrations {
         self.files.iter().map(|file| (&file.name, file.sql()))
     }
 
-    /// A SHA-256 of all names and contents, in hexadecimal. It also changes when a change to a tool's metadata
-    /// makes the files usable, so that a reconciler tries again at once.
+    /// A SHA-256 of all names and contents, in hexadecimal. It also changes when a change to a tool's
+    /// metadata makes the files usable, so that a reconciler tries again at once.
     pub fn checksum(&self) -> String {
         let line = |file: &Migration| {
             let vacuum = if file.vacuums { " VACUUM" } else { "" };
