@@ -10,24 +10,27 @@ name: orion
 
 x-node: &node
   image: ${REGISTRY:+${REGISTRY}/}orion:0.1.0
-  build: {context: ., target: orion}
   command: [server, --config, /etc/orion.yaml]
   restart: unless-stopped
   stop_grace_period: 60s
 
 services:
+  # Only this service builds the image. Concurrent builds of one tag fail.
   node1:
     <<: *node
+    build: {context: ., target: orion}
     ports: ["127.0.0.1:8091:8091"]
     volumes: ["node1:/var/lib/orion/data", "objects:/var/lib/orion/objects"]
     configs: [{source: node1, target: /etc/orion.yaml}]
   node2:
     <<: *node
+    pull_policy: never
     ports: ["127.0.0.1:8092:8091"]
     volumes: ["node2:/var/lib/orion/data", "objects:/var/lib/orion/objects"]
     configs: [{source: node2, target: /etc/orion.yaml}]
   node3:
     <<: *node
+    pull_policy: never
     ports: ["127.0.0.1:8093:8091"]
     volumes: ["node3:/var/lib/orion/data", "objects:/var/lib/orion/objects"]
     configs: [{source: node3, target: /etc/orion.yaml}]

@@ -20,7 +20,10 @@ jobs:
     container:
       image: rust:1.95-bookworm
       options: --privileged --cgroupns=host
+      # containerd's root is below /var/tmp. Its overlay mounts do not work on the container's own overlay.
+      volumes: [/var/tmp]
     steps:
     - uses: actions/checkout@v4
     - run: git config --global --add safe.directory "$PWD"
+    - run: apt-get -qq update && apt-get -qq install -y --no-install-recommends iproute2
     - run: .ci/run
