@@ -107,7 +107,7 @@ impl Error {
         };
         match self {
             Error::Node(N::Owner(error)) => of_store(error.kind()),
-            Error::Node(N::StoreSilent(_)) => exit::OBJECT_STORE_UNAVAILABLE,
+            Error::Node(N::StoreSilent(_) | N::StoreMissing(_)) => exit::OBJECT_STORE_UNAVAILABLE,
             Error::Node(N::Store(ConfigError::Credentials(_))) => exit::OBJECT_STORE_DENIED,
             Error::Node(N::OtherFounder { .. } | N::OtherStore(_) | N::Over { .. } | N::TakenOver { .. }) => {
                 exit::GROUP_ELSEWHERE

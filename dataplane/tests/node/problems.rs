@@ -164,6 +164,20 @@ async fn a_node_does_not_start_on_another_object_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_missing_store_directory_is_not_created_again() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (objects, aside) = (dir.path().join("objects"), dir.path().join("aside"));
+    let start = async || Running::start(config(dir.path(), "")).await.expect("starts");
+    start().await.stop().await;
+    std::fs::rename(&objects, &aside).expect("moved aside");
+    let ended = end_of(dir.path(), &objects_in(dir.path())).await;
+    assert_ended(&ended, exit::OBJECT_STORE_UNAVAILABLE, "objects does not exist");
+    assert!(!objects.exists());
+    std::fs::rename(&aside, &objects).expect("mounted again");
+    start().await.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_data_directory_from_a_backup_does_not_start() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = Running::start(config(dir.path(), "")).await.expect("starts");

@@ -36,6 +36,11 @@ pub enum Error {
     /// The object store's configuration is invalid.
     #[error("invalid object store settings")]
     Store(#[from] orion_storage::store::ConfigError),
+    /// The directory of a `file://` store is gone since the last start.
+    #[error(
+        "the object store's directory {0} does not exist, but this data directory has been used before. Mount or restore that directory, or correct object_store.url"
+    )]
+    StoreMissing(std::path::PathBuf),
     /// The data directory was used with another object store.
     #[error(
         "this data directory belongs to group {0}, which was not founded in this object store. Restore the previous object_store.url, or first copy all objects from the previous store to this one"
