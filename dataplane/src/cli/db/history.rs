@@ -29,7 +29,7 @@ pub(super) enum Command {
         name: DatabaseName,
         /// The name of the new database.
         new: DatabaseName,
-        /// The time, in RFC 3339 (2027-01-31T09:30:00Z) or relative to now (-10m, -2h30m, -1d).
+        /// The time: RFC 3339 (2027-01-31T09:30:00Z), Unix time (1801387800) or relative to now (-10m, -1d).
         #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
         at: u64,
         #[command(flatten)]
@@ -41,7 +41,7 @@ pub(super) enum Command {
         name: DatabaseName,
         /// The name of the new database.
         new: DatabaseName,
-        /// Copy an earlier state: RFC 3339 (2027-01-31T09:30:00Z) or relative to now (-10m) [default: now].
+        /// Copy the state at an earlier time, written as for `restore` [default: now].
         #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
         at: Option<u64>,
         #[command(flatten)]
@@ -122,14 +122,54 @@ fn parse_time(text: &str) -> Result<u64, String> {
 
 /// Parses an absolute time, or one relative to `now`, as Unix milliseconds.
 fn time_from(text: &str, now: Timestamp) -> Result<u64, String> {
+    let text = text.trim();
     let relative = || {
         let span = text.parse::<Span>().ok().filter(|span| span.is_negative())?;
         now.checked_add(span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?)
             .ok()
     };
-    let at = text.parse::<Timestamp>().ok().or_else(relative);
+    let at = unix_time(text).or_else(|| zoned_time(text)).or_else(relative);
     at.and_then(|at| u64::try_from(at.as_millisecond()).ok()).ok_or_else(|| {
-        "write a time with its time zone, such as 2027-01-31T09:30:00Z, or a time before now, such as -10m".to_owned()
+        "write a time with its time zone, such as 2027-01-31T09:30:00Z, a Unix time of 10 or 13 digits, or a time before now, such as -10m".to_owned()
+    })
+}
+
+/// Reads Unix time in seconds or milliseconds. Any other number of digits may be a date such as 20270131.
+fn unix_time(text: &str) -> Option<Timestamp> {
+    let text = text.strip_prefix('@').unwrap_or(text);
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    if !whole
+        .bytes()
+        .chain(fraction.bytes())
+        .all(|byte| byte.is_ascii_digit())
+    {
+        return None;
+    }
+    match whole.len() {
+        10 => timestamp(format!("{whole}{fraction:0<3.3}").parse().ok()?),
+        13 => timestamp(whole.parse().ok()?),
+        _ => None,
+    }
+}
+
+/// Reads a time with an offset or in UTC, as logs, Git, HTTP and `date -u` write it. Other names of time zones
+/// are ambiguous.
+fn zoned_time(text: &str) -> Option<Timestamp> {
+    let text = text.replace("+0000 UTC", "UTC");
+    let words = text.split(' ').map(|word| {
+        if matches!(word, "UTC" | "GMT") {
+            "+0000"
+        } else {
+            word
+        }
+    });
+    let text = Vec::from_iter(words).join(" ");
+    let iso = text.replace(" +", "+").replace(" -", "-").parse().ok();
+    let formats = ["%a, %d %b %Y %H:%M:%S %z", "%a %b %e %H:%M:%S %z %Y"];
+    iso.or_else(|| {
+        formats
+            .iter()
+            .find_map(|format| Timestamp::strptime(format, &text).ok())
     })
 }
 
@@ -296,7 +336,22 @@ mod tests {
         assert_eq!(before("-2h30m"), Ok(9000));
         assert_eq!(before("-1d"), Ok(86_400));
         assert_eq!(before("45s ago"), Ok(45));
+        for spelling in [
+            "1801396740",
+            "@1801396740.000001",
+            "1801396740000",
+            "2027-01-31 11:59:00 UTC",
+            "2027-01-31 11:59:00 +0000 UTC",
+            "2027-01-31 06:59:00 -0500",
+            "Sun, 31 Jan 2027 11:59:00 GMT",
+            "Sun Jan 31 11:59:00 UTC 2027",
+        ] {
+            assert_eq!(before(spelling), Ok(60), "{spelling}");
+        }
         for unclear in [
+            "20270131",
+            "20270131115900",
+            "2027-01-31 11:59:00 CST",
             "10m",
             "2027-01-31T11:59:00",
             "2027-01-31",
