@@ -35,6 +35,8 @@ pub(crate) enum Error {
     Server(#[from] client::Error),
     #[error("invalid arguments: {0}")]
     Arguments(#[from] serde_json::Error),
+    #[error("invalid arguments: limit must be a whole number that is not negative")]
+    Limit,
     #[error("no such table: {0}")]
     NoSuchTable(String),
     #[error("this server allows no writes through MCP; its setting is mcp.allow_writes")]

@@ -1,5 +1,7 @@
-//! The list of tools with their arguments, and the dispatch of a call. The comments on the arguments are
-//! sent to the model.
+//! The list of tools with their arguments, and the dispatch of a call.
+//!
+//! INVARIANT: every schema has `properties`, and every value in it has exactly one type. Some hosts reject all
+//! tools of a server otherwise. Tested by `mcp_schemas_suit_strict_hosts_and_null_is_no_argument`.
 
 use crate::database::{Database, Error, ROWS_DEFAULT};
 use orion_api::hrana::Statement;
@@ -10,7 +12,6 @@ use rmcp::model::{
 };
 use rmcp::service::RequestContext;
 use rmcp::{ErrorData, RoleServer, ServerHandler};
-use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, from_value, json};
 
@@ -23,37 +24,29 @@ pub(crate) struct Tools {
     pub(crate) access: Access,
 }
 
-#[derive(Deserialize, JsonSchema)]
-struct NoArguments {}
-
-#[derive(Deserialize, JsonSchema)]
+#[derive(Deserialize)]
 struct OptionalTable {
-    /// A table or view. Omit it for the whole schema.
     table: Option<String>,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Deserialize)]
 struct OneTable {
-    /// A table or view.
     table: String,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Deserialize)]
 struct Sql {
-    /// One SQL statement, with ? for each parameter.
     sql: String,
-    /// The values of the parameters.
     #[serde(default)]
-    #[schemars(extend("items" = {"type": ["string", "number", "boolean", "null"]}))]
     args: Vec<Value>,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Deserialize)]
 struct Query {
     #[serde(flatten)]
     statement: Sql,
-    /// The maximum number of rows to return: 100 by default, and at most 1,000.
-    limit: Option<usize>,
+    /// Some hosts write every number with a fraction.
+    limit: Option<f64>,
 }
 
 impl Sql {
@@ -63,16 +56,25 @@ impl Sql {
     }
 }
 
-fn tool<Arguments: JsonSchema + 'static>(
+/// `properties` describe the arguments to the model.
+fn tool(
     access: Access,
     name: &'static str,
     description: &'static str,
+    properties: Value,
+    required: &[&str],
 ) -> Tool {
     let annotations = ToolAnnotations::new()
         .read_only(access == Access::Read)
         .open_world(false);
-    let tool = Tool::new(name, description, JsonObject::new());
-    tool.with_input_schema::<Arguments>().annotate(annotations)
+    let mut schema = JsonObject::from_iter([
+        ("type".into(), json!("object")),
+        ("properties".into(), properties),
+    ]);
+    if !required.is_empty() {
+        schema.insert("required".into(), json!(required));
+    }
+    Tool::new(name, description, schema).annotate(annotations)
 }
 
 impl Tools {
@@ -94,7 +96,12 @@ impl Tools {
             "query" => {
                 let Query { statement, limit } = from_value(arguments)?;
                 let (sql, args) = statement.into_parts()?;
-                database.query(&sql, args, limit.unwrap_or(ROWS_DEFAULT)).await?
+                let limit = match limit {
+                    None => ROWS_DEFAULT,
+                    Some(limit) if limit >= 0.0 && limit.fract() == 0.0 => limit as usize,
+                    Some(_) => return Err(Error::Limit),
+                };
+                database.query(&sql, args, limit).await?
             }
             "explain" => {
                 let (sql, args) = from_value::<Sql>(arguments)?.into_parts()?;
@@ -123,33 +130,56 @@ impl ServerHandler for Tools {
         _: RequestContext<RoleServer>,
     ) -> Result<ListToolsResult, ErrorData> {
         use Access::{Read, Write};
+        let text = |description: &str| json!({"type": "string", "description": description});
+        let sql = json!({
+            "sql": text("One SQL statement, with ? for each parameter."),
+            "args": {
+                "type": "array",
+                "items": {"type": "string"},
+                "description": "The values of the parameters. Each is bound as text, so write numbers and NULL \
+                                into the statement itself.",
+            },
+        });
+        let mut query = sql.clone();
+        query["limit"] = json!({
+            "type": "integer",
+            "description": "The maximum number of rows to return: 100 by default, and at most 1,000.",
+        });
         let mut tools = vec![
-            tool::<NoArguments>(Read, "list_tables", "List the tables and views."),
-            tool::<OptionalTable>(
+            tool(Read, "list_tables", "List the tables and views.", json!({}), &[]),
+            tool(
                 Read,
                 "describe_schema",
                 "Show the CREATE statements of tables, views, indexes and triggers.",
+                json!({"table": text("A table or view. Omit it for the whole schema.")}),
+                &[],
             ),
-            tool::<Query>(
+            tool(
                 Read,
                 "query",
                 "Run one read-only SQL statement and return its rows.",
+                query,
+                &["sql"],
             ),
-            tool::<Sql>(
+            tool(
                 Read,
                 "explain",
                 "Show the query plan of a statement without running it.",
+                sql.clone(),
+                &["sql"],
             ),
-            tool::<OneTable>(
+            tool(
                 Read,
                 "summarize_table",
                 "Show a table's row count, statistics for each column, and its first rows.",
+                json!({"table": text("A table or view.")}),
+                &["table"],
             ),
         ];
         if self.access == Write {
             let description =
                 "Run one SQL statement that changes data or the schema. It is committed at once.";
-            tools.push(tool::<Sql>(Write, "execute", description));
+            tools.push(tool(Write, "execute", description, sql, &["sql"]));
         }
         Ok(ListToolsResult::with_all_items(tools))
     }
@@ -160,10 +190,10 @@ impl ServerHandler for Tools {
         _: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
         let name = request.name;
-        match self
-            .call(&name, request.arguments.unwrap_or_default().into())
-            .await
-        {
+        let mut arguments = request.arguments.unwrap_or_default();
+        // Many hosts send null for an argument that the model has left out.
+        arguments.retain(|_, value| !value.is_null());
+        match self.call(&name, arguments.into()).await {
             Ok(Some(value)) => Ok(CallToolResult::structured(value).into()),
             Ok(None) => Err(ErrorData::invalid_params(
                 format!("there is no tool {name:?}"),

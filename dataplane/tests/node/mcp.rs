@@ -51,7 +51,11 @@ async fn start(settings: &str) -> (TempDir, Running, String) {
 /// Returns the status and the body of the reply.
 async fn call(url: &str, header: (&str, &str), tool: &str, sql: &str) -> (u16, Value) {
     let params = json!({"name": tool, "arguments": {"sql": sql}});
-    let body = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
+    send(url, header, "tools/call", params).await
+}
+
+async fn send(url: &str, header: (&str, &str), method: &str, params: Value) -> (u16, Value) {
+    let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
     let request = Request::post(url)
         .header(header.0, header.1)
         .header("content-type", "application/json")
@@ -96,6 +100,48 @@ async fn mcp_writes_only_if_server_and_token_allow_it() {
         );
         running.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mcp_schemas_suit_strict_hosts_and_null_is_no_argument() {
+    let (_dir, running, token) = start("mcp: {allow_writes: true}").await;
+    let (url, bearer) = (format!("{}/app/mcp", running.url()), format!("Bearer {token}"));
+    let header = ("authorization", bearer.as_str());
+    let (_, listed) = send(&url, header, "tools/list", json!({})).await;
+    let tools = listed["result"]["tools"].as_array().expect("tools");
+    assert_eq!(tools.len(), 6);
+    for tool in tools {
+        let (schema, mut arguments) = (&tool["inputSchema"], json!({}));
+        for (name, property) in schema["properties"].as_object().expect("properties") {
+            assert!(property["type"].is_string(), "{tool}");
+            assert!(
+                property["type"] != "array" || property["items"]["type"].is_string(),
+                "{tool}"
+            );
+            arguments[name] = match (schema["required"][0] == **name, name.as_str()) {
+                (false, _) => Value::Null,
+                (true, "sql") => json!("SELECT 1"),
+                (true, _) => json!("t"),
+            };
+        }
+        let params = json!({"name": tool["name"], "arguments": arguments});
+        let (_, reply) = send(&url, header, "tools/call", params).await;
+        assert_eq!(reply["result"]["isError"], false, "{reply}");
+    }
+    let arguments = json!({"sql": "VALUES (?, ?), (3, 4)", "args": [1, null], "limit": 1.0});
+    let (_, reply) = send(
+        &url,
+        header,
+        "tools/call",
+        json!({"name": "query", "arguments": arguments}),
+    )
+    .await;
+    assert_eq!(
+        reply["result"]["structuredContent"]["rows"],
+        json!([[1, null]]),
+        "{reply}"
+    );
+    running.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
