@@ -40,7 +40,7 @@ fn field(value: &Value) -> String {
 }
 
 /// Puts an apostrophe before text that a spreadsheet could evaluate as a formula.
-fn as_text(text: &str) -> String {
+pub fn as_text(text: &str) -> String {
     let visible = text.trim_start_matches(|c: char| c.is_whitespace() || c.is_control());
     match visible.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']) || text.starts_with(['\t', '\r'])
     {

@@ -37,9 +37,13 @@ pub(super) fn for_client(error: &Error) -> Option<&'static str> {
         return Some("start a server with `orion server`, or set ORION_URL to the URL of a running one");
     }
     match error.kind() {
-        Kind::Unauthenticated => {
-            Some("set ORION_AUTH_TOKEN to a token; `orion token create --admin` creates one with full access")
-        }
+        Kind::Unauthenticated if error.code() == Some(Code::AuthInvalid) => Some(
+            "the token may have expired, been revoked, or belong to another server or database; get a new one \
+             from its issuer, and set ORION_AUTH_TOKEN to it",
+        ),
+        Kind::Unauthenticated => Some(
+            "set ORION_AUTH_TOKEN to a token; the server's operator creates one with `orion token create`",
+        ),
         // Only for a missing database. `Code::NotFound` is a missing object, group or path.
         Kind::NotFound if error.code() != Some(Code::NotFound) => {
             Some("`orion db list` lists the databases, and `orion db create <name>` creates one")

@@ -1,14 +1,16 @@
 //! `orion apply`, `get`, `describe` and `delete`: the `kubectl` workflow for a server without Kubernetes.
 
-use super::output::{Format, Rows};
+use super::output::{Format, Rows, warn};
 use super::remote::Remote;
 use anyhow::{Context, anyhow, bail};
 use k8s_openapi::jiff::Timestamp;
-use orion_api::admin::{AppliedObject, Outcome};
+use orion_api::DatabaseName;
+use orion_api::admin::{AppliedObject, DatabaseState, Outcome};
 use orion_api::client::Client;
 use orion_crds::admission::{Admission, Kind};
 use serde::Deserialize;
 use serde_json::Value;
+use std::collections::HashSet;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -19,6 +21,9 @@ const GONE_WITHIN: Duration = Duration::from_secs(60);
 
 /// How often `delete` checks whether the object is gone.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The kind whose objects describe databases.
+const DATABASE: &str = "Database";
 
 /// The extensions of the files that are read from a directory.
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
@@ -149,10 +154,39 @@ pub(super) fn get(options: &Get, out: &mut impl Write) -> anyhow::Result<()> {
                 let items = client.list_objects(&kind.plural).await?.items;
                 // The same shape as `kubectl` prints, which `apply` accepts.
                 let list = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": items});
-                options.output.print(&list, |_| table(&items), out)
+                options.output.print(&list, |_| table(&items), out)?;
+                if kind.name == DATABASE && options.output == Format::Table {
+                    warn_of_unlisted(&client, &items).await;
+                }
+                Ok(())
             }
         }
     })
+}
+
+/// Says how many databases the table of `objects` leaves out. The table is right without this, so a failure
+/// to count them is ignored.
+async fn warn_of_unlisted(client: &Client, objects: &[Value]) {
+    let listed = HashSet::<_>::from_iter(objects.iter().map(database_name));
+    let all = client.all_databases(false).await.unwrap_or_default();
+    let unlisted = all.iter().filter(|it| !listed.contains(it.name.as_str())).count();
+    if unlisted > 0 {
+        warn(&format!(
+            "this table shows only manifests, and {unlisted} of the server's {} databases have none\n\
+             help: `orion db list` lists all databases",
+            all.len()
+        ));
+    }
+}
+
+/// The name of the database that a Database object describes.
+fn database_name(object: &Value) -> &str {
+    let names = [
+        &object["status"]["databaseName"],
+        &object["spec"]["name"],
+        &object["metadata"]["name"],
+    ];
+    names.into_iter().find_map(Value::as_str).unwrap_or_default()
 }
 
 /// `orion describe`.
@@ -223,13 +257,39 @@ pub(super) fn delete(options: &Delete, out: &mut impl Write) -> anyhow::Result<(
             // A manifest for another API or namespace describes a different object of the same name.
             crate::server::check_is_for_here(&manifest.object, kind).map_err(anyhow::Error::msg)?;
         }
-        client.delete_object(&kind.plural, name).await?;
+        let object = client.delete_object(&kind.plural, name).await?;
         if !options.no_wait {
             wait_until_gone(&client, kind, name).await?;
         }
-        writeln!(out, "{} deleted", title(kind, name))?;
+        let is_pending = options.no_wait && object["metadata"]["deletionTimestamp"].is_string();
+        let outcome = match kind.name.as_str() {
+            DATABASE if is_pending && object["spec"]["deletionPolicy"] == "Delete" => {
+                "marked for deletion".to_owned()
+            }
+            DATABASE => outcome_for_database(&client, database_name(&object)).await,
+            "ReplicationGroup" => "manifest deleted; the group itself is kept".to_owned(),
+            _ => "deleted".to_owned(),
+        };
+        writeln!(out, "{} {outcome}", title(kind, name))?;
         Ok(())
     }))
+}
+
+/// What became of a database whose object was deleted. The policy alone does not say: Delete spares a database
+/// that belongs to another object.
+async fn outcome_for_database(client: &Client, name: &str) -> String {
+    let Ok(name) = name.parse::<DatabaseName>() else {
+        return "deleted".to_owned();
+    };
+    match client.get_database(&name).await {
+        Ok(database) if database.state != DatabaseState::Dropped => format!(
+            "manifest deleted; the database and its data are kept, and `orion db drop {name}` drops them"
+        ),
+        Err(error) if error.kind() != orion_api::Kind::NotFound => {
+            format!("manifest deleted; whether the database is kept is unknown: {error}")
+        }
+        _ => "deleted".to_owned(),
+    }
 }
 
 async fn wait_until_gone(client: &Client, kind: &Kind, name: &str) -> anyhow::Result<()> {

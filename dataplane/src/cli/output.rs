@@ -75,6 +75,11 @@ impl Format {
     }
 }
 
+/// Prints a warning on standard error. A failure to print it does not fail the command.
+pub(super) fn warn(message: &str) {
+    let _ = writeln!(std::io::stderr(), "warning: {message}");
+}
+
 /// A size for people: `0 B`, `8.0 KiB`.
 pub(super) fn size(bytes: u64) -> String {
     const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];

@@ -17,7 +17,7 @@ const DUMPS: [(&str, &str); 4] = [
 ];
 
 /// Feeds `input` to the shell, which runs in `dir`.
-async fn shell(running: &Running, database: &str, dir: &Path, input: impl AsRef<[u8]>) -> Output {
+pub async fn shell(running: &Running, database: &str, dir: &Path, input: impl AsRef<[u8]>) -> Output {
     let path = dir.join("input");
     std::fs::write(&path, input).expect("written");
     let mut command = Command::new(env!("CARGO_BIN_EXE_orion"));
@@ -27,7 +27,7 @@ async fn shell(running: &Running, database: &str, dir: &Path, input: impl AsRef<
 }
 
 /// The rows of a query, with `|` between values and `;` between rows.
-async fn shown(running: &Running, database: &str, sql: &str) -> String {
+pub async fn shown(running: &Running, database: &str, sql: &str) -> String {
     let rows = running.run(database, sql).await;
     let rows = rows.unwrap_or_else(|error| panic!("{database}: {sql}: {error}"));
     let text = |value: &Value| match value {
@@ -238,5 +238,76 @@ async fn the_shell_reads_scripts_and_csv_files_as_people_save_them() {
         .run("bad", "SELECT 1")
         .await
         .expect_err("it was not created");
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_of_an_unknown_module_is_dumped_and_imported_again() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    let (file, script) = (dir.path().join("a.db"), dir.path().join("a.sql"));
+    let content = "CREATE TABLE note (body); INSERT INTO note VALUES ('kept');
+        CREATE TABLE near_chunks (v); INSERT INTO near_chunks VALUES ('vector');
+        CREATE VIEW nearest AS SELECT * FROM near;
+        CREATE VIRTUAL TABLE search USING \"FTS5\"(body); INSERT INTO search VALUES ('word');
+        PRAGMA writable_schema = ON;
+        INSERT INTO sqlite_master VALUES ('table', 'near', 'near', 0, 'CREATE VIRTUAL TABLE near USING vec0(e ''x'')')";
+    let source = rusqlite::Connection::open(&file).expect("created");
+    source.execute_batch(content).expect("filled");
+    drop(source);
+    assert_done(&orion_db(&running, &["import", "app"], &file).await);
+    let dumped = shell(&running, "app", dir.path(), ".dump").await;
+    assert_done(&dumped);
+    let dump = String::from_utf8(dumped.stdout).expect("UTF-8");
+    for part in ["'kept'", "'vector'", "'word'", "vec0(e ''x'')"] {
+        assert!(dump.contains(part), "{dump}");
+    }
+    let stock = rusqlite::Connection::open_in_memory().expect("opened");
+    stock.execute_batch(&dump).expect("SQLite loads it");
+    std::fs::write(&script, &dump).expect("written");
+    assert_done(&orion_db(&running, &["import", "again"], &script).await);
+    assert_eq!(
+        shell(&running, "again", dir.path(), ".dump").await.stdout,
+        dump.as_bytes()
+    );
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_shell_takes_the_settings_of_sqlite3_and_can_escape_formulas() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let running = Running::start(config(dir.path(), "")).await.expect("starts");
+    running.create("app").await;
+    let query = "SELECT -42 AS n, NULL AS \"=x\", '=é;|' AS t;";
+    for (settings, printed) in [
+        (
+            ".bail on\n.timeout 5000\n.changes off\n.headers on\n.mode column",
+            "n    =x  t   \n---  --  ----\n-42      =é;|\n",
+        ),
+        (
+            ".mode column\n.headers off\n.width -5\n.nullvalue -",
+            "  -42  -   =é;|\n",
+        ),
+        (
+            ".mode markdown",
+            "| n   | =x | t     |\n| --- | -- | ----- |\n| -42 |    | =é;\\| |\n",
+        ),
+        (".print a \"b c\"\n.mode tabs", "a b c\n-42\t\t=é;|\n"),
+        (".mode csv\n.separator ;", "n;=x;t\r\n-42;;\"=é;|\"\r\n"),
+        (".separator ;\n.mode csv", "n,=x,t\r\n-42,,=é;|\r\n"),
+        (
+            ".mode csv\n.escape-formulas on",
+            "\"n\",\"'=x\",\"t\"\r\n-42,,\"'=é;|\"\r\n",
+        ),
+        (".mode list\n.echo on", &format!("{query}\n-42|NULL|=é;|\n")),
+    ] {
+        let ended = shell(&running, "app", dir.path(), format!("{settings}\n{query}\n")).await;
+        assert_done(&ended);
+        assert_eq!(String::from_utf8_lossy(&ended.stdout), printed, "{settings}");
+    }
+    let mut command = Command::new(env!("CARGO_BIN_EXE_orion"));
+    command.args(["cli", &format!("{}/app/", running.url())]);
+    command.args(["-m", "csv", "--escape-formulas", "-e", "SELECT '@a' AS t"]);
+    assert_eq!(output_of(command).await.stdout, b"\"t\"\r\n\"'@a\"\r\n");
     running.stop().await;
 }

@@ -703,7 +703,8 @@ async fn the_command_line_does_what_kubectl_does() {
 
     assert_eq!(
         printed(&orion("delete -f .").await),
-        "database/app deleted\nreplicationgroup/default deleted\n"
+        "database/app manifest deleted; the database and its data are kept, and `orion db drop app` drops them\n\
+         replicationgroup/default manifest deleted; the group itself is kept\n"
     );
     assert_eq!(printed(&orion("get db").await).lines().count(), 1, "the columns");
     server.stop().await;

@@ -76,6 +76,15 @@ pub fn is_dump_of_sqlite3(head: &[u8]) -> bool {
     first == Some(b"PRAGMA foreign_keys=OFF;") && lines.next() == Some(b"BEGIN TRANSACTION;")
 }
 
+/// The module of the virtual table that a dump creates with this statement, if it is a write to
+/// `sqlite_schema`.
+pub fn module_inserted_by(sql: &str) -> Option<String> {
+    let ["insert", "into", "sqlite_schema" | "sqlite_master"] = Head::of(sql).words()[..] else {
+        return None;
+    };
+    VirtualTable::inserted_by(sql).map(|table| table.module)
+}
+
 /// The bytes as a string. Each zero byte, and each that is not UTF-8, becomes a NUL and the character with
 /// its number. [`DumpTranslator::translate`] brings them back.
 pub fn escape_bytes(bytes: &[u8]) -> String {
@@ -161,6 +170,7 @@ fn quoted(name: &str) -> String {
 #[derive(Debug)]
 struct VirtualTable {
     name: String,
+    module: String,
     definition: String,
     /// The tables that its module creates.
     shadows: Vec<String>,
@@ -184,6 +194,7 @@ impl VirtualTable {
         let shadows = endings.iter().map(|ending| format!("{name}_{ending}"));
         Some(VirtualTable {
             name: name.to_owned(),
+            module: module.to_owned(),
             definition: definition.to_owned(),
             shadows: shadows.filter(|table| !is_content(table)).collect(),
         })

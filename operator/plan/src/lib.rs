@@ -44,7 +44,9 @@ mod unsupported;
 pub use adoption::{claims, is_adopted, is_made_for, recorded_id};
 pub use attempt::{AfterCancel, next_attempt};
 pub use drain::drain_finding;
-pub use dump::{DumpOpening, DumpShape, DumpTranslator, escape_bytes, is_dump_of_sqlite3};
+pub use dump::{
+    DumpOpening, DumpShape, DumpTranslator, escape_bytes, is_dump_of_sqlite3, module_inserted_by,
+};
 pub use failover::{Follower, failover_finding, seeding};
 pub use finding::{Finding, shortened, timed};
 pub use limits::{note_limits, shown_size};

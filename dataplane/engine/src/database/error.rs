@@ -53,7 +53,7 @@ impl Error {
 
     /// The wait for the write lock timed out.
     pub(super) fn busy() -> Error {
-        let message = "timed out waiting for the write lock: other writers took too long, or the node is too busy; nothing was done, try again";
+        let message = "timed out waiting for the write lock (transactions.commit_deadline_ms): other writers took too long, or the node is too busy; nothing was done, try again";
         Error::new(Code::TransactionBusy, message)
     }
 

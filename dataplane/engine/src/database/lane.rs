@@ -58,11 +58,11 @@ pub(crate) enum Dismissal {
     )]
     Blocked,
     #[error(
-        "a statement ran far past its time limit and SQLite cannot interrupt it; nothing was applied, and its transaction has ended"
+        "a statement ran far past its time limit (limits.statement_time_ms) and SQLite cannot interrupt it; nothing was applied, and its transaction has ended"
     )]
     Stuck,
     #[error(
-        "a statement ran far past its time limit and SQLite cannot interrupt it; earlier commits of the request may or may not be applied"
+        "a statement ran far past its time limit (limits.statement_time_ms) and SQLite cannot interrupt it; earlier commits of the request may or may not be applied"
     )]
     StuckAfterCommit,
 }

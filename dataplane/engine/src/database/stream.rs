@@ -248,7 +248,7 @@ impl Stream {
     fn take(&self) -> Result<Option<Box<Session>>, Error> {
         let mut slot = self.slot.lock();
         if slot.is_taken_away {
-            let message = "the transaction was open for too long and was rolled back; begin it again";
+            let message = "the transaction was idle (transactions.idle_timeout_ms) or open (transactions.total_timeout_ms) for too long and was rolled back; begin it again";
             return Err(Error::new(Code::TransactionTimeout, message));
         }
         if std::mem::replace(&mut slot.is_running, true) {

@@ -8,7 +8,8 @@
 //!
 //! A virtual table is dumped as its CREATE VIRTUAL TABLE and its visible rows. If those rows do not determine
 //! a full-text index, the rows of its shadow tables follow instead (see `shadow_tables`). SQLite's shell does
-//! the same through `writable_schema`, which Orion denies.
+//! the same through `writable_schema`, which Orion denies. Only a table whose module is missing is dumped in
+//! that form, because its rows cannot be read; its shadow tables then count as ordinary tables.
 
 use super::arguments::borrowed;
 use super::pieces::{self, Pieces};
@@ -325,6 +326,10 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             if let [Value::Text(name), Value::Text(sql)] = row.as_slice()
                 && !graphs.contains(&row[0])
             {
+                if is_virtual && self.purpose == For::Reading && self.lacks_module(sql)? {
+                    self.schema_entry(name, sql)?;
+                    continue;
+                }
                 self.statement(sql)?;
                 if self.purpose == For::Copying {
                     let args = Args::positional(vec![Value::Text(name.clone())]);
@@ -337,6 +342,28 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
             }
         }
         Ok(())
+    }
+
+    /// Whether the definition of a virtual table names a module that this SQLite does not have.
+    fn lacks_module(&mut self, definition: &str) -> Result<bool, Error> {
+        let mut rest = words(definition).skip_while(|word| !word.eq_ignore_ascii_case("USING"));
+        let module = rest
+            .nth(1)
+            .unwrap_or_default()
+            .trim_matches(['"', '\'', '`', '[', ']']);
+        let known = "SELECT 1 FROM pragma_module_list() WHERE name = ? COLLATE NOCASE";
+        let args = Args::positional(vec![Value::Text(module.to_owned())]);
+        Ok(self.rows(known, &args)?.is_empty())
+    }
+
+    /// Writes a virtual table into the schema without its module, which would create the shadow tables again.
+    fn schema_entry(&mut self, name: &str, definition: &str) -> io::Result<()> {
+        let [name, definition] = [name, definition].map(|text| text.replace('\'', "''"));
+        self.statement("PRAGMA writable_schema=ON")?;
+        self.statement(&format!(
+            "INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)VALUES('table','{name}','{name}',0,'{definition}')"
+        ))?;
+        self.statement("PRAGMA writable_schema=OFF")
     }
 
     /// The tables in which libSQL keeps the vector indexes of a file. A copy creates those indexes anew.

@@ -152,7 +152,7 @@ impl Error {
         Error::new(
             Code::TransactionTimeout,
             Kind::Deadline,
-            "the transaction was rolled back because it was idle for too long (transactions.idle_timeout_ms), was open for too long, or kept too many old page versions in memory; begin it again",
+            "the transaction was rolled back because it was idle for too long (transactions.idle_timeout_ms), was open for too long (transactions.total_timeout_ms), or kept too many old page versions in memory (materialize.node_overlay_bytes); begin it again",
         )
     }
 
@@ -293,7 +293,7 @@ impl Error {
         let reason = match (extended & 0xff, around.ended) {
             (ffi::SQLITE_INTERRUPT, Some(Ended::Deadline)) => {
                 kind = Kind::Deadline;
-                Some("the statements of this request took longer than their time limit".to_owned())
+                Some("the statements of this request took longer than their time limit (limits.statement_time_ms); `orion db set-limits --statement-time-ms` changes it for a database".to_owned())
             }
             (ffi::SQLITE_INTERRUPT, Some(Ended::Pages)) => {
                 return Error {
@@ -301,6 +301,10 @@ impl Error {
                     ..Error::new(Code::Sqlite(ffi::SQLITE_FULL), Kind::TooLarge, TOO_LARGE)
                 };
             }
+            // The VFS has refused nothing, so SQLite has met a limit of its own.
+            (ffi::SQLITE_FULL, _) if reason.is_none() => Some(format!(
+                "{message} (the limit is PRAGMA max_page_count, the largest rowid, or the node's disk)"
+            )),
             _ => reason,
         };
         let corrupt = kind == Kind::Corrupt && extended & 0xff == ffi::SQLITE_IOERR;
@@ -356,7 +360,7 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
         Fault::Refused(Refusal::NoTurn) => with(Kind::NeedsTurn, "another connection is writing"),
         Fault::Refused(Refusal::Full) => with(
             Kind::Full,
-            "the database may not grow further; even a DELETE from a full-text index or an R-tree needs free space, and any DELETE does while the change feed is on",
+            "the database has reached its size limit (limits.size_bytes) and may not grow further; `orion db set-limits --size-bytes` changes it for a database; even a DELETE from a full-text index or an R-tree needs free space, and any DELETE does while the change feed is on",
         ),
         Fault::Refused(Refusal::TooLarge) => with(Kind::TooLarge, TOO_LARGE),
         Fault::Refused(Refusal::Crowded) => (

@@ -48,6 +48,9 @@ pub(super) struct SessionOptions {
     /// The output format of query results.
     #[arg(long, short, value_enum, default_value_t)]
     mode: Mode,
+    /// In csv mode, put an apostrophe before text that a spreadsheet would evaluate as a formula.
+    #[arg(long)]
+    escape_formulas: bool,
 }
 
 /// Runs the shell until its input ends.
@@ -64,6 +67,7 @@ pub(super) fn run_with(
     out: &mut impl Write,
 ) -> anyhow::Result<()> {
     let mut session = Session::new(client, options.mode);
+    session.style.escapes_formulas = options.escape_formulas;
     let stdin = std::io::stdin();
     match &options.execute {
         Some(sql) => runtime.block_on(run_script(&mut session, Script::of_text(sql), out)),

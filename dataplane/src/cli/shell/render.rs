@@ -17,32 +17,86 @@ const ALIGNED_MAX: usize = 80;
 pub(super) enum Mode {
     /// A table with borders.
     #[default]
+    #[value(alias = "box")]
     Table,
     /// Values separated by `|`, without a header.
     List,
     /// One line for each value, as `column = value`.
+    #[value(alias = "lines")]
     Line,
     /// CSV (RFC 4180), with a header.
     Csv,
     /// A JSON array with one object for each row.
     Json,
+    /// Aligned columns without borders.
+    #[value(aliases = ["columns", "col"])]
+    Column,
+    /// A Markdown table.
+    Markdown,
+    /// Values separated by tabs, without a header.
+    #[value(alias = "tab")]
+    Tabs,
 }
 
-/// Whether the modes list and csv print the names of the columns first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Whether the modes list, tabs, csv and column print the names of the columns first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Header {
-    /// Only csv does.
+    /// Only csv and column do.
+    #[default]
     ByMode,
     On,
     Off,
 }
 
+/// How results are printed.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Style {
+    pub(super) mode: Mode,
+    pub(super) header: Header,
+    /// What NULL looks like, if not as the mode shows it.
+    pub(super) null: Option<String>,
+    /// What separates values, if not the mode's own separator.
+    pub(super) separator: Option<String>,
+    /// The minimum widths of the first columns. A negative width aligns its column to the right.
+    pub(super) widths: Vec<i16>,
+    /// Whether CSV is guarded against formulas, as the console's is.
+    pub(super) escapes_formulas: bool,
+}
+
+impl Style {
+    /// The separator, if the user has chosen one.
+    pub(super) fn chosen_separator(&self) -> Option<&str> {
+        self.separator
+            .as_deref()
+            .or((self.mode == Mode::Tabs).then_some("\t"))
+    }
+
+    fn cell(&self, value: &Value) -> String {
+        match (value, &self.null, self.mode) {
+            (Value::Null, Some(null), _) => null.clone(),
+            (Value::Null, None, Mode::Csv | Mode::Column | Mode::Markdown | Mode::Tabs) => String::new(),
+            _ => text(value),
+        }
+    }
+
+    /// NULL is an empty field and an empty string is quoted, as in SQLite's shell.
+    fn csv(&self, value: &Value) -> String {
+        let quoted = |cell: &str| format!("\"{}\"", cell.replace('"', "\"\""));
+        let cell = self.cell(value);
+        let has_separator = self.chosen_separator().is_some_and(|it| cell.contains(it));
+        let is_text = matches!(value, Value::Text(_)) || matches!(value, Value::Real(it) if it.is_infinite());
+        match value {
+            Value::Null => cell,
+            // Always quoted, because some spreadsheets also split unquoted text at semicolons and tabs.
+            _ if is_text && self.escapes_formulas => quoted(&orion_console::spreadsheet_text(&cell)),
+            _ if cell.is_empty() || has_separator || cell.contains(['"', ',', '\n', '\r']) => quoted(&cell),
+            _ => cell,
+        }
+    }
+}
+
 /// Writes the rows of `result`.
-pub(super) fn write(
-    result: &StatementResult,
-    (mode, header): (Mode, Header),
-    out: &mut impl Write,
-) -> io::Result<()> {
+pub(super) fn write(result: &StatementResult, style: &Style, out: &mut impl Write) -> io::Result<()> {
     if result.cols.is_empty() {
         return Ok(());
     }
@@ -51,22 +105,25 @@ pub(super) fn write(
         .iter()
         .map(|col| col.name.as_deref().unwrap_or_default())
         .collect();
-    match mode {
-        Mode::Table => writeln!(out, "{}", table(&names, &result.rows)),
-        Mode::List => {
-            if header == Header::On {
-                writeln!(out, "{}", names.join("|"))?;
-            }
-            lines(&result.rows, "|", |text| text, out)
-        }
-        Mode::Csv => {
-            let head: Vec<String> = names.iter().map(|name| quoted((*name).to_owned())).collect();
-            if header != Header::Off {
-                write!(out, "{}\r\n", head.join(","))?;
+    match style.mode {
+        Mode::Table => writeln!(out, "{}", table(&names, &result.rows, style)),
+        Mode::Column | Mode::Markdown => columns(&names, &result.rows, style, out),
+        Mode::List | Mode::Tabs => {
+            let separator = style.chosen_separator().unwrap_or("|");
+            if style.header == Header::On {
+                writeln!(out, "{}", names.join(separator))?;
             }
             result.rows.iter().try_for_each(|row| {
-                let cells: Vec<String> = row.iter().map(csv).collect();
-                write!(out, "{}\r\n", cells.join(","))
+                let cells = Vec::from_iter(row.iter().map(|value| style.cell(value)));
+                writeln!(out, "{}", cells.join(separator))
+            })
+        }
+        Mode::Csv => {
+            let head = Vec::from_iter(names.iter().map(|name| Value::Text((*name).to_owned())));
+            let head = Some(&head).filter(|_| style.header != Header::Off);
+            head.into_iter().chain(&result.rows).try_for_each(|row| {
+                let cells = Vec::from_iter(row.iter().map(|value| style.csv(value)));
+                write!(out, "{}\r\n", cells.join(style.chosen_separator().unwrap_or(",")))
             })
         }
         Mode::Line => {
@@ -75,7 +132,7 @@ pub(super) fn write(
             let width = widths.max().unwrap_or(0).min(ALIGNED_MAX);
             result.rows.iter().try_for_each(|row| {
                 for (name, value) in names.iter().zip(row) {
-                    writeln!(out, "{name:>width$} = {}", text(value))?;
+                    writeln!(out, "{name:>width$} = {}", style.cell(value))?;
                 }
                 writeln!(out)
             })
@@ -87,14 +144,14 @@ pub(super) fn write(
     }
 }
 
-fn table(names: &[&str], rows: &[Vec<Value>]) -> Table {
+fn table(names: &[&str], rows: &[Vec<Value>], style: &Style) -> Table {
     let mut table = Table::new();
     table
         .load_style(presets::UTF8_FULL_CONDENSED)
         .set_header(names.to_vec());
     for row in rows {
         table.add_row(row.iter().map(|value| {
-            let cell = Cell::new(text(value));
+            let cell = Cell::new(style.cell(value));
             match value {
                 Value::Integer(_) | Value::Real(_) => cell.set_alignment(CellAlignment::Right),
                 _ => cell,
@@ -104,16 +161,49 @@ fn table(names: &[&str], rows: &[Vec<Value>]) -> Table {
     table
 }
 
-fn lines(
-    rows: &[Vec<Value>],
-    separator: &str,
-    escape: impl Fn(String) -> String,
-    out: &mut impl Write,
-) -> io::Result<()> {
-    rows.iter().try_for_each(|row| {
-        let cells: Vec<String> = row.iter().map(|value| escape(text(value))).collect();
-        writeln!(out, "{}", cells.join(separator))
-    })
+/// The modes column and markdown. As in SQLite's shell, a result without rows prints nothing.
+fn columns(names: &[&str], rows: &[Vec<Value>], style: &Style, out: &mut impl Write) -> io::Result<()> {
+    if rows.is_empty() {
+        return Ok(());
+    }
+    let is_markdown = style.mode == Mode::Markdown;
+    let escaped = |cell: String| match is_markdown {
+        true => cell.replace('|', "\\|").replace('\r', "").replace('\n', "<br>"),
+        false => cell,
+    };
+    let mut lines = vec![Vec::from_iter(
+        names.iter().map(|name| escaped((*name).to_owned())),
+    )];
+    let cells = |row: &Vec<Value>| Vec::from_iter(row.iter().map(|value| escaped(style.cell(value))));
+    lines.extend(rows.iter().map(cells));
+    let wanted = |column: usize| style.widths.get(column).copied().unwrap_or(0);
+    let width = |column: usize| {
+        let widths = lines
+            .iter()
+            .filter_map(|line| Some(line.get(column)?.chars().count()));
+        widths.fold(usize::from(wanted(column).unsigned_abs()), usize::max)
+    };
+    let widths = Vec::from_iter((0..names.len()).map(width));
+    lines.insert(1, widths.iter().map(|width| "-".repeat(*width)).collect());
+    let has_header = is_markdown || style.header != Header::Off;
+    for line in &lines[if has_header { 0 } else { 2 }..] {
+        let padded = line
+            .iter()
+            .zip(&widths)
+            .enumerate()
+            .map(|(column, (cell, width))| {
+                let padding = " ".repeat(width - cell.chars().count());
+                match wanted(column) < 0 {
+                    true => format!("{padding}{cell}"),
+                    false => format!("{cell}{padding}"),
+                }
+            });
+        match is_markdown {
+            true => writeln!(out, "| {} |", Vec::from_iter(padded).join(" | "))?,
+            false => writeln!(out, "{}", Vec::from_iter(padded).join("  "))?,
+        }
+    }
+    Ok(())
 }
 
 /// Formats a value for display. NULL differs from an empty string, and a blob is shown as an SQL literal.
@@ -130,21 +220,6 @@ fn text(value: &Value) -> String {
             }
             hex + "'"
         }
-    }
-}
-
-/// NULL is an empty field and an empty string is quoted, as in SQLite's shell.
-fn csv(value: &Value) -> String {
-    match value {
-        Value::Null => String::new(),
-        other => quoted(text(other)),
-    }
-}
-
-fn quoted(cell: String) -> String {
-    match cell.is_empty() || cell.contains(['"', ',', '\n', '\r']) {
-        true => format!("\"{}\"", cell.replace('"', "\"\"")),
-        false => cell,
     }
 }
 
@@ -174,6 +249,13 @@ mod tests {
     use super::*;
     use orion_api::hrana::Column;
 
+    fn in_mode(mode: Mode) -> Style {
+        Style {
+            mode,
+            ..Style::default()
+        }
+    }
+
     fn rendered(mode: Mode) -> String {
         let column = |name: &str| Column {
             name: Some(name.into()),
@@ -189,7 +271,7 @@ mod tests {
             ..StatementResult::default()
         };
         let mut out = Vec::new();
-        write(&result, (mode, Header::ByMode), &mut out).expect("memory");
+        write(&result, &in_mode(mode), &mut out).expect("memory");
         String::from_utf8(out).expect("UTF-8")
     }
 
@@ -227,14 +309,14 @@ mod tests {
             ..StatementResult::default()
         };
         let mut out = Vec::new();
-        write(&result, (Mode::Line, Header::ByMode), &mut out).expect("memory");
+        write(&result, &in_mode(Mode::Line), &mut out).expect("memory");
         assert!(out == format!("{name} = 1\n\n").as_bytes());
     }
 
     #[test]
     fn csv_tells_an_empty_text_from_null() {
         assert_eq!(
-            [csv(&Value::Null), csv(&Value::Text(String::new()))],
+            [Value::Null, Value::Text(String::new())].map(|value| in_mode(Mode::Csv).csv(&value)),
             ["", "\"\""]
         );
     }
@@ -251,7 +333,7 @@ mod tests {
             ..StatementResult::default()
         };
         let mut out = Vec::new();
-        write(&result, (Mode::Json, Header::ByMode), &mut out).expect("memory");
+        write(&result, &in_mode(Mode::Json), &mut out).expect("memory");
         assert_eq!(out, b"[{\"b\":1,\"a\\\"\":2,\"b\":3}]\n");
     }
 }

@@ -16,9 +16,10 @@ use orion_plan::{DumpShape, DumpTranslator};
 
 use super::dot::{self, Dot, HELP};
 use super::dumps::Dump;
-use super::render::{self, Header, Mode};
+use super::render::{self, Mode, Style};
 use super::rows::Rows;
 use crate::cli::db;
+use crate::cli::output::warn;
 use orion_engine::views;
 use orion_sqlite::sql::{Splitter, terminator, words};
 
@@ -64,8 +65,8 @@ pub(super) struct Session {
     stream: Stream,
     transaction: Transaction,
     pending: Splitter,
-    mode: Mode,
-    header: Header,
+    pub(super) style: Style,
+    echo: bool,
     pub(super) dump: Dump,
     pub(super) dump_shape: DumpShape,
     translator: DumpTranslator,
@@ -90,8 +91,11 @@ impl Session {
             client,
             transaction: Transaction::None,
             pending: Splitter::default(),
-            mode,
-            header: Header::ByMode,
+            style: Style {
+                mode,
+                ..Style::default()
+            },
+            echo: false,
             dump: Dump::None,
             dump_shape: DumpShape::default(),
             translator: DumpTranslator::default(),
@@ -129,6 +133,10 @@ impl Session {
 
     pub(super) fn is_autocommit(&self) -> bool {
         self.transaction == Transaction::None
+    }
+
+    pub(super) fn is_in_transaction(&self) -> bool {
+        self.transaction == Transaction::Open
     }
 
     pub(super) fn count_line(&mut self) {
@@ -176,6 +184,9 @@ impl Session {
     /// Takes one line.
     pub(super) async fn line(&mut self, line: &str, out: &mut impl Write) -> anyhow::Result<Flow> {
         self.count_line();
+        if self.echo {
+            writeln!(out, "{line}")?;
+        }
         if self.pending.is_blank() && line.trim_start().starts_with('.') {
             self.discard_pending();
             self.flush(out).await?;
@@ -279,7 +290,7 @@ impl Session {
             Transaction::None => Progress::Committed,
             Transaction::Open | Transaction::Lost => Progress::InTransaction,
         };
-        render::write(&result, (self.mode, self.header), out)?;
+        render::write(&result, &self.style, out)?;
         if self.timer {
             let server = result.query_duration_ms;
             writeln!(
@@ -362,11 +373,25 @@ impl Session {
             Dot::Quit => return Ok(Flow::Quit),
             Dot::Read(path) => return Ok(Flow::Read(path)),
             Dot::Import(import) => self.import_csv(&import).await?,
-            Dot::Headers(header) => self.header = header,
+            Dot::Headers(header) => self.style.header = header,
+            Dot::Bail(true) | Dot::Nothing => {}
+            Dot::Bail(false) => warn(".bail off has no effect: a script stops at its first error"),
+            Dot::Echo(on) => self.echo = on,
+            Dot::EscapeFormulas(on) => self.style.escapes_formulas = on,
+            Dot::NullValue(text) => self.style.null = Some(text),
+            Dot::Print(text) => writeln!(out, "{text}")?,
+            Dot::Separator(text) => self.style.separator = Some(text),
+            Dot::Width(widths) => self.style.widths = widths,
             Dot::Help => out.write_all(HELP.as_bytes())?,
             Dot::Timer(on) => self.timer = on,
-            Dot::Mode(Some(mode)) => self.mode = mode,
-            Dot::Mode(None) => writeln!(out, "{}", format!("{:?}", self.mode).to_lowercase())?,
+            Dot::Mode(Some(mode)) => {
+                // As in SQLite's shell, these modes bring their own separator.
+                if matches!(mode, Mode::List | Mode::Csv | Mode::Tabs) {
+                    self.style.separator = None;
+                }
+                self.style.mode = mode;
+            }
+            Dot::Mode(None) => writeln!(out, "{}", format!("{:?}", self.style.mode).to_lowercase())?,
             Dot::Use(name) => self.go_to(&name).await?,
             Dot::Create(name) => {
                 let name = name.parse()?;
@@ -402,7 +427,7 @@ impl Session {
                 let sql = format!("SELECT * FROM \"{}\"", view.replace('"', "\"\""));
                 let system = self.client.with_database(DatabaseName::of_views().as_str());
                 let result = system.execute(Statement::new(sql), &Default::default()).await?;
-                render::write(&result, (self.mode, self.header), out)?;
+                render::write(&result, &self.style, out)?;
             }
         }
         Ok(Flow::GoOn)

@@ -3,7 +3,7 @@
 //! That way neither has the limits of a transaction on the server.
 
 use super::Source;
-use crate::cli::csv_file::{CsvFile, CsvOptions, create_table};
+use crate::cli::csv_file::{CsvFile, CsvOptions};
 use crate::cli::input::Script;
 use crate::cli::shell::END_OF_A_DAMAGED_DUMP;
 use anyhow::{Context, bail, ensure};
@@ -88,14 +88,30 @@ fn load_csv(database: &Connection, source: &Source) -> anyhow::Result<()> {
             .to_string_lossy()
             .into_owned()
     };
-    let (table, header) = (source.table.clone().unwrap_or_else(stem), file.first_row()?);
-    database.execute_batch(&format!("BEGIN; {}", create_table(&table, &header)?))?;
-    let marks = vec!["?"; header.len()].join(",");
+    let table = source.table.clone().unwrap_or_else(stem);
+    database.execute_batch(&format!("BEGIN; {}", file.create_table(&table)?))?;
+    let marks = vec!["?"; file.width()].join(",");
     let mut insert = database.prepare(&format!("INSERT INTO {} VALUES ({marks})", quoted(&table)))?;
     while let Some(row) = file.next_row()? {
-        insert.execute(rusqlite::params_from_iter(row))?;
+        insert.execute(rusqlite::params_from_iter(row.iter().map(|field| &field.text)))?;
     }
     Ok(database.execute_batch("COMMIT")?)
+}
+
+/// Runs `sql` as it is if it is a dump's entry for a virtual table whose module is missing here. Such a table
+/// cannot be created, but is kept as in an imported file.
+fn keep_unknown_module(database: &Connection, sql: &str) -> anyhow::Result<bool> {
+    let Some(module) = orion_plan::module_inserted_by(sql) else {
+        return Ok(false);
+    };
+    let mut known = database.prepare("SELECT 1 FROM pragma_module_list WHERE name = ? COLLATE NOCASE")?;
+    if known.exists([module])? {
+        return Ok(false);
+    }
+    database.execute_batch("PRAGMA writable_schema=ON")?;
+    database.execute(sql, [])?;
+    database.execute_batch("PRAGMA writable_schema=OFF")?;
+    Ok(true)
 }
 
 fn load_script(database: &Connection, source: &Source) -> anyhow::Result<()> {
@@ -113,6 +129,9 @@ fn load_script(database: &Connection, source: &Source) -> anyhow::Result<()> {
             "the program that made this dump found an error in the database"
         );
         for sql in splitter.line(&line) {
+            if keep_unknown_module(database, &sql)? {
+                continue;
+            }
             translator
                 .translate(sql)
                 .map_err(anyhow::Error::msg)?

@@ -152,11 +152,11 @@ fn overloaded() -> Error {
 }
 
 fn ran_too_long() -> Error {
-    let message = "the request exceeded its time limit; nothing was applied";
+    let message = "the request exceeded its time limit (limits.statement_time_ms); nothing was applied";
     Error::new(Code::TransactionTimeout, message)
 }
 
 pub(in crate::database) fn deadline_passed() -> Error {
-    let message = "the commit was not confirmed in time; it may or may not be applied";
+    let message = "the commit was not confirmed in time (transactions.commit_deadline_ms); it may or may not be applied";
     Error::new(Code::CommitUnknown, message)
 }
