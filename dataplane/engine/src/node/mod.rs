@@ -123,7 +123,7 @@ impl Node {
         // INVARIANT: only a new node creates a `file://` store. Otherwise an empty directory would take the
         // place of one that is not mounted. Tested by `a_missing_store_directory_is_not_created_again`.
         if let Some(folder) = options.store.folder()
-            && !disk.unclaimed().is_empty()
+            && disk.has_unclaimed_entries()
             && matches!(folder.try_exists(), Ok(false))
         {
             return Err(Error::StoreMissing(folder));

@@ -190,6 +190,12 @@ impl Disk {
         found.values().map(|found| found.meta.name.clone()).collect()
     }
 
+    /// Whether any of the [`Disk::unclaimed`] groups has ever had an entry.
+    pub fn has_unclaimed_entries(&self) -> bool {
+        let found = self.found.lock();
+        found.values().any(|found| found.next_index() > 0)
+    }
+
     /// Returns the log of a group, creating it if needed. Call it once per group.
     pub fn group(&self, name: &str) -> GroupLog {
         let mut found = self.found.lock();
