@@ -193,7 +193,9 @@ impl Disk {
     /// Whether any of the [`Disk::unclaimed`] groups has ever had an entry.
     pub fn has_unclaimed_entries(&self) -> bool {
         let found = self.found.lock();
-        found.values().any(|found| found.next_index() > 0)
+        found
+            .values()
+            .any(|found| found.meta.purged.is_some() || !found.positions.is_empty())
     }
 
     /// Returns the log of a group, creating it if needed. Call it once per group.
