@@ -2,7 +2,7 @@
 
 use crate::error::{Error, state};
 use crate::executor::Executor;
-use crate::prepared::{Memory, Portal, Prepared};
+use crate::prepared::{Memory, Portal, Prepared, Reply};
 use crate::rows;
 use crate::sql::{self, Command};
 use crate::wire::Wire;
@@ -27,8 +27,8 @@ struct Connection<'a> {
     memory: Memory,
     statements: BTreeMap<Name, Arc<Prepared>>,
     portals: BTreeMap<Name, Portal>,
-    /// Set if the next message is an Execute that also answers a Describe.
-    owes_description: bool,
+    /// The reply to the next Execute.
+    reply: Reply,
     next_keep_alive: Option<Instant>,
 }
 
@@ -40,7 +40,7 @@ pub(crate) async fn serve(wire: &mut Wire, executor: Executor) -> Result<(), Err
         executor,
         statements: BTreeMap::new(),
         portals: BTreeMap::new(),
-        owes_description: false,
+        reply: Reply::Rows,
         next_keep_alive: None,
     };
     let ended = connection.run().await;
@@ -127,12 +127,12 @@ impl Connection<'_> {
             let (command, is_last) = (command?, commands.peek().is_none());
             let mut output = self.executor.run(&command, Vec::new(), is_last).await?;
             self.deallocate(&command)?;
+            let columns = self.executor.columns_of(&command, &output).await?;
             // A client takes the last CommandComplete for the acknowledgement of the whole query.
             match is_last {
                 true => self.executor.end_implicit().await?,
                 false => tokio::task::consume_budget().await,
             }
-            let columns = output.take_columns(command.hints());
             if !columns.is_empty() {
                 rows::describe(self.wire, &columns, &[])?;
             }
@@ -187,6 +187,10 @@ impl Connection<'_> {
         }
         self.portals.remove(&name);
         let statement = self.statement(&message.statement_name)?;
+        // A client that asks for no description has one already, perhaps of an earlier Parse of this text.
+        if !matches!(self.wire.peek().await?, Received::Describe(_)) {
+            statement.keep_to_described_parameters();
+        }
         self.portals
             .insert(name, statement.bind(message, &mut self.executor).await?);
         self.wire.put(&BindComplete::new())
@@ -201,15 +205,15 @@ impl Connection<'_> {
                 self.wire.put(&ParameterDescription::new(parameters))?;
                 rows::describe(self.wire, columns, &[])
             }
-            // The rows give better types than the statement does, and this saves a request.
+            // This saves a request, and the rows can show a type that the statement does not.
             PORTAL if matches!(self.wire.peek().await?, Received::Execute(next) if next.name == *name) => {
-                self.owes_description = true;
+                self.reply = Reply::DescribedRows;
                 Ok(())
             }
             PORTAL => {
-                let portal = self.portals.get_mut(name).ok_or_else(|| no_portal(name))?;
-                let columns = portal.columns(&mut self.executor).await?;
-                rows::describe(self.wire, &columns, &portal.formats)
+                let portal = self.portals.get(name).ok_or_else(|| no_portal(name))?;
+                let columns = portal.statement.columns(&mut self.executor).await?;
+                rows::describe(self.wire, columns, &portal.formats)
             }
             _ => Err(Error::protocol(
                 "a Describe message must name a statement or a portal",
@@ -218,7 +222,7 @@ impl Connection<'_> {
     }
 
     async fn execute(&mut self, message: Execute) -> Result<(), Error> {
-        let owes_description = std::mem::take(&mut self.owes_description);
+        let reply = std::mem::take(&mut self.reply);
         // A portal that fails is not put back.
         let mut portal = self
             .portals
@@ -226,16 +230,16 @@ impl Connection<'_> {
             .ok_or_else(|| no_portal(&message.name))?;
         // A client can expect no reply before its Sync or Flush, so waiting for one more message is safe.
         let is_last = matches!(self.wire.peek().await?, Received::Sync(_));
-        portal.run(&mut self.executor, is_last).await?;
+        portal.run(&mut self.executor, reply, is_last).await?;
         self.deallocate(&portal.statement.command)?;
-        let columns = portal.columns(&mut self.executor).await?;
-        if owes_description {
-            rows::describe(self.wire, &columns, &portal.formats)?;
+        let columns = portal.statement.columns(&mut self.executor).await?;
+        if reply == Reply::DescribedRows {
+            rows::describe(self.wire, columns, &portal.formats)?;
         }
         let limit = usize::try_from(message.max_rows).ok().filter(|rows| *rows > 0);
         if let Some(output) = &mut portal.output {
             output
-                .send(self.wire, &columns, &portal.formats, limit.unwrap_or(usize::MAX))
+                .send(self.wire, columns, &portal.formats, limit.unwrap_or(usize::MAX))
                 .await?;
         }
         self.portals.insert(message.name, portal);

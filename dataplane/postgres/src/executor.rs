@@ -9,10 +9,11 @@
 //! a lost transaction never runs outside it. Tested by `a_transaction_does_not_outlive_its_leader`.
 
 use crate::error::{Error, state};
-use crate::rows::Output;
+use crate::rows::{self, Column, Output};
 use crate::settings::Settings;
 use crate::sql::{self, Command, Effect, Lock, Modes, Query};
 use crate::stream::{Options, Stream};
+use crate::values::Kind;
 use orion_api::Value;
 use orion_api::hrana::Statement;
 use pgwire::messages::response::TransactionStatus;
@@ -182,6 +183,40 @@ impl Executor {
             reservation,
             options.may_commit,
         ))
+    }
+
+    /// Returns the columns of a query with the types that the schema gives them, and fills in the types of
+    /// `parameters`. `text` is the client's. Nothing runs.
+    pub async fn describe(
+        &mut self,
+        query: &Query,
+        text: &str,
+        parameters: &mut Vec<Option<Kind>>,
+    ) -> Result<Vec<Column>, Error> {
+        let (mut sources, schema) = self.stream.describe(&query.sql, sql::tables(text)?).await?;
+        // SQLite names an expression by its text, which changes with the types of its literals.
+        if let Some(untyped) = query.untyped_text.as_ref().filter(|_| !sources.is_empty()) {
+            let typed = sql::with_typed_literals(untyped, query.parameters, &schema)?;
+            sources = self.stream.describe(&typed, Vec::new()).await?.0;
+        }
+        Ok(rows::columns(sources, &sql::infer(text, &schema, parameters)?))
+    }
+
+    /// Returns the columns of a simple query's result.
+    pub async fn columns_of(&mut self, command: &Command, output: &Output) -> Result<Vec<Column>, Error> {
+        let mut columns = output.columns(command.hints());
+        if rows::need_schema(command, &columns)
+            && let Some(query) = command.query()
+            && let Some(text) = &query.text
+        {
+            let described = Box::pin(self.describe(query, text, &mut Vec::new())).await;
+            let described = described.map_err(|error| output.cannot_send(error))?;
+            if output.has_columns(&described) {
+                columns = described;
+            }
+        }
+        output.fit(&mut columns);
+        Ok(columns)
     }
 
     fn has_begun(&self) -> bool {

@@ -2,10 +2,14 @@
 //!
 //! Parse does not reach the database. The types of parameters and columns are worked out when the client
 //! first needs them, and SQLite's own statement cache saves the compilation.
+//!
+//! INVARIANT: a statement's columns are fixed by its first description or result, because drivers decode later
+//! results without asking again. A client that runs a statement without a description may have one of an
+//! earlier Parse, so it gets the types that a Describe would give. Tested by `a_described_type_never_changes`.
 
 use crate::error::{Error, state};
 use crate::executor::Executor;
-use crate::rows::{self, Column, Output};
+use crate::rows::{self, Basis, Column, Output};
 use crate::sql::{self, Command, Effect, Hints};
 use crate::values::{self, Format, Kind, ParameterType};
 use orion_api::Value;
@@ -58,14 +62,16 @@ pub(crate) struct Prepared {
     /// For each parameter, the type that the client gave it.
     declared: Vec<Option<Type>>,
     description: OnceLock<Description>,
-    /// Set once the client has seen the description.
+    /// Set once the client relies on the described types of the parameters.
     announced: OnceLock<()>,
+    /// The columns of every result, once the client may have seen them.
+    fixed: OnceLock<(Vec<Column>, Charge)>,
     charge: Charge,
 }
 
 struct Description {
     inferred: Vec<Option<Kind>>,
-    columns: Arc<[Column]>,
+    columns: Vec<Column>,
     _charge: Charge,
 }
 
@@ -83,13 +89,14 @@ impl Prepared {
             declared,
             description: OnceLock::new(),
             announced: OnceLock::new(),
+            fixed: OnceLock::new(),
         })
     }
 
     /// Returns the types of the parameters, and the columns. Later executions keep to them.
     pub async fn announce(&self, executor: &mut Executor) -> Result<(Vec<u32>, &[Column]), Error> {
         let description = self.description(executor).await?;
-        self.announced.get_or_init(|| ());
+        self.keep_to_described_parameters();
         let oid = |(declared, inferred): (&Option<Type>, &Option<Kind>)| {
             declared
                 .as_ref()
@@ -97,8 +104,74 @@ impl Prepared {
         };
         Ok((
             self.declared.iter().zip(&description.inferred).map(oid).collect(),
-            &description.columns,
+            self.columns(executor).await?,
         ))
+    }
+
+    /// Makes a parameter whose type is unknown a text, as its description says, even in binary format.
+    pub fn keep_to_described_parameters(&self) {
+        self.announced.get_or_init(|| ());
+    }
+
+    /// Returns the columns. Later executions keep to them.
+    pub async fn columns(&self, executor: &mut Executor) -> Result<&[Column], Error> {
+        match self.fixed.get() {
+            Some((columns, _)) => Ok(columns),
+            None => self.fix(self.description(executor).await?.columns.clone()),
+        }
+    }
+
+    fn fix(&self, columns: Vec<Column>) -> Result<&[Column], Error> {
+        let charge = self.charge.0.charge(size_of_columns(&columns))?;
+        Ok(&self.fixed.get_or_init(|| (columns, charge)).0)
+    }
+
+    /// Fixes the columns at the first result.
+    async fn fix_by(&self, output: &Output, reply: Reply, executor: &mut Executor) -> Result<(), Error> {
+        let mut columns = output.columns(self.command.hints());
+        let must_match = reply == Reply::Rows && !columns.is_empty();
+        if must_match || self.description.get().is_some() || rows::need_schema(&self.command, &columns) {
+            let described = &self.description(executor).await?.columns;
+            match output.has_columns(described) {
+                true => columns.clone_from(described),
+                false if must_match => return Err(Error::stale_plan()),
+                false => {}
+            }
+        }
+        if reply == Reply::DescribedRows {
+            output.fit(&mut columns);
+        }
+        self.fix(columns).map(drop)
+    }
+
+    /// Fails if the schema has changed the `fixed` columns, or if the client would take a number for a text.
+    async fn check(
+        &self,
+        fixed: &[Column],
+        output: &Output,
+        reply: Reply,
+        executor: &mut Executor,
+    ) -> Result<(), Error> {
+        if !output.has_columns(fixed) {
+            return Err(Error::stale_plan());
+        }
+        for (index, column) in fixed.iter().enumerate() {
+            match column.basis {
+                // SQLite declares no type for an expression, so only its values show that the schema has changed.
+                Basis::Statement if column.source.decltype.is_none() && !output.is_of_type(index, column) => {
+                    let current = Box::pin(self.describe(executor)).await?.columns;
+                    if current.get(index).is_none_or(|it| it.kind != column.kind) {
+                        return Err(Error::stale_plan());
+                    }
+                }
+                // This client gets a number as a number from a statement that it has not prepared.
+                Basis::Rows if reply == Reply::DescribedRows && !output.is_of_type(index, column) => {
+                    return Err(rows::mismatch(column));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     async fn description(&self, executor: &mut Executor) -> Result<&Description, Error> {
@@ -112,22 +185,15 @@ impl Prepared {
     async fn describe(&self, executor: &mut Executor) -> Result<Description, Error> {
         executor.check_allowed(&self.command)?;
         let mut inferred = kinds(&self.declared);
-        let (sources, hints) = match &self.command {
-            Command::Query(query) => {
-                let (sources, schema) = executor
-                    .stream
-                    .describe(&query.sql, sql::tables(&self.text)?)
-                    .await?;
-                (sources, sql::infer(&self.text, &schema, &mut inferred)?)
-            }
-            Command::Show(name) => (executor.settings.show(name.as_deref())?.cols, Hints::NONE),
-            _ => (Vec::new(), Hints::NONE),
+        let columns = match &self.command {
+            Command::Query(query) => executor.describe(query, &self.text, &mut inferred).await?,
+            Command::Show(name) => rows::columns(executor.settings.show(name.as_deref())?.cols, &Hints::NONE),
+            _ => Vec::new(),
         };
-        let columns = rows::columns(sources, &hints, &[]);
         Ok(Description {
             inferred,
             _charge: self.charge.0.charge(size_of_columns(&columns))?,
-            columns: columns.into(),
+            columns,
         })
     }
 
@@ -179,11 +245,6 @@ impl Prepared {
             .map_or(0, |name| name.len() + orion_core::memory_pool::GRAIN as usize);
         Ok(Portal {
             _charge: self.charge.0.charge(OVERHEAD_BYTES + bytes + named)?,
-            columns: self
-                .description
-                .get()
-                .filter(|_| is_announced)
-                .map(|it| Arc::clone(&it.columns)),
             statement: self,
             args,
             formats,
@@ -206,50 +267,55 @@ fn size_of_columns(columns: &[Column]) -> usize {
         .sum()
 }
 
+/// What the client gets for an Execute.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Reply {
+    #[default]
+    Rows,
+    /// The Execute also answers the Describe before it.
+    DescribedRows,
+}
+
 /// A statement with its arguments, and later with its result.
 pub(crate) struct Portal {
     pub statement: Arc<Prepared>,
     args: Vec<Value>,
     pub formats: Vec<i16>,
-    /// Present once the client has seen them, or the statement has run.
-    columns: Option<Arc<[Column]>>,
     pub output: Option<Output>,
     _charge: Charge,
 }
 
 impl Portal {
-    pub async fn columns(&mut self, executor: &mut Executor) -> Result<Arc<[Column]>, Error> {
-        let columns = match self.columns.take() {
-            Some(columns) => columns,
-            None => Arc::clone(&self.statement.description(executor).await?.columns),
-        };
-        Ok(Arc::clone(self.columns.insert(columns)))
-    }
-
     /// Runs the statement, unless it has run.
-    pub async fn run(&mut self, executor: &mut Executor, is_last: bool) -> Result<(), Error> {
-        let command = &self.statement.command;
+    pub async fn run(&mut self, executor: &mut Executor, reply: Reply, is_last: bool) -> Result<(), Error> {
+        let statement = &*self.statement;
+        let command = &statement.command;
         if self.output.is_some() {
             return executor.check_allowed(command);
         }
+        let fixed = statement.fixed.get().map(|(columns, _)| columns);
         // A write must not commit rows that cannot be sent, and `RETURNING *` changes with its table.
-        if let (Some(announced), Some(query)) = (&self.columns, command.query())
+        if let (Some(fixed), Some(query)) = (fixed, command.query())
             && query.effect == Effect::Writes
             && query.hints.has_star()
         {
-            executor.check_allowed(command)?;
-            let (current, _) = Box::pin(executor.stream.describe(&query.sql, Vec::new())).await?;
-            if announced.iter().map(|column| &column.source).ne(&current) {
+            let current = Box::pin(statement.describe(executor)).await?.columns;
+            if fixed
+                .iter()
+                .map(|it| &it.source)
+                .ne(current.iter().map(|it| &it.source))
+            {
                 return Err(Error::stale_plan());
             }
         }
-        let mut output = executor
+        let output = executor
             .run(command, std::mem::take(&mut self.args), is_last)
             .await?;
-        match &self.columns {
-            Some(announced) => output.check_columns(announced)?,
-            None => self.columns = Some(output.take_columns(command.hints()).into()),
-        }
+        let typed = match fixed {
+            Some(fixed) => statement.check(fixed, &output, reply, executor).await,
+            None => statement.fix_by(&output, reply, executor).await,
+        };
+        typed.map_err(|error| output.cannot_send(error))?;
         self.output = Some(output);
         Ok(())
     }

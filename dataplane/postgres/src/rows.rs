@@ -1,11 +1,11 @@
 //! Describes and sends the result of a command.
 //!
-//! PostgreSQL gives each column one type, whereas SQLite gives one to each value. A column gets its declared
-//! or inferred type if all of its values fit that, and otherwise the narrowest type that they do fit. If the
-//! client asked for the types before the statement ran, they stay as they were announced.
+//! PostgreSQL gives each column one type, whereas SQLite gives one to each value. A column gets the type that
+//! the statement and the schema give it. Only a description that is sent together with its rows can depend on
+//! them: a column without such a type, or with a value that does not fit it, gets the narrowest that they fit.
 
 use crate::error::{Error, state};
-use crate::sql::Hints;
+use crate::sql::{Command, Hints};
 use crate::values::{self, Format, Kind};
 use crate::wire::Wire;
 use bytes::{BufMut, BytesMut};
@@ -21,32 +21,49 @@ use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, NoticeResp
 pub(crate) struct Column {
     pub name: String,
     pub kind: Kind,
+    pub basis: Basis,
     /// The column as SQLite described it.
     pub source: hrana::Column,
 }
 
-/// Chooses the names and types of the columns. `rows` is empty if the statement has not run.
-pub(crate) fn columns(sources: Vec<hrana::Column>, hints: &Hints, rows: &[Vec<Value>]) -> Vec<Column> {
+/// Where the type of a column comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Basis {
+    /// The column's declaration, or the form of its expression.
+    Statement,
+    /// Nothing shows the type, so any value is sent as text.
+    Unknown,
+    /// The values of one result.
+    Rows,
+}
+
+/// Chooses the names and types of the columns, without rows.
+pub(crate) fn columns(sources: Vec<hrana::Column>, hints: &Hints) -> Vec<Column> {
     let count = sources.len();
     let column = |(index, source): (usize, hrana::Column)| {
         let hint = hints.of_column(index, count);
-        let expected = source
+        let kind = source
             .decltype
             .as_deref()
             .and_then(Kind::of_declared)
             .or_else(|| hint?.kind);
-        let values = || rows.iter().filter_map(|row| row.get(index));
-        let kind = expected.filter(|kind| values().all(|value| values::fits(value, *kind)));
         Column {
             name: hint
                 .and_then(|hint| hint.name.clone())
                 .or_else(|| source.name.clone())
                 .unwrap_or_default(),
-            kind: kind.unwrap_or_else(|| Kind::of_values(values())),
+            kind: kind.unwrap_or(Kind::Text),
+            basis: kind.map_or(Basis::Unknown, |_| Basis::Statement),
             source,
         }
     };
     sources.into_iter().enumerate().map(column).collect()
+}
+
+/// Whether the schema may show types that a command's text and SQLite have not.
+pub(crate) fn need_schema(command: &Command, columns: &[Column]) -> bool {
+    command.query().is_some_and(|query| query.text.is_some())
+        && columns.iter().any(|column| column.basis == Basis::Unknown)
 }
 
 /// Sends a RowDescription, or NoData.
@@ -99,25 +116,40 @@ impl Output {
         }
     }
 
-    /// Chooses the columns by the rows.
-    pub fn take_columns(&mut self, hints: &Hints) -> Vec<Column> {
-        columns(std::mem::take(&mut self.result.cols), hints, &self.result.rows)
+    /// Returns the columns with the types that need no schema.
+    pub fn columns(&self, hints: &Hints) -> Vec<Column> {
+        columns(self.result.cols.clone(), hints)
     }
 
-    /// Fails if the schema has changed the columns since they were announced.
-    pub fn check_columns(&self, announced: &[Column]) -> Result<(), Error> {
-        match announced
-            .iter()
-            .map(|column| &column.source)
-            .eq(&self.result.cols)
-        {
-            true => Ok(()),
-            false => Err(self.cannot_send(Error::stale_plan())),
+    /// Whether SQLite describes the result as it described these columns.
+    pub fn has_columns(&self, columns: &[Column]) -> bool {
+        columns.iter().map(|column| &column.source).eq(&self.result.cols)
+    }
+
+    fn values(&self, index: usize) -> impl Iterator<Item = &Value> + Clone {
+        self.result.rows.iter().filter_map(move |row| row.get(index))
+    }
+
+    /// Changes the type of each column that has none, or that has a value that does not fit it.
+    pub fn fit(&self, columns: &mut [Column]) {
+        for (index, column) in columns.iter_mut().enumerate() {
+            if column.basis == Basis::Unknown || !self.values(index).all(|it| values::fits(it, column.kind)) {
+                column.kind = Kind::of_values(self.values(index));
+                column.basis = Basis::Rows;
+            }
+        }
+    }
+
+    /// Whether the values of a column are of its type, and not merely convertible to text.
+    pub fn is_of_type(&self, index: usize, column: &Column) -> bool {
+        match column.kind {
+            Kind::Text => Kind::of_values(self.values(index)) == Kind::Text,
+            kind => self.values(index).all(|value| values::fits(value, kind)),
         }
     }
 
     /// INVARIANT: an error after a commit says so, and has a code that drivers do not retry.
-    fn cannot_send(&self, error: Error) -> Error {
+    pub fn cannot_send(&self, error: Error) -> Error {
         if !self.has_committed {
             return error;
         }
@@ -125,7 +157,10 @@ impl Output {
             "the statement was committed, but its rows cannot be sent: {}",
             error.message
         );
-        Error::new(state::TRANSACTION_RESOLUTION_UNKNOWN, message)
+        Error {
+            is_fatal: error.is_fatal,
+            ..Error::new(state::TRANSACTION_RESOLUTION_UNKNOWN, message)
+        }
     }
 
     /// Sends up to `limit` more rows, and then CommandComplete or PortalSuspended.
@@ -172,15 +207,23 @@ fn encode(row: &[Value], columns: &[Column], formats: &[i16], out: &mut BytesMut
         }
         let start = out.len();
         if values::encode(value, column.kind, Format::at(formats, index), out).is_none() {
-            let message = format!(
-                "column \"{}\" has a value that is not of type {}; CAST the column to TEXT",
-                column.name,
-                column.kind.info().sql_name
-            );
-            return Err(Error::new(state::DATATYPE_MISMATCH, message));
+            return Err(mismatch(column));
         }
         let length = (out.len() - start) as u32;
         out[start - size_of::<u32>()..start].copy_from_slice(&length.to_be_bytes());
     }
     Ok(())
+}
+
+/// The error for a value that does not fit the type that its column was described with.
+pub(crate) fn mismatch(column: &Column) -> Error {
+    let (name, kind) = (&column.name, column.kind.info().sql_name);
+    let help = match column.basis {
+        Basis::Rows => {
+            "the statement's first result chose that type; CAST the column to the type that you need"
+        }
+        Basis::Statement | Basis::Unknown => "CAST the column to TEXT",
+    };
+    let message = format!("column \"{name}\" has a value that is not of type {kind}; {help}");
+    Error::new(state::DATATYPE_MISMATCH, message)
 }

@@ -13,6 +13,8 @@ pub struct Postgres {
     pub cancel_request: Vec<u8>,
     /// All fields of the last error.
     pub error: String,
+    /// The type of the first column in the last RowDescription.
+    pub described: u32,
 }
 
 impl Postgres {
@@ -23,6 +25,7 @@ impl Postgres {
             socket,
             cancel_request: Vec::new(),
             error: String::new(),
+            described: 0,
         }
     }
 
@@ -71,6 +74,11 @@ impl Postgres {
                 b'K' => self.cancel_request = [&80_877_102_u32.to_be_bytes(), &body[..]].concat(),
                 b'D' => replies += &format!("{}; ", text(&body[6..]).split('\0').next().expect("a value")),
                 b'C' => replies += &text(&body).replace('\0', "; "),
+                b'T' => {
+                    // The name ends with a zero byte. The table's id and the column's number follow it.
+                    let oid = body[2..].iter().skip_while(|byte| **byte != 0).skip(7).take(4);
+                    self.described = oid.fold(0, |oid, byte| oid << 8 | u32::from(*byte));
+                }
                 b's' => replies += "suspended; ",
                 b'E' => {
                     self.error = text(&body);

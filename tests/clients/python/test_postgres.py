@@ -135,3 +135,22 @@ def test_asyncpg(postgres_url):
                 assert (await pool.fetchrow("UPDATE typed SET added = added + 1 RETURNING *"))["added"] == 8 + number
 
     asyncio.run(run())
+
+
+def test_a_sum_has_one_type_before_and_after_it_is_prepared(db):
+    db.execute("CREATE TABLE payment (account INTEGER, amount NUMERIC(10, 2))")
+    db.execute("INSERT INTO payment VALUES (1, 10.00), (2, 10.50)")
+    total = "SELECT sum(amount) FROM payment WHERE account = %s"
+    totals = [db.execute(total, [account], binary=True).fetchone()[0] for account in [1] * 10 + [2]]
+    assert list(map(repr, totals)) == ["Decimal('10')"] * 10 + ["Decimal('10.5')"]
+
+
+def test_asyncpg_without_its_statement_cache(postgres_url):
+    async def run():
+        db = await asyncpg.connect(postgres_url, statement_cache_size=0)
+        await db.execute("CREATE TABLE sale (amount NUMERIC(10, 2), x); INSERT INTO sale VALUES (4, 1), (6, 2)")
+        row = await db.fetchrow("SELECT sum(amount), max(x), $1 FROM sale", "word")
+        assert tuple(row) == (Decimal(10), "2", "word")
+        await db.close()
+
+    asyncio.run(run())

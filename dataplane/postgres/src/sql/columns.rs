@@ -46,6 +46,10 @@ impl Hints {
         self.0.get(at)?.as_ref()
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn has_star(&self) -> bool {
         self.0.iter().any(Option::is_none)
     }

@@ -107,7 +107,8 @@ impl Command {
     /// The approximate memory that it needs.
     pub fn size(&self) -> usize {
         self.query().map_or(0, |query| {
-            query.sql.len() + query.untyped_text.as_ref().map_or(0, String::len) + query.hints.size()
+            let texts = query.text.iter().chain(&query.untyped_text);
+            query.sql.len() + texts.map(String::len).sum::<usize>() + query.hints.size()
         })
     }
 

@@ -41,7 +41,12 @@ pub(super) fn untyped_text(nodes: &[Node<'_>]) -> Option<String> {
             .iter()
             .any(|node| possible_kind(node).is_some() || has_any(&node.inner))
     }
-    has_any(nodes).then(|| rewrite(nodes, &mut |literal, _| literal.to_owned()))
+    has_any(nodes).then(|| text_of(nodes))
+}
+
+/// Returns a statement's text as the client wrote it.
+pub(super) fn text_of(nodes: &[Node<'_>]) -> String {
+    rewrite(nodes, &mut |literal, _| literal.to_owned())
 }
 
 /// Translates such a text, which has this many parameters, with the types that `schema` gives its literals.

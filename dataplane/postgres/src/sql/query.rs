@@ -1,7 +1,7 @@
 //! A statement for SQLite, with what the front end must know to run it.
 
 use super::columns::Hints;
-use super::literals::untyped_text;
+use super::literals::{text_of, untyped_text};
 use super::scope::{Schema, Scope};
 use super::tokens::{Node, items, take};
 use super::translate::{Catalog, translate};
@@ -42,6 +42,8 @@ pub(crate) struct Query {
     pub sql: String,
     /// The client's text, if it has literals whose types depend on the schema.
     pub untyped_text: Option<String>,
+    /// The client's text, if it has a result list, whose types may depend on the schema.
+    pub text: Option<String>,
     /// The highest number of a parameter.
     pub parameters: usize,
     /// Whether the text has one more parameter, for the connection's settings.
@@ -88,8 +90,10 @@ impl Query {
             refuse_serial(nodes)?;
         }
         let translation = translate(nodes, catalog)?;
+        let hints = Hints::new(nodes, &Scope::new(nodes, &Schema::new(), parameters.to_vec()));
         Ok(Query {
             sql: translation.sql,
+            text: (!hints.is_empty()).then(|| text_of(nodes)),
             untyped_text: (catalog == Catalog::Visible)
                 .then(|| untyped_text(nodes))
                 .flatten(),
@@ -98,7 +102,7 @@ impl Query {
             tag,
             effect: if translation.locks { Effect::Locks } else { effect },
             pins: (tag, effect) == ("PRAGMA", Effect::Maintains) || creates_temporary(nodes),
-            hints: Hints::new(nodes, &Scope::new(nodes, &Schema::new(), parameters.to_vec())),
+            hints,
         })
     }
 }

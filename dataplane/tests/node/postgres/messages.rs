@@ -3,10 +3,10 @@
 use super::*;
 use tokio::io::AsyncWriteExt;
 
-const BIND: (&str, &str) = ("B", "\0\0\0\0\0\0\0\0");
-const EXECUTE: (&str, &str) = ("E", "\0\0\0\0\0");
+pub const BIND: (&str, &str) = ("B", "\0\0\0\0\0\0\0\0");
+pub const EXECUTE: (&str, &str) = ("E", "\0\0\0\0\0");
 
-async fn exchange(client: &mut Postgres, messages: &[(&str, &str)]) -> String {
+pub async fn exchange(client: &mut Postgres, messages: &[(&str, &str)]) -> String {
     for (kind, body) in messages.iter().chain(&[("S", "")]) {
         client.send(kind, body).await;
     }

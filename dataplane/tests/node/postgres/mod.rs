@@ -2,9 +2,10 @@
 
 mod access;
 #[path = "../../support/postgres.rs"]
-mod client;
+pub mod client;
 mod messages;
 mod statements;
+mod types;
 
 use crate::port::free_port;
 use crate::running::{Running, config};
