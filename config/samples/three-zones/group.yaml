@@ -4,6 +4,8 @@ metadata:
   name: main
   namespace: demo
 spec:
+  auth:
+    requireScope: true
   memberSets:
   - name: a
     replicas: 3

@@ -196,6 +196,10 @@ pub struct Auth {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 253)))]
     pub audience: Vec<String>,
+    /// Whether to refuse a token that names no database and is not an admin token. The tokens that the
+    /// operator issues are not affected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub require_scope: Option<bool>,
     /// The lifetime of the tokens that the operator issues, at least ten minutes. By default they do not
     /// expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -215,6 +219,7 @@ impl Default for Auth {
             mode: AuthMode::default(),
             trusted_keys: Vec::new(),
             audience: Vec::new(),
+            require_scope: None,
             token_lifetime: None,
             key_lifetime: None,
             rotation_overlap: day(),

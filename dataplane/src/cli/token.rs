@@ -36,7 +36,8 @@ enum Command {
         /// The file with the private key, as `orion token keys` writes it.
         #[arg(long, short, default_value = "orion-token.key")]
         key: PathBuf,
-        /// Restrict the token to the database with this name or id. By default it is valid for all databases.
+        /// Restrict the token to the database with this name or id. By default it is valid for all databases,
+        /// and a server with `auth.require_scope` rejects it unless it is an admin token.
         #[arg(long, short, value_parser = parse_database)]
         database: Option<String>,
         /// The access that the token grants.
@@ -206,7 +207,7 @@ mod tests {
         let verifier = Verifier {
             keys: vec![PublicKey::parse(&public).expect("a key")],
             tokens: Vec::new(),
-            audience: Vec::new(),
+            ..Verifier::default()
         };
         let now = SystemTime::now();
         let grant = verifier.verify(token.trim(), now).expect("accepted");

@@ -20,6 +20,7 @@ pub(super) struct RawAuth {
     #[serde(deserialize_with = "tokens")]
     tokens: Option<Vec<RawToken>>,
     audience: Option<Audience>,
+    require_scope: bool,
     metrics_public: Option<bool>,
 }
 
@@ -101,6 +102,7 @@ impl RawAuth {
         }
         let mut verifier = Verifier {
             audience: self.audience.iter().flat_map(Audience::names).cloned().collect(),
+            require_scope: self.require_scope,
             ..Verifier::default()
         };
         for text in self.public_keys.iter().flatten() {

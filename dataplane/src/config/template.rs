@@ -17,7 +17,8 @@ pub fn template() -> String {
     let retry = store::Retry::default();
     format!(
         r#"# Configuration of `orion server`. Every key is optional, and unknown keys are rejected.
-# The values shown are the defaults. Keys that are commented out show examples.
+# The values shown are the defaults, except for auth.require_scope.
+# Keys that are commented out show examples.
 # A size in bytes may have a unit, such as 1GiB or 500MB.
 # Changes need a restart, unless a comment says that the key is reloaded.
 
@@ -240,6 +241,10 @@ auth:
 
   # The accepted values of a token's `aud` claim. A token with another value is rejected.
   # audience: []
+
+  # Reject a token that names no database, unless it is an admin token. That includes static tokens
+  # without `admin`. Without this key it is off. It has no effect while every request is allowed.
+  require_scope: true
 
   # Whether /metrics is served without a token. If false, it needs an admin token.
   metrics_public: true

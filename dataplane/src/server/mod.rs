@@ -366,7 +366,7 @@ impl Server {
         }
         if let Auth::Enabled(_) = self.config.auth {
             println!(
-                "  auth          token required; create one with `orion token create` and set ORION_AUTH_TOKEN"
+                "  auth          token required; create one with `orion token create --admin` and set ORION_AUTH_TOKEN"
             );
         }
         println!("Connect:");

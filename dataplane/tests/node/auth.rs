@@ -339,3 +339,76 @@ async fn a_request_without_a_name_goes_to_the_only_database_of_its_token() {
     assert_eq!(read.expect("it serves").rows.len(), 1);
     running.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn require_scope_rejects_a_token_for_all_databases_on_every_protocol() {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    let template = orion::config::template();
+    assert!(template.contains("\n  require_scope: true\n"));
+    let key = SigningKey::generate().expect("a key");
+    let sign = |claims| {
+        serde_json::from_str::<Claims>(claims)
+            .and_then(|it| it.sign(&key))
+            .expect("JSON")
+    };
+    for is_required in [false, true] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let [postgres, redis] = [(); 2].map(|()| free_port([127, 0, 0, 1].into()));
+        let settings = format!(
+            "postgres: {{listen: '127.0.0.1:{postgres}'}}\nredis: {{listen: '127.0.0.1:{redis}'}}\nauth:\n  \
+             public_keys: [{}]\n  tokens: [{{token: static-for-an-admin, admin: true}}, {{token: static-for-everything}}]\n{}",
+            key.public().to_base64(),
+            if is_required {
+                "  require_scope: true\n"
+            } else {
+                ""
+            },
+        );
+        let mut config = config(dir.path(), &settings);
+        config.default_database = Some("app".parse().expect("a name"));
+        let running = Running::start(config).await.expect("starts");
+        for (token, is_accepted) in [
+            (sign(r#"{"id":"app"}"#), true),
+            (sign(r#"{"p":{"ro":{"ns":["app"]}}}"#), true),
+            (sign(r#"{"admin":true,"a":"ro"}"#), true),
+            ("static-for-an-admin".to_owned(), true),
+            (sign("{}"), !is_required),
+            (sign(r#"{"a":"ro"}"#), !is_required),
+            ("static-for-everything".to_owned(), !is_required),
+            (sign(r#"{"id":""}"#), false),
+        ] {
+            let client = Client::new(&running.url(), Some(&token))
+                .expect("a client")
+                .with_database("app");
+            let over_http = client
+                .execute(Statement::new("SELECT 1"), &SqlOptions::default())
+                .await;
+            let expected = if is_accepted {
+                Ok(())
+            } else {
+                Err(Kind::Unauthenticated)
+            };
+            assert_eq!(over_http.map(drop).map_err(|it| it.kind()), expected, "{token}");
+
+            let mut client = crate::postgres::client::Postgres::start(postgres, "app").await;
+            client.send("p", format!("{token}\0")).await;
+            assert_eq!(
+                client.replies().await,
+                if is_accepted { "[I]" } else { "28P01; closed" }
+            );
+
+            let mut socket = tokio::net::TcpStream::connect(("127.0.0.1", redis))
+                .await
+                .expect("connected");
+            socket
+                .write_all(format!("AUTH app {token}\r\n").as_bytes())
+                .await
+                .expect("sent");
+            assert_eq!(
+                socket.read_u8().await.expect("a reply"),
+                if is_accepted { b'+' } else { b'-' }
+            );
+        }
+        running.stop().await;
+    }
+}

@@ -39,6 +39,11 @@ pub fn config_text(context: &Context<'_>, node: NodeConfig<'_>, peers: &[MemberN
     if let Some(most) = databases(context) {
         config["limits"]["databases"] = json!(most);
     }
+    let auth = &context.group.spec.auth;
+    // Nodes reload this key, and those of an older release reject it.
+    if auth.mode == AuthMode::Token && auth.require_scope == Some(true) {
+        config["auth"]["require_scope"] = json!(true);
+    }
     // This default is not in the restart hash, because a change of the resources restarts the pod anyway.
     if config.get("page_cache_bytes").is_none()
         && let Some(bytes) = page_cache_without_limit(context, node.member)

@@ -118,6 +118,23 @@ fn a_limit_that_older_nodes_do_not_know_waits_for_the_format() {
 }
 
 #[test]
+fn a_node_requires_a_scope_only_if_its_group_asks_for_it() {
+    let mut group = small();
+    let first = member("a", 0);
+    let node = NodeConfig {
+        member: &first,
+        joins_as_voter: true,
+    };
+    let hash = restart_hash(&context(&group), node);
+    for setting in [None, Some(false), Some(true)] {
+        group.spec.auth.require_scope = setting;
+        let text = config_text(&context(&group), node, &[]);
+        assert_eq!(text.contains("require_scope"), setting == Some(true), "{text}");
+        assert_eq!(restart_hash(&context(&group), node), hash, "it costs no restart");
+    }
+}
+
+#[test]
 fn optional_features_change_a_node_only_when_they_are_on() {
     let first = member("a", 0);
     let node = NodeConfig {

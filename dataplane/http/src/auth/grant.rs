@@ -65,6 +65,11 @@ impl Grant {
         self.databases.into_keys().next().filter(|_| is_single)
     }
 
+    /// Whether it covers all databases without being an admin's.
+    pub(super) fn is_unscoped(&self) -> bool {
+        self.everywhere.is_some() && self.admin.is_none()
+    }
+
     /// Removes the access to the admin API.
     pub(super) fn without_admin(self) -> Grant {
         Grant { admin: None, ..self }

@@ -8,6 +8,7 @@
 //!   [names]}}`. `ddl` includes writing. If `p` is present, `id` and `a` give no access to databases, as in
 //!   libsql-server.
 //! - `id`: the id or name of the only database that `a` applies to. Without it, `a` applies to all databases.
+//!   A null or empty `id` is a signer's mistake, so the token is rejected unless it has `p` or `admin`.
 //! - `a`: `ro`, `rw` (the default) or `roa`. Orion does not support ATTACH, so `roa` means `ro`.
 //! - `sub`: the token's holder. It grants nothing, and appears in the audit log.
 //! - `perm`: Turso's permissions by table. Orion cannot enforce them, so it rejects such a token.
@@ -19,7 +20,7 @@ use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::{Algorithm, Header};
 use orion_engine::database::Access;
 use serde::de::IgnoredAny;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// How far the signer's clock may be ahead of this node's clock.
 const LEEWAY_SECONDS: f64 = 60.0;
@@ -30,8 +31,12 @@ const TOKEN_BYTES_MAX: usize = 16 << 10;
 /// The claims of a JWT.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Claims {
-    /// The id or name of the database that `a` applies to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The id or name of the database that `a` applies to. A null in the token is read as an empty text.
+    #[serde(
+        default,
+        deserialize_with = "null_as_empty",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub id: Option<String>,
     /// The access level: `ro`, `rw` or `roa`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -54,6 +59,10 @@ pub struct Claims {
     /// The services that the token is for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aud: Option<Audience>,
+}
+
+fn null_as_empty<'de, D: Deserializer<'de>>(value: D) -> Result<Option<String>, D::Error> {
+    Ok(Some(Option::deserialize(value)?.unwrap_or_default()))
 }
 
 /// The `aud` claim: one service or several.
@@ -128,7 +137,7 @@ impl Claims {
     pub fn grant(self) -> Grant {
         let said = self.a.map(Right::access);
         let mut grant = Grant::default();
-        match (&self.p, self.id) {
+        match (&self.p, self.id.filter(|id| !(self.admin && id.is_empty()))) {
             (Some(_), _) => {}
             (None, Some(id)) => grant.allow(id, said.unwrap_or(Access::Write)),
             (None, None) => grant = Grant::everywhere(said.unwrap_or(Access::Write)),
@@ -183,6 +192,11 @@ pub(super) fn verify<S>(
     if claims.perm.is_some() {
         return Err(AuthError::Invalid(
             "per-table permissions (perm) are not supported; a token covers a whole database",
+        ));
+    }
+    if claims.id.as_deref() == Some("") && claims.p.is_none() && !claims.admin {
+        return Err(AuthError::Invalid(
+            "its id is null or empty; set it to a database's name or id",
         ));
     }
     let is_for_here = |aud: &Audience| aud.names().iter().any(|name| audience.contains(name));

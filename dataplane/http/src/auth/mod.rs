@@ -53,6 +53,8 @@ pub struct Verifier {
     pub tokens: Vec<StaticToken>,
     /// The accepted values of the claim `aud`. A JWT without that claim is accepted too.
     pub audience: Vec<String>,
+    /// Whether a token that names no database is rejected, unless it is an admin's.
+    pub require_scope: bool,
 }
 
 /// A fixed token with fixed permissions. Only its hash is stored.
@@ -141,13 +143,22 @@ impl Verifier {
             }
         });
         if let Some(grant) = found {
-            return Ok(grant.clone());
+            return self.check_scope(grant.clone());
         }
         let seconds = now.duration_since(UNIX_EPOCH).map_or(0, |age| age.as_secs());
         let signer =
             |message: &str, signature: &str| Signer::find(&self.keys, keys, hash, message, signature);
         let (claims, signer) = jwt::verify(token, signer, &self.audience, seconds)?;
-        signer.limit(claims.grant())
+        signer.limit(self.check_scope(claims.grant())?)
+    }
+
+    fn check_scope(&self, grant: Grant) -> Result<Grant, AuthError> {
+        match self.require_scope && grant.is_unscoped() {
+            true => Err(AuthError::Invalid(
+                "it names no database and is not an admin token (auth.require_scope)",
+            )),
+            false => Ok(grant),
+        }
     }
 }
 

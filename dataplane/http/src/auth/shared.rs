@@ -70,7 +70,7 @@ mod tests {
         Auth::Enabled(Verifier {
             keys: Vec::new(),
             tokens: vec![StaticToken::new(token, Grant::all())],
-            audience: Vec::new(),
+            ..Verifier::default()
         })
     }
 

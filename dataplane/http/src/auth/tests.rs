@@ -22,7 +22,7 @@ fn verifier(keys: &[&SigningKey]) -> Verifier {
     Verifier {
         keys: keys.iter().map(|key| key.public()).collect(),
         tokens: Vec::new(),
-        audience: Vec::new(),
+        ..Verifier::default()
     }
 }
 
@@ -71,6 +71,19 @@ fn claims_allow_what_they_say() {
         ),
     ] {
         assert_eq!(&access(claims), expected, "{claims}");
+    }
+}
+
+#[test]
+fn a_null_or_empty_id_is_rejected_unless_other_claims_give_the_rights() {
+    for id in ["null", r#""""#] {
+        let with = |more: &str| access(&format!(r#"{{"id":{id}{more}}}"#));
+        for more in ["", r#","a":"ro""#, r#","p":null"#, r#","admin":false"#] {
+            assert!(matches!(with(more), Err(AuthError::Invalid(_))), "{id}{more}");
+        }
+        assert_eq!(with(r#","p":{"ro":{"ns":["app"]}}"#), Ok(Access::Read));
+        assert!(matches!(with(r#","p":{}"#), Err(AuthError::Forbidden(_))));
+        assert_eq!(with(r#","admin":true"#), Ok(Access::Write));
     }
 }
 
@@ -217,7 +230,7 @@ fn static_tokens_are_good_as_they_stand() {
             StaticToken::new("one", Grant::all()),
             StaticToken::new("two", Grant::everywhere(Access::Read)),
         ],
-        audience: Vec::new(),
+        ..Verifier::default()
     };
     let two = verifier.verify("two", at(0)).expect("known");
     assert_eq!(two.access(ID, "app"), Ok(Access::Read));
@@ -333,7 +346,7 @@ fn static_tokens_are_valid_whichever_key_signs_a_databases_tokens() {
     let verifier = Verifier {
         keys: Vec::new(),
         tokens: vec![StaticToken::new("one", Grant::all())],
-        audience: Vec::new(),
+        ..Verifier::default()
     };
     let grant = verifier.verify_on("one", Some(&keys(&[&key()], false)), at(0));
     assert_eq!(grant, Ok(Grant::all()));

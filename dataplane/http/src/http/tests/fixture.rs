@@ -86,7 +86,7 @@ pub(super) fn only(token: &str) -> Auth {
     Auth::Enabled(Verifier {
         keys: Vec::new(),
         tokens: vec![StaticToken::new(token, Grant::all())],
-        audience: Vec::new(),
+        ..Verifier::default()
     })
 }
 

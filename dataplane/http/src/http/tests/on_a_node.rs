@@ -296,7 +296,7 @@ async fn a_read_only_tokens_error_does_not_depend_on_other_clients_statements() 
     let auth = Auth::Enabled(Verifier {
         keys: Vec::new(),
         tokens: vec![StaticToken::new("reads", Grant::everywhere(Access::Read))],
-        audience: Vec::new(),
+        ..Verifier::default()
     });
     let databases = Arc::clone(&running.node.databases);
     let reading = serve_these(databases, HttpSettings::default(), auth).await;
@@ -373,7 +373,7 @@ async fn a_token_that_reads_cannot_go_on_with_a_transaction_that_writes() {
             StaticToken::new("reads", Grant::everywhere(Access::Read)),
             StaticToken::new("writes", Grant::everywhere(Access::Write)),
         ],
-        audience: Vec::new(),
+        ..Verifier::default()
     });
     let server = serve_these(Arc::clone(&running.node.databases), HttpSettings::default(), auth).await;
     let send = async |token, body: serde_json::Value| {

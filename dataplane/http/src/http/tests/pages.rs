@@ -40,7 +40,7 @@ async fn an_allowed_origin_gets_the_answer() {
     let tokens = Auth::Enabled(Verifier {
         keys: Vec::new(),
         tokens: vec![StaticToken::new("static", Grant::everywhere(Access::Write))],
-        audience: Vec::new(),
+        ..Verifier::default()
     });
     let (open, guarded) = (plain().await, serve(HttpSettings::default(), tokens).await);
     for (server, origin) in [

@@ -196,7 +196,7 @@ async fn tokens_are_required_and_enforced() {
     let auth = Auth::Enabled(Verifier {
         keys: vec![key.public()],
         tokens: vec![StaticToken::new("static", Grant::everywhere(Access::Write))],
-        audience: Vec::new(),
+        ..Verifier::default()
     });
     let server = serve(HttpSettings::default(), auth).await;
     let create = closed(&["CREATE TABLE t(a)"]).to_string();
@@ -258,7 +258,7 @@ async fn without_a_good_token_no_database_is_there() {
     let auth = Auth::Enabled(Verifier {
         keys: vec![key.public()],
         tokens: Vec::new(),
-        audience: Vec::new(),
+        ..Verifier::default()
     });
     let server = serve(HttpSettings::default(), auth).await;
     let stranger = SigningKey::generate().expect("randomness");
@@ -282,7 +282,7 @@ async fn a_token_for_one_database_does_not_tell_which_others_there_are() {
     let auth = Auth::Enabled(Verifier {
         keys: vec![key.public()],
         tokens: Vec::new(),
-        audience: Vec::new(),
+        ..Verifier::default()
     });
     let server = serve(HttpSettings::default(), auth).await;
     let token = |database: Option<&str>| {

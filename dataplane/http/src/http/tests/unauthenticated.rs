@@ -83,7 +83,7 @@ async fn a_stream_that_keeps_texts_is_the_leaders_unless_it_only_reads_weakly() 
     let verifier = Verifier {
         keys: vec![key.public()],
         tokens: Vec::new(),
-        audience: Vec::new(),
+        ..Verifier::default()
     };
     let setup = beside_with(Auth::Enabled(verifier), "the leader has it").await;
     let server = &setup.server;
@@ -172,7 +172,7 @@ async fn a_token_for_one_database_is_forwarded_to_that_databases_node() {
     let auth = Auth::Enabled(Verifier {
         keys: vec![key.public()],
         tokens: Vec::new(),
-        audience: Vec::new(),
+        ..Verifier::default()
     });
     let setup = beside_with(auth.clone(), "it has the database").await;
     let claims = Claims {
