@@ -370,3 +370,36 @@ async fn a_stream_that_a_hand_over_ends_says_so_at_once() {
         .expect_err("its connection is here");
     assert_eq!(ended.code(), Some(orion_api::Code::StreamExpired), "{ended}");
 }
+
+/// The clients of the libsql crate leave their stream open after such a write, and never drop its baton.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_that_has_only_written_follows_the_leader() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut cluster = Cluster::start(dir.path(), 3).await;
+    let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
+    surely(&urls, "CREATE TABLE t (id INTEGER PRIMARY KEY)").await;
+    let mut baton = Value::Null;
+    let mut run = async |node: usize, sql: &str| {
+        let body = json!({"baton": baton, "batch": {"steps": [{"stmt": {"sql": sql}}]}});
+        let mut lines = post(&urls[node % 3], "/v3/cursor", &body).await;
+        baton = lines[0]["baton"].take();
+        lines[2]["row"][0]["value"].take()
+    };
+    let insert = "INSERT INTO t DEFAULT VALUES RETURNING id";
+    let first = cluster.wait_for_leader().await;
+    assert_eq!(run(first, insert).await, "1");
+    assert_eq!(run(first + 1, "SELECT last_insert_rowid()").await, "1");
+
+    let second = (first + 1) % 3;
+    let group = cluster.nodes[second].group().await.expect("the group");
+    let client = cluster.nodes[first].client();
+    let node = group.node.expect("a member");
+    client.change_leader(&group.name, node).await.expect("it leads");
+    assert_eq!(run(first, insert).await, "2");
+
+    cluster.nodes[second].kill();
+    surely(&[urls[first].clone()], "INSERT INTO t DEFAULT VALUES").await;
+    let next = run(first, insert).await;
+    let newest = surely(&[urls[first].clone()], "SELECT max(id) FROM t").await;
+    assert_eq!(next, integer(&newest.rows[0], 0).to_string());
+}

@@ -38,6 +38,7 @@ mod postgres;
 mod problems;
 #[path = "../support/race.rs"]
 mod race;
+mod recovering_clients;
 mod redis;
 mod running;
 #[path = "../support/s3.rs"]

@@ -76,6 +76,8 @@ test("a replica follows a database that has been replaced", async (t) => {
     const remote = connectTo(t, database);
     await remote.batch(["CREATE TABLE t (id INTEGER PRIMARY KEY, v)", FILL]);
     const replica = open(t, localFile(t), database.url);
+    // This leaves the client with a baton of the first database.
+    await replica.execute("DELETE FROM t WHERE id = 1 RETURNING id");
     const namespace = `${server}/v1/namespaces/${database.name}`;
     assert.ok((await fetch(namespace, { method: "DELETE" })).ok);
     assert.ok((await fetch(`${namespace}/create`, { method: "POST" })).ok);
@@ -83,6 +85,8 @@ test("a replica follows a database that has been replaced", async (t) => {
     await replica.sync();
     assert.equal(await one(replica, "SELECT group_concat(name) FROM sqlite_schema"), "successor");
     assert.equal(await one(replica, "SELECT v FROM successor"), "new");
+    await replica.execute("INSERT INTO successor VALUES ('own')");
+    assert.equal(await one(remote, "SELECT count(*) FROM successor"), 2);
 });
 
 test("databases keep their routes if they are named like those of replicas", async (t) => {

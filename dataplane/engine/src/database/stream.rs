@@ -127,6 +127,19 @@ impl Stream {
         slot.session.as_deref().is_some_and(Session::holds_write_lock)
     }
 
+    /// Whether only SQLite's counters set the connection apart from a new one. A transaction that was rolled
+    /// back counts as state until its client has ended it.
+    pub fn holds_only_counters(&self) -> bool {
+        let slot = self.slot.lock();
+        let connection = slot.session.as_ref().map(|session| &session.connection);
+        connection.is_some_and(|it| it.is_autocommit() && !it.has_lost_transaction() && it.is_shareable())
+    }
+
+    /// Whether the connection can no longer write, because the leadership or the database has left it.
+    pub fn is_stranded(&self) -> bool {
+        self.database.check_leads().is_err()
+    }
+
     /// Ends the stream; an open transaction is rolled back.
     pub fn close(self) {
         drop(self);

@@ -184,6 +184,10 @@ impl StreamTarget for FakeStream {
         self.connection.lock().is_autocommit()
     }
 
+    fn holds_only_counters(&self) -> bool {
+        self.is_autocommit() && self.connection.lock().is_shareable()
+    }
+
     /// Its connection is a writer's from the start.
     fn holds_turn(&self) -> bool {
         !self.is_autocommit()

@@ -15,10 +15,13 @@
 //! choice between unbounded memory and a false error.
 
 mod blobs;
+mod counters;
+mod recovery;
 
 pub use blobs::BlobCounts;
 pub(crate) use blobs::{BlobRequest, BlobResult, BlobStream};
 
+use super::baton::Holds;
 use super::dry_run::DryRun;
 use super::permits::{ConnectionPermit, ConnectionPermits, Full};
 use super::plan::{Plan, Task};
@@ -28,6 +31,7 @@ use super::target::{StreamTarget, Target};
 use super::texts::{Stored, Texts};
 use super::unit::{Placement, RESULT_BYTES, Unit, pool_exhausted};
 use bytes::Bytes;
+use counters::LostCounters;
 use orion_api::hrana::{self, Batch, Outcome, PipelineRequest, ReadPolicy};
 use orion_api::{Code, DatabaseId, Kind, NodeId};
 use orion_core::memory_pool::{MemoryPool, Reservation};
@@ -88,6 +92,7 @@ pub(crate) enum Batons {
 struct Stream<S> {
     connection: Option<Connected<S>>,
     texts: Texts,
+    lost: LostCounters,
 }
 
 struct Connected<S> {
@@ -105,6 +110,22 @@ impl<S: StreamTarget> Kept for Stream<S> {
             Some(_) => IdleState::Transaction,
         }
     }
+
+    fn holds(&self) -> Holds {
+        match &self.connection {
+            _ if !self.texts.is_empty() => Holds::State,
+            None if self.lost == LostCounters::None => Holds::Nothing,
+            None => Holds::Counters,
+            Some(connected) if connected.holds_only_counters() => Holds::Counters,
+            Some(_) => Holds::State,
+        }
+    }
+}
+
+impl<S: StreamTarget> Connected<S> {
+    fn holds_only_counters(&self) -> bool {
+        self.blobs.is_empty() && self.stream.holds_only_counters()
+    }
 }
 
 impl<S> Stream<S> {
@@ -112,6 +133,7 @@ impl<S> Stream<S> {
         Stream {
             connection: None,
             texts,
+            lost: LostCounters::None,
         }
     }
 }
@@ -121,6 +143,15 @@ impl<S: StreamTarget> Stream<S> {
         self.connection
             .as_ref()
             .is_some_and(|connected| connected.stream.holds_turn())
+    }
+
+    /// Closes a connection that can no longer write and holds only counters, so that the request can follow
+    /// the leader or the database.
+    fn leave_stranded_connection(&mut self) {
+        let is_useless = |it: &mut Connected<S>| it.stream.is_stranded() && it.holds_only_counters();
+        if self.connection.take_if(is_useless).is_some() {
+            self.lost = LostCounters::All;
+        }
     }
 }
 
@@ -199,13 +230,11 @@ impl<T: Target> Service<T> {
             let plan = Plan::new(request.requests, &mut Texts::default());
             return self.dry_run(database, request.baton.as_deref(), plan).await;
         }
-        let only_closes = matches!(request.requests[..], [hrana::Request::Close]);
         let (lease, mut stream) = match self.stream(database, request.baton.as_deref(), options).await {
-            // The stream stayed behind in the group that the database came from, and has ended there.
-            Err(StreamError::OnOtherNode(node)) if only_closes && !database.is_in_group(node) => {
-                self.lend(database, None)?
+            Ok(lent) => lent,
+            Err(error) => {
+                return Box::pin(self.without_stream(database, request, options, batons, error)).await;
             }
-            lent => lent?,
         };
         let holds_nothing = stream.texts.is_empty() && stream.connection.is_none();
         if stream.texts.is_empty() && matches!(request.requests.last(), Some(hrana::Request::Close)) {
@@ -290,11 +319,11 @@ impl<T: Target> Service<T> {
         database: &T,
         baton: Option<&str>,
         options: &RequestOptions,
-    ) -> Result<Lent<T>, StreamError> {
+    ) -> Result<Lent<T>, Error> {
         let lent = self.lend(database, baton);
         let may_hold_write_lock = match &lent {
             Ok((_, stream)) => stream.holds_turn(),
-            Err(error) => matches!(error, StreamError::OnOtherNode(_)),
+            Err(error) => error.elsewhere.is_some(),
         };
         if !may_hold_write_lock {
             database.pay_for(options.body_bytes).await;
@@ -302,18 +331,23 @@ impl<T: Target> Service<T> {
         lent
     }
 
-    fn lend(&self, database: &T, baton: Option<&str>) -> Result<Lent<T>, StreamError> {
-        let texts = || Texts::of(&self.texts, database.id());
-        match baton {
-            // The Go client sends an empty baton for none.
-            None | Some("") => Ok((None, Stream::new(texts()))),
-            Some(baton) => {
-                let (lease, stream) =
-                    self.streams
-                        .take(baton, database.id(), database.secret(), Instant::now())?;
-                Ok((Some(lease), stream.unwrap_or_else(|| Stream::new(texts()))))
+    fn lend(&self, database: &T, baton: Option<&str>) -> Result<Lent<T>, Error> {
+        // The Go client sends an empty baton for none.
+        let Some(baton) = baton.filter(|baton| !baton.is_empty()) else {
+            return Ok((None, Stream::new(Texts::of(&self.texts, database.id()))));
+        };
+        let lease = match self
+            .streams
+            .take(baton, database.id(), database.secret(), Instant::now())
+        {
+            Ok((lease, Some(mut stream))) => {
+                stream.leave_stranded_connection();
+                return Ok((Some(lease), stream));
             }
-        }
+            Ok((lease, None)) => lease,
+            Err(error) => self.replace(database, baton, error)?,
+        };
+        Ok((Some(lease), self.replacement(database, baton)))
     }
 
     /// Runs a plan on a stream. An error ends the stream.
@@ -328,6 +362,10 @@ impl<T: Target> Service<T> {
             let message = "the token is read-only, but the baton's stream is in a write transaction; the transaction was rolled back";
             return Err(Error::new(Code::AuthForbidden, message));
         }
+        stream.lost = stream.lost.after(&plan).inspect_err(|_| {
+            // Nothing has run, so the baton may come again with another request.
+            lease.take().map(Lease::evict);
+        })?;
         let had_connection = stream.connection.is_some();
         let options = &*fresh_enough(options, &plan, had_connection);
         let unit = Box::new(Unit::new(plan, options.access, self.new_reservation(database)));
@@ -376,7 +414,7 @@ impl<T: Target> Service<T> {
         let (closes, requests) = (plan.closes, plan.tasks.len());
         let finished = self.execute(database, &mut lent, plan, options).await?;
         let (lease, stream) = lent;
-        let is_kept = !closes && (batons == Batons::Always || stream.idle_state() != IdleState::Empty);
+        let is_kept = !closes && (batons == Batons::Always || stream.holds() != Holds::Nothing);
         let baton = is_kept.then(|| {
             let lease = lease.unwrap_or_else(|| self.streams.open(database.id(), database.secret()));
             lease.give_back(stream, Instant::now())

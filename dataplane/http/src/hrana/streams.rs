@@ -16,7 +16,7 @@
 //!
 //! A stream without a connection and without stored texts is replaceable: if it has expired or is on another
 //! node, its baton opens a new stream. Existing clients keep their baton after any error, and would otherwise
-//! be stuck.
+//! be stuck. A stream that holds only SQLite's counters is replaceable too, once it is known to be gone.
 //!
 //! INVARIANT: a stale, replayed or forged baton changes nothing. For replaceable streams, this holds as long
 //! as [`UsedBatons`] remembers the baton.
@@ -24,7 +24,7 @@
 //! The caller supplies the time. `take` and [`Streams::expire`] end the streams that were idle for too long.
 //! The database layer enforces the timeouts of open transactions.
 
-use super::baton::Baton;
+use super::baton::{Baton, Holds};
 use super::used_batons::UsedBatons;
 use orion_api::{Code, DatabaseId, NodeId};
 use orion_core::memory_pool::Tally;
@@ -38,6 +38,14 @@ use std::time::{Duration, Instant};
 pub trait Kept: Send {
     /// Returns what the stream holds while it is idle.
     fn idle_state(&self) -> IdleState;
+
+    /// Returns what its client would lose with it.
+    fn holds(&self) -> Holds {
+        match self.idle_state() {
+            IdleState::Empty => Holds::Nothing,
+            _ => Holds::State,
+        }
+    }
 }
 
 /// What a stream holds between two requests.
@@ -206,7 +214,7 @@ impl<S: Kept> Streams<S> {
         self.lease(stream, database, secret)
     }
 
-    /// Leases the baton's stream and returns its state. If the stream had no state and is not on this node,
+    /// Leases the baton's stream and returns its state. If the stream is replaceable and not on this node,
     /// this opens a replacement and returns no state.
     pub fn take(
         &self,
@@ -216,19 +224,36 @@ impl<S: Kept> Streams<S> {
         now: Instant,
     ) -> Result<(Lease<S>, Option<S>), StreamError> {
         let baton = Baton::verify(baton, database, secret).map_err(|_| StreamError::Forged)?;
-        let (mut lease, state) = match self.find(baton, now) {
-            // From here on a dropped lease ends the stream.
-            Ok(state) => (self.lease(baton.stream, database, secret), Some(state)),
-            Err(StreamError::Expired | StreamError::OnOtherNode(_)) if baton.is_empty => {
-                if !self.table.lock().spent.insert(baton) {
-                    return Err(StreamError::Expired);
-                }
-                (self.open(database, secret), None)
+        let error = match self.find(baton, now) {
+            Ok(state) => {
+                // From here on a dropped lease ends the stream.
+                let mut lease = self.lease(baton.stream, database, secret);
+                lease.spends = Some(baton).filter(|baton| baton.holds != Holds::State);
+                return Ok((lease, Some(state)));
             }
-            Err(error) => return Err(error),
+            Err(error) => error,
         };
-        lease.spends = Some(baton).filter(|baton| baton.is_empty);
-        Ok((lease, state))
+        match (error, baton.holds) {
+            (StreamError::Expired, _) | (StreamError::OnOtherNode(_), Holds::Nothing) => {
+                Ok((self.replace(baton, database, secret)?, None))
+            }
+            _ => Err(error),
+        }
+    }
+
+    /// Opens a stream in place of one that is gone, if its verified baton is unused and allows that.
+    pub fn replace(
+        &self,
+        baton: Baton,
+        database: DatabaseId,
+        secret: &Secret,
+    ) -> Result<Lease<S>, StreamError> {
+        if baton.holds == Holds::State || !self.table.lock().spent.insert(baton) {
+            return Err(StreamError::Expired);
+        }
+        let mut lease = self.open(database, secret);
+        lease.spends = Some(baton);
+        Ok(lease)
     }
 
     /// Whether the baton's stream is idle in a transaction, or has state on another node.
@@ -243,7 +268,7 @@ impl<S: Kept> Streams<S> {
             .and_then(|entry| entry.idle.as_ref());
         match baton.node == self.node {
             true => idle.is_some_and(|idle| idle.idle_state == IdleState::Transaction),
-            false => !baton.is_empty,
+            false => baton.holds == Holds::State,
         }
     }
 
@@ -344,14 +369,8 @@ impl<S: Kept> Table<S> {
         Ok(idle)
     }
 
-    /// Marks the stream as idle. Returns the sequence of the next baton and the idle state.
-    fn give_back(
-        &mut self,
-        stream: u64,
-        database: DatabaseId,
-        state: S,
-        now: Instant,
-    ) -> Option<(u64, IdleState)> {
+    /// Marks the stream as idle. Returns the sequence of the next baton.
+    fn give_back(&mut self, stream: u64, database: DatabaseId, state: S, now: Instant) -> Option<u64> {
         self.ticks += 1;
         let (idle_state, place) = (state.idle_state(), (database, self.ticks));
         match idle_state {
@@ -370,7 +389,7 @@ impl<S: Kept> Table<S> {
             idle_state,
             place,
         });
-        Some((entry.sequence, idle_state))
+        Some(entry.sequence)
     }
 
     /// Whether an idle stream that was within a transaction is not any more.
@@ -440,17 +459,18 @@ impl<S: Kept> Lease<S> {
             node: self.node,
             stream: self.stream,
             sequence: sequence.unwrap_or(0),
-            is_empty: false,
+            holds: Holds::State,
         };
         baton.sign(self.database, &self.secret)
     }
 
     /// Returns the stream to the table, and issues the baton for its next request.
     pub fn give_back(mut self, state: S, now: Instant) -> String {
+        let holds = state.holds();
         let mut table = self.table.lock();
-        let (sequence, idle_state) = table
+        let sequence = table
             .give_back(self.stream, self.database, state, now)
-            .unwrap_or((0, IdleState::Unconnected));
+            .unwrap_or(0);
         let evicted = (table.empty.len() + table.unconnected.len() > self.unconnected_max)
             .then(|| table.least_missed())
             .flatten()
@@ -466,7 +486,7 @@ impl<S: Kept> Lease<S> {
             node: self.node,
             stream: self.stream,
             sequence,
-            is_empty: idle_state == IdleState::Empty,
+            holds,
         };
         let text = baton.sign(self.database, &self.secret);
         self.returned = true;
@@ -474,7 +494,7 @@ impl<S: Kept> Lease<S> {
     }
 
     /// Ends a stream whose request was not applied. Returns whether the baton remains valid on all nodes,
-    /// which is the case if the stream had no state.
+    /// which is the case if the stream was replaceable.
     pub fn evict(mut self) -> bool {
         let Some(baton) = self.spends.take() else {
             return false;

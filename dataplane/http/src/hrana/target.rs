@@ -38,6 +38,12 @@ pub trait Target: Clone + Send + Sync + 'static {
     fn is_in_group(&self, _node: NodeId) -> bool {
         true
     }
+
+    /// The id and the secret of each other database that has had its name on this node.
+    fn predecessors(&self) -> Vec<(DatabaseId, Secret)> {
+        Vec::new()
+    }
+
     /// Charges a body or a result of this size to the CPU quota, and waits if the database is over quota.
     fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send;
 
@@ -58,6 +64,16 @@ pub trait StreamTarget: Send + Sync + 'static {
 
     /// Whether the stream's transaction holds the database's write lock.
     fn holds_turn(&self) -> bool;
+
+    /// Whether only SQLite's counters set the connection apart from a new one.
+    fn holds_only_counters(&self) -> bool {
+        false
+    }
+
+    /// Whether the connection can no longer write, because the leadership or the database has left it.
+    fn is_stranded(&self) -> bool {
+        false
+    }
 }
 
 /// The databases that a node can reach.
@@ -127,6 +143,10 @@ impl Target for Arc<database::Database> {
         database::Database::is_in_group(self, node)
     }
 
+    fn predecessors(&self) -> Vec<(DatabaseId, Secret)> {
+        database::Database::predecessors(self)
+    }
+
     fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send {
         database::Database::pay_for(self, bytes)
     }
@@ -151,6 +171,14 @@ impl StreamTarget for database::Stream {
 
     fn holds_turn(&self) -> bool {
         database::Stream::holds_write_lock(self)
+    }
+
+    fn holds_only_counters(&self) -> bool {
+        database::Stream::holds_only_counters(self)
+    }
+
+    fn is_stranded(&self) -> bool {
+        database::Stream::is_stranded(self)
     }
 }
 

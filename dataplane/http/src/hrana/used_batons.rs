@@ -41,6 +41,7 @@ impl UsedBatons {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::hrana::baton::Holds;
     use orion_api::NodeId;
 
     fn baton(stream: u64) -> Baton {
@@ -48,7 +49,7 @@ mod tests {
             node: NodeId(1),
             stream,
             sequence: 0,
-            is_empty: true,
+            holds: Holds::Nothing,
         }
     }
 

@@ -42,6 +42,7 @@ pub(super) use write::deadline_passed;
 pub struct Database {
     pub(super) entry: Arc<group::Database>,
     pub(super) group: Arc<Group>,
+    groups: Arc<Groups>,
     pub(super) queue: Arc<Queue>,
     pub(super) threads: Arc<SqlThreads>,
     pub(super) options: Arc<Options>,
@@ -85,7 +86,7 @@ impl Database {
     ) -> Arc<Database> {
         let queue = Queue::new(
             Arc::clone(&entry),
-            (Arc::clone(&group), groups),
+            (Arc::clone(&group), Arc::clone(&groups)),
             Arc::clone(&threads),
             Arc::clone(&options),
             Arc::clone(&counters),
@@ -95,6 +96,7 @@ impl Database {
             views: views.of(entry.id),
             entry,
             group,
+            groups,
             queue,
             threads,
             stream_lane: Lane::new(options.read_threads_max, options.waiting_max),
@@ -134,6 +136,18 @@ impl Database {
     pub fn secret(&self) -> &Secret {
         let catalog = self.standby.get().map_or(&self.group.catalog, |it| &it.source);
         self.entry.secret.as_ref().unwrap_or(catalog.secret())
+    }
+
+    /// The id and the secret of each other database that has had its name in one of this node's groups.
+    pub fn predecessors(&self) -> Vec<(DatabaseId, Secret)> {
+        let mut found = Vec::new();
+        for group in self.groups.all().iter() {
+            for other in group.catalog.named(self.name()) {
+                let secret = other.secret.as_ref().unwrap_or(group.catalog.secret());
+                found.extend((other.id != self.entry.id).then(|| (other.id, secret.clone())));
+            }
+        }
+        found
     }
 
     /// The database's own keys for verifying tokens. With `None`, the group's keys apply.
@@ -295,7 +309,7 @@ impl Database {
     }
 
     /// Fails unless this node is the leader, which runs all writes and all streams that may write.
-    fn check_leads(&self) -> Result<(), Error> {
+    pub(super) fn check_leads(&self) -> Result<(), Error> {
         if let Some(standby) = self.standby.get() {
             return Err(standby.refusal());
         }

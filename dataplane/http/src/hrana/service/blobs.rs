@@ -33,6 +33,12 @@ pub(super) struct Handles {
     by_id: BTreeMap<u64, Handle>,
 }
 
+impl Handles {
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+}
+
 /// The blob operations of a node since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct BlobCounts {
