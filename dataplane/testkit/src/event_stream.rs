@@ -14,6 +14,8 @@ pub struct EventStream {
     buffer: Vec<u8>,
     /// The value for `Last-Event-ID` when the stream is resumed.
     pub last_id: Option<String>,
+    /// How long the server wants the client to wait before it connects again.
+    pub retry_ms: Option<u32>,
 }
 
 impl EventStream {
@@ -37,6 +39,7 @@ impl EventStream {
             body,
             buffer: Vec::new(),
             last_id: None,
+            retry_ms: None,
         })
     }
 
@@ -57,6 +60,7 @@ impl EventStream {
                     .map(str::to_owned)
             };
             let (id, name, data) = (field("id: "), field("event: "), field("data: "));
+            self.retry_ms = field("retry: ").and_then(|it| it.parse().ok()).or(self.retry_ms);
             self.buffer.drain(..end + 2);
             self.last_id = id.or(self.last_id.take());
             if let Some(data) = data.filter(|_| name.as_deref() != Some("position")) {

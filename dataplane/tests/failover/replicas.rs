@@ -8,6 +8,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use orion_api::Value;
 use orion_api::admin::Group;
+use orion_testkit::event_stream::EventStream;
 
 const PAGE: usize = 4096;
 
@@ -181,4 +182,47 @@ async fn a_replica_needs_a_token_for_its_database() {
         let allowed = if path.starts_with("sync") { 400 } else { 200 };
         assert_eq!(status("app", Some(&of_app)).await, allowed, "{path}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_leader_gives_no_error_status_to_clients_that_would_not_recover() {
+    let root = Root::new().await;
+    let mut us = root.site_with("us", 3, "", None).await;
+    us.create("app", 1).await;
+    us.sql("app", "PRAGMA change_feed = on").await.expect("it is on");
+    let first = Replica::new(us.url()).await;
+    let mut follower = None;
+    for (index, node) in us.nodes.iter().enumerate() {
+        let client = orion_api::client::Client::new(&node.url, None).expect("a client");
+        let group = client
+            .get_group(&crate::site::name("us"))
+            .await
+            .expect("the group");
+        follower = follower.or((group.node != group.leader).then_some(index));
+    }
+    let follower = follower.expect("a follower");
+    let url = us.nodes[follower].url.clone();
+    // A strong read shows that the follower has applied everything so far.
+    let client = orion_api::client::Client::new(&url, None).expect("a client");
+    crate::site::value(&client.with_database("app"), "SELECT 1", &Default::default())
+        .await
+        .expect("read");
+    for index in (0..3).filter(|index| *index != follower) {
+        us.nodes[index].kill();
+    }
+
+    let (status, info) = get(&format!("{url}/app/info"), None).await;
+    assert_eq!(status, 200);
+    assert!(number(&info, "current_generation") > first.generation);
+    // The node cannot tell whether this database exists.
+    let (status, info) = get(&format!("{url}/unknown/info"), None).await;
+    assert_eq!((status, number(&info, "current_generation")), (200, 0));
+
+    let changes = format!("{url}/app/changes");
+    assert_eq!(get(&changes, None).await.0, 503);
+    let mut resumed = EventStream::open(&changes, &[("last-event-id", "0")])
+        .await
+        .expect("status 200");
+    assert!(matches!(resumed.next_event().await, Some(Err(_))));
+    assert_eq!(resumed.last_id.as_deref(), Some("0"));
 }

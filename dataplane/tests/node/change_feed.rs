@@ -159,6 +159,12 @@ async fn a_subscriber_that_does_not_read_is_cut_off_and_resumes() {
     let mut idle = open(&running, "app/changes?table=other", "").await.expect("open");
     let mut slow = open(&running, "app/changes", "").await.expect("open");
     assert!(matches!(open(&running, "app/changes", "").await, Err((429, _))));
+    let mut refused = open(&running, "app/changes", "0")
+        .await
+        .expect("a reconnect gets status 200");
+    assert!(matches!(next(&mut refused).await, Some(Err(error)) if error.contains("ORION_QUOTA")));
+    assert_eq!((refused.retry_ms, next(&mut refused).await), (Some(1000), None));
+    drop(refused);
     for _ in 0..ROWS {
         running
             .run("app", "INSERT INTO t (v) VALUES (printf('%.100000c', 'x'))")
@@ -178,7 +184,11 @@ async fn a_subscriber_that_does_not_read_is_cut_off_and_resumes() {
     let (mut ids, mut resumptions) = (Vec::new(), 0);
     while ids.len() < ROWS {
         match next(&mut slow).await {
-            Some(event) => ids.push(event.expect("no error")["new"]["id"].take()),
+            Some(Ok(mut event)) => ids.push(event["new"]["id"].take()),
+            Some(Err(error)) => assert!(
+                error.contains("ORION_QUOTA") && Instant::now() < deadline,
+                "{error}"
+            ),
             None => {
                 slow = reopen("app/changes", slow.last_id.as_ref().expect("an id")).await;
                 resumptions += 1;

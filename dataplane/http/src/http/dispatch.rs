@@ -8,6 +8,7 @@ use super::body::Arrival;
 use super::connections::Routes;
 use super::cors;
 use super::forward::{self, Here, Leaders};
+use super::fragile::Fragile;
 use super::observe::Observer;
 use super::replay::Replay;
 use super::state::Http;
@@ -149,6 +150,7 @@ impl<D: Databases> Dispatcher<D> {
     }
 
     async fn dispatch(self: &Arc<Self>, request: Request<Body>) -> Response {
+        let fragile = Fragile::of(&request);
         let response = match self.pipeline(request).await {
             Ok(response) => response,
             Err(mut request) => {
@@ -159,7 +161,10 @@ impl<D: Databases> Dispatcher<D> {
             }
         };
         self.http.errors.count(&response);
-        response
+        match fragile {
+            Some(fragile) => Box::pin(fragile.adapt(response)).await,
+            None => response,
+        }
     }
 }
 

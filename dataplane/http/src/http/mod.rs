@@ -31,6 +31,7 @@ mod dispatch;
 mod dump;
 mod fair_queue;
 mod forward;
+mod fragile;
 pub mod gateway;
 mod headers;
 mod health;

@@ -4,6 +4,7 @@
 //! whatever range of frames the client has asked for, so that no state is needed between two requests.
 
 use super::fair_queue;
+use super::fragile::Generation;
 use super::pipeline::reply_of;
 use super::state::{Admitted, Http};
 use super::status::HttpError;
@@ -11,7 +12,7 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
 use futures::{TryStreamExt, stream};
 use http::request::Parts;
 use http::{Method, Request, StatusCode, Uri, header};
@@ -139,7 +140,18 @@ fn counted_from_one(what: &str, text: Option<&str>) -> Result<u32, HttpError> {
 
 async fn info(State(server): Server, path: InPath, parts: Parts) -> Result<Response, HttpError> {
     let (admitted, _) = server.admit(&parts, path).await?;
-    Ok(Json(json!({"current_generation": admitted.database.new_generation()?})).into_response())
+    let database = admitted.database;
+    let generation = match database.new_generation() {
+        Ok(generation) => generation,
+        Err(error) if error.code != Code::NotLeader => return Err(error.into()),
+        Err(_) if !database.knows_leader() => database.generation_without_leader(),
+        // The leader offers each range to one client at a time, so ask it first.
+        Err(error) => {
+            let fallback = Extension(Generation(database.generation_without_leader()));
+            return Ok((fallback, HttpError::from(error)).into_response());
+        }
+    };
+    Ok(Json(json!({"current_generation": generation})).into_response())
 }
 
 async fn export(State(server): Server, path: InPath, parts: Parts) -> Result<Response, HttpError> {

@@ -10,6 +10,7 @@
 use super::limits::Limits;
 use super::served::builder;
 use crate::http::HttpError;
+use crate::http::fragile::Fragile;
 use axum::response::{IntoResponse, Response};
 use http::Request;
 use hyper::body::Incoming;
@@ -57,7 +58,15 @@ where
     Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let most = limits.most;
-    let service = service_fn(|_: Request<Incoming>| async move { Ok::<_, Infallible>(refusal(most)) });
+    let service = service_fn(move |request: Request<Incoming>| {
+        let fragile = Fragile::of(&request);
+        Box::pin(async move {
+            Ok::<_, Infallible>(match fragile {
+                Some(fragile) => fragile.adapt(refusal(most)).await,
+                None => refusal(most),
+            })
+        })
+    });
     let connection = builder(&limits)
         .keep_alive(false)
         .serve_connection(TokioIo::new(io), service);

@@ -267,3 +267,34 @@ async fn a_stop_closes_idle_connections_and_answers_running_requests() {
         "nobody listens any more"
     );
 }
+
+#[tokio::test]
+async fn a_fragile_client_gets_status_200_when_all_connections_are_busy() {
+    for (head, expected) in [
+        ("GET /app//info HTTP/1.1", r#""current_generation":0"#),
+        (
+            "GET /app/changes HTTP/1.1\r\nlast-event-id: 4-2",
+            "event: error\nid: 4-2\n",
+        ),
+    ] {
+        let limits = Limits {
+            most: 2,
+            ..Limits::default()
+        };
+        let server = serve_within(limits).await;
+        let request = post(&closed(&["SELECT 1"]));
+        let half = &request[..request.len() - 1];
+        let _busy = [
+            Client::with(&server, half).await,
+            Client::with(&server, half).await,
+        ];
+        until("both are heard", || server.connections.busy() == 2).await;
+        let mut fragile = Client::with(&server, &format!("{head}\r\nhost: x\r\n\r\n")).await;
+        let (status, _, body) = fragile.reply().await;
+        assert_eq!(status, "http/1.1 200 ok");
+        assert!(
+            body.contains(expected) && body.contains("ORION_OVERLOADED"),
+            "{body}"
+        );
+    }
+}

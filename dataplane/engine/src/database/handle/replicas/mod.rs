@@ -44,6 +44,17 @@ impl Database {
         Ok(replica::first_generation(range, rand::random()))
     }
 
+    /// Like [`Database::new_generation`], on a node that cannot ask a leader.
+    pub fn generation_without_leader(&self) -> u32 {
+        let range = offers::without_leader(&self.entry.replicas());
+        replica::first_generation(range, rand::random())
+    }
+
+    /// Whether this node knows of a leader of the database's group.
+    pub fn knows_leader(&self) -> bool {
+        self.group.leader().is_some()
+    }
+
     /// Starts a new replica at `generation`, and returns the database as a file.
     pub async fn export_to_replica(
         self: &Arc<Self>,

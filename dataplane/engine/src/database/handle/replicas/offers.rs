@@ -17,6 +17,20 @@ const RESERVED_FOR: Duration = Duration::from_secs(10);
 /// name are unlikely to share a range with new ones.
 const FIRST_RANGES_END: u32 = RANGES.end / 8;
 
+/// A node without a leader chooses among this many ranges.
+const LEADERLESS_CHOICES: u32 = 64;
+
+/// Returns a range that is above all known ones, and that other nodes are unlikely to offer too.
+pub(super) fn without_leader(replicas: &Replicas) -> u32 {
+    match replicas.highest_range() {
+        None => rand::random_range(RANGES.start..FIRST_RANGES_END),
+        Some(highest) if highest + LEADERLESS_CHOICES < RANGES.end => {
+            highest + rand::random_range(1..=LEADERLESS_CHOICES)
+        }
+        Some(_) => rand::random_range(RANGES),
+    }
+}
+
 /// The ranges that were offered recently, and when.
 #[derive(Default)]
 pub(in crate::database) struct Offers(Mutex<BTreeMap<u32, Instant>>);
