@@ -3,9 +3,10 @@
 //! Parse does not reach the database. The types of parameters and columns are worked out when the client
 //! first needs them, and SQLite's own statement cache saves the compilation.
 //!
-//! INVARIANT: a statement's columns are fixed by its first description or result, because drivers decode later
-//! results without asking again. A client that runs a statement without a description may have one of an
-//! earlier Parse, so it gets the types that a Describe would give. Tested by `a_described_type_never_changes`.
+//! INVARIANT: a statement's columns are fixed by its first description or result, because drivers decode
+//! later results without asking again. A client that runs a statement without a description may have one of
+//! an earlier Parse, so it gets the types that a Describe would give. Tested by
+//! `a_described_type_never_changes`.
 
 use crate::error::{Error, state};
 use crate::executor::Executor;
@@ -157,7 +158,8 @@ impl Prepared {
         }
         for (index, column) in fixed.iter().enumerate() {
             match column.basis {
-                // SQLite declares no type for an expression, so only its values show that the schema has changed.
+                // SQLite declares no type for an expression, so only its values show that the schema has
+                // changed.
                 Basis::Statement if column.source.decltype.is_none() && !output.is_of_type(index, column) => {
                     let current = Box::pin(self.describe(executor)).await?.columns;
                     if current.get(index).is_none_or(|it| it.kind != column.kind) {

@@ -2,7 +2,8 @@
 //!
 //! PostgreSQL gives each column one type, whereas SQLite gives one to each value. A column gets the type that
 //! the statement and the schema give it. Only a description that is sent together with its rows can depend on
-//! them: a column without such a type, or with a value that does not fit it, gets the narrowest that they fit.
+//! them: a column without such a type, or with a value that does not fit it, gets the narrowest that they
+//! fit.
 
 use crate::error::{Error, state};
 use crate::sql::{Command, Hints};

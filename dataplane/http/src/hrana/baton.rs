@@ -6,8 +6,8 @@
 //! The MAC covers a domain separator, the first 25 bytes and the database id. So a [`Baton`] is valid for one
 //! request on one stream of one database. Every node of the group can tell which node holds the stream.
 //!
-//! The two highest bits of the sequence say what the stream [`Holds`], and so whether a new stream may replace
-//! it. A release that does not know a bit forwards such a baton to its node, like any other.
+//! The two highest bits of the sequence say what the stream [`Holds`], and so whether a new stream may
+//! replace it. A release that does not know a bit forwards such a baton to its node, like any other.
 //!
 //! The signing secret is in the group's log, so batons and session tokens are valid on every member and
 //! survive the loss of a disk. A database keeps the secret of the group that created it, so they also survive

@@ -1,5 +1,5 @@
-//! [`Fragile`] requests, whose clients do not recover from a temporary error status. They get such an error in
-//! a reply with status 200.
+//! [`Fragile`] requests, whose clients do not recover from a temporary error status. They get such an error
+//! in a reply with status 200.
 
 use axum::body::Body;
 use axum::response::Response;

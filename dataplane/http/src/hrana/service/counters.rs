@@ -1,4 +1,5 @@
-//! [`LostCounters`]: the values of `last_insert_rowid()` and `changes()` that a replaced stream does not know.
+//! [`LostCounters`]: the values of `last_insert_rowid()` and `changes()` that a replaced stream does not
+//! know.
 //!
 //! INVARIANT: a statement that reads such a value fails, instead of getting the 0 of a new connection. Tested
 //! by `a_replaced_stream_refuses_to_read_a_counter_until_it_has_set_it_again`.

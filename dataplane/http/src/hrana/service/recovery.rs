@@ -1,7 +1,7 @@
 //! Serves a client whose baton leads to no stream on this node.
 //!
-//! The clients that are built on the libsql crate, such as Python's and all embedded replicas, keep their baton
-//! after an HTTP error, and send it for as long as their connection lives. Only a reply with status 200
+//! The clients that are built on the libsql crate, such as Python's and all embedded replicas, keep their
+//! baton after an HTTP error, and send it for as long as their connection lives. Only a reply with status 200
 //! changes it. They leave their stream open after a write with RETURNING, and describe each statement before
 //! they run it.
 //!
