@@ -203,7 +203,7 @@ impl Connection<'_> {
                 let statement = self.statement(name)?;
                 let (parameters, columns) = statement.announce(&mut self.executor).await?;
                 self.wire.put(&ParameterDescription::new(parameters))?;
-                rows::describe(self.wire, columns, &[])
+                rows::describe(self.wire, &columns, &[])
             }
             // This saves a request, and the rows can show a type that the statement does not.
             PORTAL if matches!(self.wire.peek().await?, Received::Execute(next) if next.name == *name) => {
@@ -213,7 +213,7 @@ impl Connection<'_> {
             PORTAL => {
                 let portal = self.portals.get(name).ok_or_else(|| no_portal(name))?;
                 let columns = portal.statement.columns(&mut self.executor).await?;
-                rows::describe(self.wire, columns, &portal.formats)
+                rows::describe(self.wire, &columns, &portal.formats)
             }
             _ => Err(Error::protocol(
                 "a Describe message must name a statement or a portal",
@@ -234,12 +234,12 @@ impl Connection<'_> {
         self.deallocate(&portal.statement.command)?;
         let columns = portal.statement.columns(&mut self.executor).await?;
         if reply == Reply::DescribedRows {
-            rows::describe(self.wire, columns, &portal.formats)?;
+            rows::describe(self.wire, &columns, &portal.formats)?;
         }
         let limit = usize::try_from(message.max_rows).ok().filter(|rows| *rows > 0);
         if let Some(output) = &mut portal.output {
             output
-                .send(self.wire, columns, &portal.formats, limit.unwrap_or(usize::MAX))
+                .send(self.wire, &columns, &portal.formats, limit.unwrap_or(usize::MAX))
                 .await?;
         }
         self.portals.insert(message.name, portal);

@@ -66,7 +66,7 @@ pub(crate) struct Prepared {
     /// Set once the client relies on the described types of the parameters.
     announced: OnceLock<()>,
     /// The columns of every result, once the client may have seen them.
-    fixed: OnceLock<(Vec<Column>, Charge)>,
+    fixed: Mutex<Option<(Arc<[Column]>, Charge)>>,
     charge: Charge,
 }
 
@@ -90,13 +90,14 @@ impl Prepared {
             declared,
             description: OnceLock::new(),
             announced: OnceLock::new(),
-            fixed: OnceLock::new(),
+            fixed: Mutex::default(),
         })
     }
 
     /// Returns the types of the parameters, and the columns. Later executions keep to them.
-    pub async fn announce(&self, executor: &mut Executor) -> Result<(Vec<u32>, &[Column]), Error> {
+    pub async fn announce(&self, executor: &mut Executor) -> Result<(Vec<u32>, Arc<[Column]>), Error> {
         let description = self.description(executor).await?;
+        self.settle(None)?;
         self.keep_to_described_parameters();
         let oid = |(declared, inferred): (&Option<Type>, &Option<Kind>)| {
             declared
@@ -115,16 +116,39 @@ impl Prepared {
     }
 
     /// Returns the columns. Later executions keep to them.
-    pub async fn columns(&self, executor: &mut Executor) -> Result<&[Column], Error> {
-        match self.fixed.get() {
-            Some((columns, _)) => Ok(columns),
+    pub async fn columns(&self, executor: &mut Executor) -> Result<Arc<[Column]>, Error> {
+        match self.fixed() {
+            Some(columns) => Ok(columns),
             None => self.fix(self.description(executor).await?.columns.clone()),
         }
     }
 
-    fn fix(&self, columns: Vec<Column>) -> Result<&[Column], Error> {
+    fn fixed(&self) -> Option<Arc<[Column]>> {
+        Some(Arc::clone(&self.fixed.lock().as_ref()?.0))
+    }
+
+    fn fix(&self, columns: Vec<Column>) -> Result<Arc<[Column]>, Error> {
         let charge = self.charge.0.charge(size_of_columns(&columns))?;
-        Ok(&self.fixed.get_or_init(|| (columns, charge)).0)
+        Ok(Arc::clone(&self.fixed.lock().insert((columns.into(), charge)).0))
+    }
+
+    /// Types the columns that have had no value yet by a result that is sent with its description.
+    ///
+    /// INVARIANT: without one they stay text for good, because the client keeps the description that it has.
+    /// Tested by `a_described_type_never_changes`.
+    fn settle(&self, described: Option<&Output>) -> Result<(), Error> {
+        let is_open = |column: &Column| column.basis == Basis::NoValue;
+        let Some(fixed) = self.fixed().filter(|fixed| fixed.iter().any(is_open)) else {
+            return Ok(());
+        };
+        let mut columns = fixed.to_vec();
+        for (index, column) in columns.iter_mut().enumerate().filter(|(_, it)| is_open(it)) {
+            match described {
+                Some(output) => output.type_by_values(index, column),
+                None => column.basis = Basis::Unknown,
+            }
+        }
+        self.fix(columns).map(drop)
     }
 
     /// Fixes the columns at the first result.
@@ -173,7 +197,7 @@ impl Prepared {
                 _ => {}
             }
         }
-        Ok(())
+        self.settle(Some(output).filter(|_| reply == Reply::DescribedRows))
     }
 
     async fn description(&self, executor: &mut Executor) -> Result<&Description, Error> {
@@ -295,7 +319,8 @@ impl Portal {
         if self.output.is_some() {
             return executor.check_allowed(command);
         }
-        let fixed = statement.fixed.get().map(|(columns, _)| columns);
+        let fixed = statement.fixed();
+        let fixed = fixed.as_deref();
         // A write must not commit rows that cannot be sent, and `RETURNING *` changes with its table.
         if let (Some(fixed), Some(query)) = (fixed, command.query())
             && query.effect == Effect::Writes

@@ -36,6 +36,8 @@ pub(crate) enum Basis {
     Unknown,
     /// The values of one result.
     Rows,
+    /// No result has had a value in the column yet, so it is described as text for now.
+    NoValue,
 }
 
 /// Chooses the names and types of the columns, without rows.
@@ -135,10 +137,18 @@ impl Output {
     pub fn fit(&self, columns: &mut [Column]) {
         for (index, column) in columns.iter_mut().enumerate() {
             if column.basis == Basis::Unknown || !self.values(index).all(|it| values::fits(it, column.kind)) {
-                column.kind = Kind::of_values(self.values(index));
-                column.basis = Basis::Rows;
+                self.type_by_values(index, column);
             }
         }
+    }
+
+    /// Gives a column the narrowest type that its values fit.
+    pub fn type_by_values(&self, index: usize, column: &mut Column) {
+        column.kind = Kind::of_values(self.values(index));
+        column.basis = match self.values(index).all(|value| *value == Value::Null) {
+            true => Basis::NoValue,
+            false => Basis::Rows,
+        };
     }
 
     /// Whether the values of a column are of its type, and not merely convertible to text.
@@ -223,7 +233,7 @@ pub(crate) fn mismatch(column: &Column) -> Error {
         Basis::Rows => {
             "the statement's first result chose that type; CAST the column to the type that you need"
         }
-        Basis::Statement | Basis::Unknown => "CAST the column to TEXT",
+        Basis::Statement | Basis::Unknown | Basis::NoValue => "CAST the column to TEXT",
     };
     let message = format!("column \"{name}\" has a value that is not of type {kind}; {help}");
     Error::new(state::DATATYPE_MISMATCH, message)

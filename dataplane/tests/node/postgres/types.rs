@@ -60,7 +60,17 @@ async fn a_described_type_never_changes() {
     prepare(client, "SELECT x FROM p WHERE x > 5").await;
     assert_eq!(described(client).await, ("SELECT 0; [I]".to_owned(), TEXT));
     writer.run("UPDATE p SET x = 6").await;
-    assert_eq!(described(client).await.0, "42804; [I]");
+    assert_eq!(described(client).await, row("6", BIGINT));
+
+    // A client that asks for no further description keeps the first one.
+    prepare(client, "SELECT x FROM p WHERE x > 6").await;
+    assert_eq!(described(client).await, ("SELECT 0; [I]".to_owned(), TEXT));
+    writer.run("UPDATE p SET x = 7").await;
+    assert_eq!(
+        exchange(client, &[BIND_BINARY, EXECUTE]).await,
+        "7; SELECT 1; [I]"
+    );
+    assert_eq!(described(client).await, row("7", TEXT));
 }
 
 /// Without its statement cache, asyncpg describes a statement, parses it again, and runs it.
