@@ -123,6 +123,8 @@ impl<'a> Layout<'a> {
             .flat_map(|name| name.parent().split('/'))
             .collect();
         let undo_folders = undo::among_folders(&folders);
+        let titles = Vec::from_iter(all.iter().map(|file| file.name.title()));
+        let undo_titles = undo::among_titles(&Vec::from_iter(titles.iter().map(String::as_str)));
         let mut counts = HashMap::<_, usize>::new();
         for file in all.iter() {
             *counts
@@ -138,7 +140,9 @@ impl<'a> Layout<'a> {
                 ));
             } else if !name.is_forward()
                 && self.listed_by(&name).is_none()
-                && (undo::in_affix(&title) || (shares_version && undo::in_description(&title)))
+                && (undo::in_affix(&title)
+                    || undo_titles.contains(&*title)
+                    || (shares_version && undo::in_description(&title)))
             {
                 file.refuse(format!("its name looks like that of an undo script; {HELP}"));
             }

@@ -94,7 +94,8 @@ impl Schema {
         let (file, table) = (migration.name.clone(), name.to_owned());
         match self.owner(name).cloned() {
             _ if name.starts_with(RESERVED) => Err(Error::Reserved { file, line, table }),
-            Some(owner) if owner != file.feature() => Err(Error::Owned {
+            // Flyway gives its folders no meaning.
+            Some(owner) if owner != file.feature() && file.flyway().is_none() => Err(Error::Owned {
                 file,
                 line,
                 table,

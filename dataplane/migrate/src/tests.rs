@@ -112,6 +112,17 @@ fn admit(sql: &str) -> Result<Vec<String>, Error> {
 }
 
 #[test]
+fn the_folders_of_flyway_own_no_tables() {
+    let mut schema = Schema::default();
+    for (name, sql) in [
+        ("ddl/V1__a.sql", "CREATE TABLE a (x)"),
+        ("data/V2__b.sql", "INSERT INTO a VALUES (1)"),
+    ] {
+        schema.admit(&parse(name, sql).unwrap()).expect(name);
+    }
+}
+
+#[test]
 fn every_kind_of_change_to_another_features_table_names_the_owner() {
     for sql in [
         "ALTER TABLE users ADD COLUMN a",

@@ -54,11 +54,6 @@ pub(crate) fn in_comment(body: &str) -> Option<Resemblance> {
 /// The folders whose names suggest undo scripts. `billing_down` only does if a folder `billing` or
 /// `billing_up` exists too.
 pub(crate) fn among_folders<'a>(folders: &HashSet<&'a str>) -> HashSet<&'a str> {
-    let subject = |name: &str| {
-        let mut words = words(name);
-        words.retain(|word| !is_undo_in_name(word) && !is_in(FILLERS, word) && word != "up");
-        words
-    };
     let (marked, plain): (Vec<&str>, Vec<&str>) = folders.iter().partition(|name| in_description(name));
     let subjects: HashSet<Vec<String>> = plain.into_iter().map(subject).chain([Vec::new()]).collect();
     let is_clear = |name: &str| words(name).iter().any(|word| is_in(CLEAR, word));
@@ -66,6 +61,22 @@ pub(crate) fn among_folders<'a>(folders: &HashSet<&'a str>) -> HashSet<&'a str> 
         .into_iter()
         .filter(|name| is_clear(name) || subjects.contains(&subject(name)))
         .collect()
+}
+
+/// The files whose names are that of another file plus an undo word, as `2_users_down` is for `1_users`.
+pub(crate) fn among_titles<'a>(titles: &[&'a str]) -> HashSet<&'a str> {
+    let is_marked = |title: &str| words(title).iter().any(|word| is_undo(word));
+    let (marked, plain): (Vec<&str>, Vec<&str>) = titles.iter().partition(|title| is_marked(title));
+    let subjects: HashSet<Vec<String>> = plain.into_iter().map(subject).collect();
+    let has_counterpart = |title: &&str| subjects.contains(&subject(title));
+    marked.into_iter().filter(has_counterpart).collect()
+}
+
+/// What a name is about, without the words that tell the direction.
+fn subject(name: &str) -> Vec<String> {
+    let mut words = words(name);
+    words.retain(|word| !is_undo_in_name(word) && !is_in(FILLERS, word) && word != "up");
+    words
 }
 
 /// Whether a file's name has an undo word anywhere, as `3_revert_prices` has.

@@ -279,6 +279,9 @@ fn ambiguous_folders_are_refused() {
         "1_drop_a.sql",
         "rollback_1.sql",
         "1_a_downgrade.sql",
+        "2_a_down.sql",
+        "2_down_a.sql",
+        "2_a_rollback.sql",
     ] {
         let error = plan(&["1_a.sql", name]);
         assert!(error.contains(&format!("{name}: its name looks like")), "{error}");
