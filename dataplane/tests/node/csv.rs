@@ -122,6 +122,7 @@ async fn ambiguous_csv_files_are_refused_by_both_imports() {
         (b"a\tb\n1\t\"x\n2\ty\n3\t12\"\n", "--quotes off"),
         (b"a,b\n1,\"say \\\"x\\\"\"\n", "line 2 opens a quote"),
         (b"a,\"b\" c\n1,2\n", "line 1 opens a quote"),
+        (b"a,b\n1,x\n2,\"\n3,\"\n4,y\n", "--quotes off"),
         (b"a,b;c\n1,2;3\n", "--separator"),
         (b"N, V;B, n\nM, A;1,5\n", "--separator"),
         (b"N, V;B;C\nM, A;1\nB, B;2;3\n", "--separator"),
@@ -154,6 +155,11 @@ async fn csv_fields_reach_the_columns_of_an_existing_table() {
     for (before, text, table) in [
         (plain, "B ,A,\n1,2,\n", "a|b;2|1"),
         (plain, "1,2\n", "a|b;1|2"),
+        (
+            "CREATE TABLE t (first_name, zip);",
+            "First Name,ZIP\nAnn,x\n",
+            "first_name|zip;Ann|x",
+        ),
         (&format!("{plain}\n.separator ;"), "1,2;3\n", "a|b;1,2|3"),
         (&format!("{plain}\n.mode tabs"), "1,2\t3\n", "a|b;1,2|3"),
         (".import t.csv t", "p,p\n1,2\n", "p|p_2;1|2;1|2"),
@@ -172,6 +178,7 @@ async fn csv_fields_reach_the_columns_of_an_existing_table() {
         (plain, "a,a\n1,2\n", "the column \"a_2\""),
         (plain, "Title,\na,b\n1,2\n", "--skip 1"),
         (plain, "a,b,\n1,2,\n3,4,5\n", "line 3 has a value in field 3"),
+        (typed, "i;k\n950;x\n12.000;y\n", "line 3: the point in \"12.000\""),
         (plain, "1,2,3\n", "the table has 2 columns"),
         (
             "CREATE TABLE t (a, n REAL NOT NULL);",

@@ -163,11 +163,14 @@ impl CsvFile {
             let exact = columns
                 .iter()
                 .position(|column| column.eq_ignore_ascii_case(name));
-            exact.or_else(|| {
-                columns
-                    .iter()
-                    .position(|column| column.trim().to_lowercase() == name.to_lowercase())
-            })
+            let position = |form: fn(&str) -> String| {
+                let name = Some(form(name)).filter(|name| !name.is_empty())?;
+                columns.iter().position(|column| form(column) == name)
+            };
+            let loosely = || position(|name| name.trim().to_lowercase());
+            // A spreadsheet's "First Name" is the column first_name.
+            let by_words = || position(|name| name.to_lowercase().replace([' ', '_', '-'], ""));
+            exact.or_else(loosely).or_else(by_words)
         };
         let names = unique_names(&self.names);
         let found = Vec::from_iter(names.iter().map(|name| find(name)));
@@ -306,7 +309,14 @@ impl CsvFile {
              quotes are ordinary text in this file, or --quotes on if the lines are one value",
             record.line
         );
-        ensure!(b",;".contains(&separator), message);
+        // A cell that is only a quote, as a ditto mark is, leaves this shape.
+        let has_lone_quote = |field: &Field<Vec<u8>>| {
+            matches!(field.text[..], [b'\r' | b'\n', ..]) && field.text.ends_with(&[separator])
+        };
+        ensure!(
+            b",;".contains(&separator) && !record.fields.iter().any(has_lone_quote),
+            message
+        );
         warn(&message);
         self.has_warned_of_quotes = true;
         Ok(())

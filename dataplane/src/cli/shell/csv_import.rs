@@ -33,6 +33,7 @@ pub(super) struct CsvImport {
 struct Column {
     name: String,
     content: Content,
+    is_integer: bool,
     is_nullable: bool,
     has_warned: bool,
 }
@@ -66,13 +67,14 @@ impl Column {
         Some(Column {
             name: name.clone(),
             content,
+            is_integer: has(&["INT"]),
             is_nullable: *not_null == Value::Integer(0),
             has_warned: false,
         })
     }
 
     /// The SQL literal for a field of line `line`.
-    fn literal(&mut self, field: &Field, line: usize) -> String {
+    fn literal(&mut self, field: &Field, line: usize) -> anyhow::Result<String> {
         let text = field.text.as_str();
         let is_null = match self.content {
             Content::Text => false,
@@ -82,8 +84,14 @@ impl Column {
             Content::Other => self.is_nullable && text.trim().is_empty(),
         };
         if is_null {
-            return "NULL".to_owned();
+            return Ok("NULL".to_owned());
         }
+        ensure!(
+            !(self.is_integer && may_group_thousands(text)),
+            "line {line}: the point in {text:?} may separate thousands or decimals, and the column {:?} is for \
+             integers\nhelp: save the file without the number format of that column",
+            self.name
+        );
         let is_number = || text.trim_ascii().parse::<f64>().is_ok_and(f64::is_finite);
         if self.content == Content::Number && !self.has_warned && !is_number() {
             self.has_warned = true;
@@ -93,8 +101,21 @@ impl Column {
                 self.name
             ));
         }
-        format!("'{}'", text.replace('\'', "''"))
+        Ok(format!("'{}'", text.replace('\'', "''")))
     }
+}
+
+/// Whether a number is written like `12.000`, which SQLite reads as 12, and many spreadsheets as 12000.
+fn may_group_thousands(text: &str) -> bool {
+    let digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
+    let parts = text.trim().trim_start_matches(['-', '+']).split_once('.');
+    parts.is_some_and(|(before, after)| {
+        (1..=3).contains(&before.len())
+            && !before.starts_with('0')
+            && after.len() == 3
+            && digits(before)
+            && digits(after)
+    })
 }
 
 impl Session {
@@ -149,7 +170,7 @@ impl Session {
             let mut values = Vec::new();
             for ((field, target), number) in row.iter().zip(&targets).zip(1u32..) {
                 match target {
-                    Some(at) => values.push(columns[*at].literal(field, line)),
+                    Some(at) => values.push(columns[*at].literal(field, line)?),
                     None => ensure!(
                         field.text.trim().is_empty(),
                         "line {line} has a value in field {number}, for which the header names no column"
