@@ -164,8 +164,19 @@ async fn a_new_group_with_the_name_of_an_ended_one_does_not_hide_its_history() {
             site.url()
         )
     };
-    us.db(&to(&eu)).await.expect("moved");
-    us.db("groups end us").await.expect("ended");
+    us.create("gone", 1).await;
+    us.db("drop gone").await.expect("dropped");
+    let drain = format!("groups drain us --standby-targets eu --target-url {}", eu.url());
+    us.db(&drain).await.expect("drained");
+    let refusal = us
+        .db("groups end us")
+        .await
+        .expect_err("it would purge a database");
+    assert!(
+        refusal.contains("\"gone\"") && refusal.contains("--purge-dropped"),
+        "{refusal}"
+    );
+    us.db("groups end us --purge-dropped").await.expect("ended");
     us.destroy();
     us.start().await;
     raised(&us, "us").await;

@@ -89,6 +89,9 @@ pub(super) enum Command {
     End {
         /// The name of the group.
         name: GroupName,
+        /// End a group that was drained to other servers, although that purges its dropped databases.
+        #[arg(long)]
+        purge_dropped: bool,
     },
     /// Raise the format level that a group writes. Older releases that cannot read that level no longer
     /// start.
@@ -162,8 +165,8 @@ pub(super) async fn ask(
         Command::SetLeader { name, node } => {
             format.print(&client.change_leader(name, *node).await?, members, out)
         }
-        Command::End { name } => {
-            let group = end(client, name).await?;
+        Command::End { name, purge_dropped } => {
+            let group = end(client, name, *purge_dropped).await?;
             format.print(&group, |group| groups(std::slice::from_ref(group)), out)
         }
         Command::SetFormatLevel { name, level } => {
@@ -173,11 +176,28 @@ pub(super) async fn ask(
 }
 
 /// Ends a group, and says what has become of its dropped databases.
-async fn end(client: &Client, name: &GroupName) -> anyhow::Result<Group> {
+async fn end(client: &Client, name: &GroupName, may_purge: bool) -> anyhow::Result<Group> {
     let can_be_undropped = |it: &Database| it.deleted_at_ms.is_some() && it.purged_at_ms.is_none();
     // The list only serves the message, so another group that is down does not prevent the end.
     let mut dropped = client.all_databases(true).await.unwrap_or_default();
     dropped.retain(|it| it.group == *name && can_be_undropped(it));
+    if !may_purge && !dropped.is_empty() {
+        let groups = client.list_groups().await?.groups;
+        let is_here = |name: &GroupName| groups.iter().any(|it| it.name == *name && !it.ended);
+        let placement = groups
+            .iter()
+            .find(|it| it.name == *name)
+            .and_then(|it| it.placement.as_ref());
+        // Whoever drains a group means to keep its data.
+        anyhow::ensure!(
+            placement.is_none_or(|it| !it.drain || it.standby_targets.iter().any(is_here)),
+            "group \"{name}\" has {} dropped databases, such as \"{}\", that its end would purge, because it was \
+             drained to other servers\nhelp: wait until their retention has passed, or pass --purge-dropped; to \
+             keep one, stop the drain, undrop it, and drain again",
+            dropped.len(),
+            dropped[0].name
+        );
+    }
     // Each request makes progress for a few seconds and then returns.
     let mut group = client.end_group(name).await?;
     while !group.ended {
