@@ -541,7 +541,7 @@ spec:
                     minimum: 0
                     type: integer
                   last:
-                    description: The file that sorts last.
+                    description: The file that sorts last, not counting repeatable ones.
                     maxLength: 253
                     type: string
                 required:

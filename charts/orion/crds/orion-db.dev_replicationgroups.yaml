@@ -107,6 +107,11 @@ spec:
                     - Token
                     - None
                     type: string
+                  requireScope:
+                    description: |-
+                      Whether to refuse a token that names no database and is not an admin token. The tokens that the
+                      operator issues are not affected.
+                    type: boolean
                   rotationOverlap:
                     default: "24h"
                     description: How long the old key stays trusted after all Secrets have tokens of the new one.

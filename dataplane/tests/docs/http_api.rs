@@ -158,7 +158,7 @@ const BUCKET_ROUTES: [[&str; 3]; 13] = [
     ],
 ];
 
-const HEADERS: [[&str; 2]; 12] = [
+const HEADERS: [[&str; 2]; 13] = [
     [
         "authorization",
         "`Bearer <token>`, if the server requires [tokens](../tokens.md).",
