@@ -180,7 +180,7 @@ spec:
                 - message: "bootstrap: dropLost needs policy Recover"
                   rule: "!has(self.dropLost) || self.dropLost.size() == 0 || self.policy == 'Recover'"
               buckets:
-                description: Settings for the key-value buckets in the group's databases.
+                description: Settings for the CRDT buckets in the group's databases.
                 properties:
                   peerUrls:
                     description: The URL prefixes under which a bucket may name peers. Without any, buckets cannot have peers.

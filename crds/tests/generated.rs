@@ -109,7 +109,7 @@ fn reasons() -> Vec<String> {
 
 #[test]
 fn every_reason_has_a_chapter_in_the_runbook() {
-    let runbook = std::fs::read_to_string(at_root("docs/runbook.md")).expect("the runbook is there");
+    let runbook = std::fs::read_to_string(at_root("docs/operate/runbook.md")).expect("the runbook is there");
     let chapters: Vec<&str> = runbook
         .lines()
         .filter_map(|line| line.strip_prefix("## "))

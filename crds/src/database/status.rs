@@ -180,7 +180,7 @@ pub mod type_ {
     pub const SPEC_SUPPORTED: &str = "SpecSupported";
 }
 
-/// Reasons of a database's conditions. Each has a chapter in docs/runbook.md, and a test says so.
+/// Reasons of a database's conditions. Each has a chapter in docs/operate/runbook.md, and a test says so.
 /// PlacementMatchesSpec and StandbysFresh also use the reasons of a PlacementMove and of a group.
 pub mod reason {
     /// The state matches the spec.

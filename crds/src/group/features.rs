@@ -66,7 +66,7 @@ pub struct Protocols {
     pub redis: bool,
 }
 
-/// Settings for the key-value buckets in the group's databases.
+/// Settings for the CRDT buckets in the group's databases.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Buckets {

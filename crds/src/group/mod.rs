@@ -165,7 +165,7 @@ pub struct ReplicationGroupSpec {
     /// The client protocols that the nodes serve besides HTTP.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocols: Option<Protocols>,
-    /// Settings for the key-value buckets in the group's databases.
+    /// Settings for the CRDT buckets in the group's databases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub buckets: Option<Buckets>,
     /// How updates are rolled out.

@@ -261,7 +261,7 @@ pub mod type_ {
     pub const SPEC_SUPPORTED: &str = "SpecSupported";
 }
 
-/// Reasons of a group's conditions. Each has a chapter in docs/runbook.md, and a test says so.
+/// Reasons of a group's conditions. Each has a chapter in docs/operate/runbook.md, and a test says so.
 pub mod reason {
     /// The state matches the spec.
     pub const AS_WISHED: &str = "AsWished";

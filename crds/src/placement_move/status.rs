@@ -137,7 +137,7 @@ pub mod type_ {
     pub const COMPLETE: &str = "Complete";
 }
 
-/// Reasons of a move's conditions. Each has a chapter in docs/runbook.md, and a test says so.
+/// Reasons of a move's conditions. Each has a chapter in docs/operate/runbook.md, and a test says so.
 pub mod reason {
     /// No action is needed.
     pub const AS_WISHED: &str = "AsWished";

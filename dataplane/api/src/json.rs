@@ -4,6 +4,7 @@
 //! which is written as a number beyond the range (`1e999`) or as Python's `Infinity` and `NaN`. A text that
 //! fails to parse is repaired and parsed again, so ordinary texts pay nothing.
 
+use crate::admin;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
@@ -18,6 +19,50 @@ pub fn from_str<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
         },
     )
 }
+
+/// A reply of the server. Unlike [`from_str`], its parser is compiled once, and not in each crate that calls
+/// it.
+pub trait FromJson: Sized {
+    /// Parses it like [`from_str`].
+    fn from_json(text: &str) -> serde_json::Result<Self>;
+}
+
+macro_rules! from_json {
+    ($($reply:ty),* $(,)?) => {$(
+        impl FromJson for $reply {
+            #[inline(never)]
+            fn from_json(text: &str) -> serde_json::Result<$reply> {
+                from_str(text)
+            }
+        }
+    )*};
+}
+
+from_json!(
+    admin::AppliedObject,
+    admin::ArrivalCheck,
+    admin::Database,
+    admin::DatabaseChecksum,
+    admin::DatabaseList,
+    admin::Grant,
+    admin::Group,
+    admin::GroupList,
+    admin::History,
+    admin::Import,
+    admin::Job,
+    admin::Metrics,
+    admin::MovePlan,
+    admin::NodeList,
+    admin::ObjectList,
+    admin::Operation,
+    admin::Probed,
+    admin::OperationList,
+    admin::Standby,
+    admin::StandbyList,
+    crate::hrana::PipelineReply,
+    crate::insights::Insights,
+    serde_json::Value,
+);
 
 /// A number that is not finite. It is written as `1e999` or `-1e999`, which JavaScript and Python read as
 /// infinity, and [`from_str`] reads it back.

@@ -70,7 +70,7 @@ enum Command {
         #[command(flatten)]
         common: Common,
     },
-    /// Start temporary servers and run all workloads of docs/benchmarks.md.
+    /// Start temporary servers and run all workloads of docs/operate/benchmarks.md.
     Suite(SuiteOptions),
 }
 

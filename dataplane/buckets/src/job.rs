@@ -1,10 +1,10 @@
-//! Adapts closures to the gateway's [`Procedure`].
+//! Adapts closures to the session layer's [`Procedure`].
 
 use crate::store;
 use bytes::Bytes;
 use orion_api::Code;
 use orion_engine::database::Access;
-use orion_http::http::gateway::{Abort, Procedure, Transaction};
+use orion_session::{Abort, Procedure, Transaction};
 use serde::Serialize;
 
 /// One transaction on the tables of buckets.

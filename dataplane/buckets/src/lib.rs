@@ -16,22 +16,28 @@ mod store;
 
 use background::Background;
 use orion_engine::node::Node;
-use orion_http::http::gateway::Gateway;
+use orion_http::http::Http;
+use orion_session::NodeDatabases;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
 /// The buckets of a node.
 pub struct Server {
-    gateway: Gateway,
+    http: Arc<Http<NodeDatabases>>,
     background: Arc<Background>,
 }
 
 impl Server {
     /// Starts the background work, which runs until `stop`. Peers must lie under one of `peer_urls`.
-    pub fn start(gateway: Gateway, node: &Node, peer_urls: Vec<Url>, stop: CancellationToken) -> Arc<Server> {
+    pub fn start(
+        http: Arc<Http<NodeDatabases>>,
+        node: &Node,
+        peer_urls: Vec<Url>,
+        stop: CancellationToken,
+    ) -> Arc<Server> {
         let background = Background::start(node, peer::AllowList(peer_urls), stop);
-        Arc::new(Server { gateway, background })
+        Arc::new(Server { http, background })
     }
 
     /// Returns the HTTP routes.

@@ -24,7 +24,7 @@ pub trait Backend: Send + Sync {
     fn reserve(&self, view: &Arc<dyn View>) -> Result<(), Refusal>;
 
     /// Whether a write that began now would certainly be refused for lack of the write lock
-    /// ([`Refusal::NoTurn`]).
+    /// ([`Refusal::NoWriteLock`]).
     fn lacks_turn(&self) -> bool {
         false
     }
@@ -65,7 +65,7 @@ pub enum Refusal {
     Stale,
     /// This connection does not hold the write lock: `SQLITE_BUSY_SNAPSHOT`. The connection records the
     /// reason (`Connection::take_needs_write_lock`), so that the caller can acquire the lock and retry.
-    NoTurn,
+    NoWriteLock,
     /// The database may not grow further: `SQLITE_FULL`.
     Full,
     /// Writes are off here: `SQLITE_READONLY`.
@@ -73,7 +73,18 @@ pub enum Refusal {
     /// The transaction is too large: `SQLITE_FULL`, noted as too large.
     TooLarge,
     /// The transaction does not fit in memory beside other databases' in-flight commits: `SQLITE_FULL`.
-    Crowded,
+    NoMemory,
+}
+
+#[allow(non_upper_case_globals, reason = "they were variants")]
+impl Refusal {
+    /// The former name of [`Self::NoWriteLock`].
+    #[deprecated(note = "use `NoWriteLock`")]
+    pub const NoTurn: Refusal = Refusal::NoWriteLock;
+
+    /// The former name of [`Self::NoMemory`].
+    #[deprecated(note = "use `NoMemory`")]
+    pub const Crowded: Refusal = Refusal::NoMemory;
 }
 
 /// Why a page could not be read.

@@ -11,6 +11,17 @@ use rustix::time::{ClockId, clock_gettime};
 use std::cell::Cell;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+#[cfg(target_os = "linux")]
+const COARSE: ClockId = ClockId::MonotonicCoarse;
+#[cfg(not(target_os = "linux"))]
+const COARSE: ClockId = ClockId::Monotonic;
+
+#[cfg(target_os = "linux")]
+const BOOTTIME: ClockId = ClockId::Boottime;
+/// On macOS this clock keeps running while the machine sleeps, which leases depend on.
+#[cfg(target_os = "macos")]
+const BOOTTIME: ClockId = ClockId::Monotonic;
+
 thread_local! {
     /// When [`thread_time_about`] last read the CPU clock, and the value that it read.
     static LOOKED: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
@@ -28,7 +39,7 @@ pub fn now_ms() -> u64 {
 
 /// Whole seconds of the kernel's coarse monotonic clock, which is much cheaper to read than `Instant`.
 pub fn coarse_seconds() -> i64 {
-    clock_gettime(ClockId::MonotonicCoarse).tv_sec
+    clock_gettime(COARSE).tv_sec
 }
 
 /// The CPU time that this thread has used.
@@ -63,7 +74,7 @@ pub struct Boottime(pub u64);
 impl Boottime {
     /// By this machine's clock.
     pub fn now() -> Boottime {
-        let now = clock_gettime(ClockId::Boottime);
+        let now = clock_gettime(BOOTTIME);
         let now = now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64;
         #[cfg(feature = "testing")]
         let now = now + crate::failpoints::clocks::slept_nanos();

@@ -35,7 +35,10 @@ pub fn sync_name(path: &Path) -> Result<()> {
 /// fresh memory. That memory counts against a container's limit, and costs a virtual machine CPU time to
 /// obtain from its host.
 pub fn uncache(file: &File, from: u64, len: Option<NonZeroU64>) {
+    #[cfg(target_os = "linux")]
     let _ = rustix::fs::fadvise(file, from, len, rustix::fs::Advice::DontNeed);
+    #[cfg(not(target_os = "linux"))]
+    let _ = (file, from, len);
 }
 
 /// The folder that a file is in, or is to be.

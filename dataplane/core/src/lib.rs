@@ -25,5 +25,6 @@ pub mod replica;
 pub mod secret;
 pub mod signals;
 pub mod signing_key;
+pub mod tasks;
 pub mod token_bucket;
 pub mod transfer;

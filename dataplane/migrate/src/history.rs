@@ -1,12 +1,12 @@
 //! Reads a database's [`History`] from `_orion_migrations`, and compares it with the files.
 
+use crate::Executor;
 use crate::marker::Tool;
 use crate::migration::{Migration, Role};
 use crate::schema::Schema;
 use crate::transaction::{Chain, first_error, rows};
 use crate::{Error, FileName, Migrations, Refusal};
 use orion_api::Value::{self, Integer, Text};
-use orion_api::client::Client;
 use orion_api::hrana::Statement;
 use std::collections::HashMap;
 
@@ -42,7 +42,7 @@ pub(crate) struct History {
 }
 
 impl History {
-    pub(crate) async fn read(client: &Client) -> Result<History, Error> {
+    pub(crate) async fn read(client: &dyn Executor) -> Result<History, Error> {
         let mut chain = Chain::default();
         let [_, schema, applied, _] =
             ["BEGIN", SELECT_SCHEMA, SELECT_HISTORY, "COMMIT"].map(|sql| chain.then(Statement::new(sql)));

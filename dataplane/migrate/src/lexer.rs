@@ -1,5 +1,6 @@
-//! Splits SQL text into statements and tokens, for programs that do not link SQLite.
+//! Splits a script into statements and words, for programs that do not link SQLite.
 
+use orion_lexer::Kind;
 use std::ops::Range;
 
 /// No script within the size limit has this many statements, unless it is designed to exhaust memory.
@@ -26,18 +27,8 @@ pub fn words(sql: &str) -> impl Iterator<Item = String> {
 
 /// The text of each token but semicolons. A quoted one keeps its quotes, and its doubled ones.
 pub fn lexemes(sql: &str) -> impl Iterator<Item = &str> {
-    let mut tokens = tokens(sql).filter(|(_, token)| !matches!(token, Token::Semicolon));
-    std::iter::from_fn(move || {
-        let (mut at, _) = tokens.next()?;
-        let quote = sql[at.clone()]
-            .chars()
-            .next()
-            .filter(|first| "'\"`".contains(*first));
-        while quote.is_some_and(|quote| sql[at.end..].starts_with(quote)) {
-            at.end = tokens.next()?.0.end;
-        }
-        Some(&sql[at])
-    })
+    let tokens = tokens(sql).filter(|(_, token)| !matches!(token, Token::Semicolon));
+    tokens.map(|(at, _)| &sql[at])
 }
 
 /// Statements without their semicolons. One that makes a trigger ends with the semicolon after `; END`, as
@@ -92,33 +83,17 @@ fn tokens(sql: &str) -> impl Iterator<Item = (Range<usize>, Token<'_>)> {
 
 /// The first token of a text, and its length in bytes.
 pub(crate) fn first(sql: &str) -> Option<(usize, Token<'_>)> {
-    let next = sql.chars().next()?;
-    Some(match next {
-        ';' => (1, Token::Semicolon),
-        _ if next.is_whitespace() || next == '\u{feff}' => (next.len_utf8(), Token::Space),
-        '-' if sql.starts_with("--") => (until(sql, 2, "\n"), Token::Comment),
-        '/' if sql.starts_with("/*") => (until(sql, 2, "*/"), Token::Comment),
-        // A quote that is doubled ends one text and begins the next.
-        '\'' | '"' | '`' => (until(sql, 1, next.encode_utf8(&mut [0; 4])), Token::Other),
-        '[' => (until(sql, 1, "]"), Token::Other),
-        _ if is_of_word(next) => {
-            let length = sql.find(|next| !is_of_word(next)).unwrap_or(sql.len());
-            (length, Token::Word(&sql[..length]))
-        }
-        _ => (next.len_utf8(), Token::Other),
-    })
-}
-
-fn is_of_word(letter: char) -> bool {
-    letter.is_ascii_alphanumeric()
-        || letter == '_'
-        || letter == '$'
-        || (!letter.is_ascii() && letter != '\u{feff}')
-}
-
-/// The number of bytes up to the end of the first `mark` after `from`.
-fn until(text: &str, from: usize, mark: &str) -> usize {
-    text[from..]
-        .find(mark)
-        .map_or(text.len(), |at| from + at + mark.len())
+    // Editors leave no-break spaces between statements, which SQLite would take for names.
+    if let Some(space) = sql.chars().next().filter(|first| first.is_whitespace()) {
+        return Some((space.len_utf8(), Token::Space));
+    }
+    let token = orion_lexer::first(sql.as_bytes())?;
+    let class = match (token.kind, &sql[..token.length]) {
+        (Kind::Space, _) => Token::Space,
+        (Kind::Comment, _) => Token::Comment,
+        (Kind::Word, word) => Token::Word(word),
+        (_, ";") => Token::Semicolon,
+        _ => Token::Other,
+    };
+    Some((token.length, class))
 }

@@ -13,6 +13,7 @@
 
 mod effect;
 mod error;
+mod executor;
 mod files;
 mod flyway;
 mod history;
@@ -32,6 +33,7 @@ mod transaction;
 mod undo;
 
 pub use error::{Error, FileError, Refusal};
+pub use executor::Executor;
 pub use migrations::Migrations;
 pub use name::{Feature, FileName};
 pub use runner::{Runner, is_transient};

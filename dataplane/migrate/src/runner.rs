@@ -3,8 +3,8 @@
 
 use crate::history::History;
 use crate::transaction::Transaction;
-use crate::{Error, FileName, Migrations};
-use orion_api::client::{self, Client};
+use crate::{Error, Executor, FileName, Migrations};
+use orion_api::client;
 use orion_api::{Code, Kind};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -12,10 +12,9 @@ use tokio::time::Instant;
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// Applies migrations to the database of a client. Its futures can be cancelled at any point.
-#[derive(Debug)]
+/// Applies migrations to one database. Its futures can be cancelled at any point.
 pub struct Runner<'a> {
-    client: &'a Client,
+    client: &'a dyn Executor,
     migrations: &'a Migrations,
     retry_for: Duration,
     /// When the current series of transient errors began.
@@ -29,7 +28,7 @@ pub struct Runner<'a> {
 
 impl<'a> Runner<'a> {
     /// Creates a runner that does not retry.
-    pub fn new(client: &'a Client, migrations: &'a Migrations) -> Runner<'a> {
+    pub fn new(client: &'a dyn Executor, migrations: &'a Migrations) -> Runner<'a> {
         Runner {
             client,
             migrations,

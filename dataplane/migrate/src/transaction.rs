@@ -6,12 +6,13 @@
 //! statement. Tested by `lost_and_repeated_requests_apply_each_file_once` and
 //! `concurrent_runners_apply_each_file_once`.
 
+use crate::Executor;
 use crate::migration::{FOREIGN_KEYS_OFF, Migration};
 use crate::{Error, history, is_transient};
 use orion_api::Kind;
 use orion_api::Value::{self, Integer, Text};
-use orion_api::client::{self, Client, SqlOptions};
-use orion_api::hrana::{self, Batch, BatchResult, Condition, ReadPolicy, Statement, Step};
+use orion_api::client;
+use orion_api::hrana::{self, Batch, BatchResult, Condition, Statement, Step};
 
 /// Violates NOT NULL unless `?1` is still the end of the history. A repeatable file that runs again moves its
 /// row to the end.
@@ -76,7 +77,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    pub(crate) async fn commit(mut self, client: &Client) -> Result<(), Error> {
+    pub(crate) async fn commit(mut self, client: &dyn Executor) -> Result<(), Error> {
         let file = self.migration.name.clone();
         let error = match std::mem::take(&mut self.chain).send(client).await {
             Ok(result) if matches!(result.step_results.get(self.commit as usize), Some(Some(_))) => {
@@ -139,13 +140,8 @@ impl Chain {
         self.0.steps.len() as u32 - 1
     }
 
-    pub(crate) async fn send(self, client: &Client) -> Result<BatchResult, client::Error> {
-        // The database's default policy may allow stale reads.
-        let options = SqlOptions {
-            read_policy: Some(ReadPolicy::Strong),
-            ..SqlOptions::default()
-        };
-        client.batch(self.0, &options).await
+    pub(crate) async fn send(self, client: &dyn Executor) -> Result<BatchResult, client::Error> {
+        client.batch(self.0).await
     }
 }
 

@@ -1,7 +1,7 @@
 //! Errors with their SQLSTATE codes.
 
 use orion_api::{Code, Kind, hrana};
-use orion_http::http::gateway::Ended;
+use orion_listener::Ended;
 use pgwire::error::PgWireError;
 
 /// The SQLSTATE codes in use, by their condition names in PostgreSQL's manual (appendix A).

@@ -11,7 +11,6 @@
 //! the node's limits could not apply. It also cannot look ahead for a Sync, which is how a single statement
 //! avoids an explicit transaction and shares its commit with other clients.
 
-mod cancel;
 mod catalog;
 mod connection;
 mod error;
@@ -25,12 +24,11 @@ mod stream;
 mod values;
 mod wire;
 
-use axum::Router;
-use cancel::Registry;
 use error::{Error, state};
 use futures::future::BoxFuture;
-use orion_engine::node::Node;
-use orion_http::http::gateway::{Gateway, Protocol, Socket};
+use orion_listener::{Protocol, Socket};
+use orion_session::Gateway;
+use orion_session::cancel::Registry;
 use std::sync::Arc;
 use wire::Wire;
 
@@ -42,14 +40,8 @@ pub struct Server {
 
 impl Server {
     /// Creates the front end.
-    pub fn new(gateway: Gateway, node: &Arc<Node>) -> Arc<Server> {
-        let registry = Registry::new(node);
+    pub fn new(gateway: Gateway, registry: Arc<Registry>) -> Arc<Server> {
         Arc::new(Server { gateway, registry })
-    }
-
-    /// Returns the route on which other nodes pass on cancel requests.
-    pub fn router(&self) -> Router {
-        self.registry.router()
     }
 
     async fn run(&self, wire: &mut Wire) -> Result<(), Error> {

@@ -4,13 +4,13 @@
 //! SCRAM. A server with a certificate refuses to ask for it without TLS.
 
 use crate::Server;
-use crate::cancel::Registry;
 use crate::error::{Error, state};
 use crate::executor::Executor;
 use crate::settings::Settings;
 use crate::stream::Stream;
 use crate::wire::Wire;
-use orion_http::http::gateway::{Gateway, Login, Session};
+use orion_session::cancel::Registry;
+use orion_session::{Gateway, Login, Session};
 use pgwire::messages::response::{GssEncResponse, SslResponse};
 use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, SecretKey, Startup,

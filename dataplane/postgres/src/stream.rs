@@ -8,7 +8,6 @@
 //! INVARIANT: if a pinned stream is lost, the connection ends. Otherwise a statement that was meant for a
 //! temporary table could change a permanent one with the same name.
 
-use crate::cancel::Registration;
 use crate::error::{Error, state};
 use crate::sql::Schema;
 use orion_api::hrana::{
@@ -16,7 +15,8 @@ use orion_api::hrana::{
     Step,
 };
 use orion_core::memory_pool::Reservation;
-use orion_http::http::gateway::{Reply, Session};
+use orion_session::cancel::Registration;
+use orion_session::{Reply, Session};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};

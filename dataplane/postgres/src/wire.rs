@@ -2,7 +2,7 @@
 
 use crate::error::{Error, state};
 use bytes::BytesMut;
-use orion_http::http::gateway::{Ended, Socket};
+use orion_listener::{Ended, Socket};
 use pgwire::messages::response::ErrorResponse;
 use pgwire::messages::{DecodeContext, Message, PgWireFrontendMessage};
 

@@ -9,7 +9,7 @@ use crate::resp::{Parser, Version, put_request};
 use crate::store::{SCHEMA, Store};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use orion_engine::database::Access;
-use orion_http::http::gateway::{Abort, Procedure, Transaction};
+use orion_session::{Abort, Procedure, Transaction};
 use std::sync::Arc;
 
 /// Up to this many commands may be quick enough to run inline.

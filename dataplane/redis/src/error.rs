@@ -2,7 +2,7 @@
 
 use crate::resp::Reply;
 use orion_api::{Code, Kind, hrana};
-use orion_http::http::gateway::Abort;
+use orion_session::Abort;
 use std::fmt::Display;
 
 /// An error reply.

@@ -12,7 +12,7 @@ use orion_api::Kind;
 use orion_api::Value::Integer;
 use orion_core::memory_pool::{MemoryPool, Reservation};
 use orion_engine::database::{Access, Databases, Error, RequestOptions};
-use orion_http::http::gateway::{Abort, Procedure, Transaction, call};
+use orion_session::{Abort, Procedure, Transaction, call};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;

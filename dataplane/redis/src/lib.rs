@@ -2,7 +2,7 @@
 //!
 //! A `connection` parses requests (`resp`), and collects the data commands that have arrived into a `batch`.
 //! A batch is one SQL transaction, in which the `commands` work on ordinary tables (`store`). If it must run
-//! on another node, it is posted to that node's `routes`. Messages (`pubsub`) are not stored.
+//! on another node, it is sent to that node's `routes`. Messages (`pubsub`) are not stored.
 
 mod batch;
 mod commands;
@@ -21,7 +21,8 @@ use error::Error;
 use expiry::Sweeper;
 use futures::future::BoxFuture;
 use orion_engine::node::Node;
-use orion_http::http::gateway::{Gateway, Protocol, Socket};
+use orion_listener::{Protocol, Socket};
+use orion_session::Gateway;
 use pubsub::{Hub, Members};
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
@@ -45,15 +46,10 @@ impl Server {
             gateway,
             hub: Arc::default(),
             sweeper: Sweeper::new(Arc::clone(&node.databases), stop.clone()),
-            members: Members::new(node, stop),
+            members: Members::new(&node, stop),
             next_client_id: AtomicI64::new(1),
             started: Instant::now(),
         })
-    }
-
-    /// The routes to which other nodes forward commands and messages.
-    pub fn router(self: &Arc<Self>) -> axum::Router {
-        routes::router().with_state(Arc::clone(self))
     }
 }
 

@@ -255,7 +255,7 @@ pub(super) fn delete(options: &Delete, out: &mut impl Write) -> anyhow::Result<(
         let (kind, name) = named(&kinds, &manifest)?;
         if options.kind.is_none() {
             // A manifest for another API or namespace describes a different object of the same name.
-            crate::server::check_is_for_here(&manifest.object, kind).map_err(anyhow::Error::msg)?;
+            orion_control::check_is_for_here(&manifest.object, kind).map_err(anyhow::Error::msg)?;
         }
         let object = client.delete_object(&kind.plural, name).await?;
         if !options.no_wait {

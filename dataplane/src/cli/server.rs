@@ -54,6 +54,7 @@ fn serve(
 /// Disables transparent huge pages. The allocator requests 2 MiB at a time, and many small databases use such
 /// pages sparsely, which wastes memory.
 fn small_pages() {
+    #[cfg(target_os = "linux")]
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
         tracing::debug!(%error, "cannot disable transparent huge pages");
     }

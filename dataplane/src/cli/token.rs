@@ -1,6 +1,6 @@
 //! `orion token`: creates Ed25519 key pairs and signs tokens with them.
 //!
-//! The claims of a token and their verification are defined in [`orion_http::auth`].
+//! The claims of a token and their verification are defined in [`orion_session::auth`].
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 use orion_api::{DatabaseName, InvalidName};
 
-use orion_http::auth::{Claims, Right, SigningKey};
+use orion_session::auth::{Claims, Right, SigningKey};
 
 /// Options of `orion token`.
 #[derive(Debug, clap::Args)]
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
     use orion_api::DatabaseId;
     use orion_engine::database::Access as Allowed;
-    use orion_http::auth::{PublicKey, Verifier};
+    use orion_session::auth::{PublicKey, Verifier};
 
     #[test]
     fn no_private_key_is_left_beside_the_public_key_of_another() {

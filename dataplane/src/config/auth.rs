@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer};
 use super::Error;
 use super::raw::written;
 use orion_engine::database;
-use orion_http::auth::{Audience, Auth, Grant, PublicKey, StaticToken, Verifier};
+use orion_session::auth::{Audience, Auth, Grant, PublicKey, StaticToken, Verifier};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use super::{Http, Limits, Log, LogFormat, Materialize, Transactions, memory};
 use orion_engine::{database, node};
-use orion_http::hrana::StreamLimits;
-use orion_http::http::connections;
+use orion_listener::connections;
+use orion_session::hrana::StreamLimits;
 use orion_storage::store;
 
 /// Relative to the working directory, so that a plain `orion server` needs no permissions elsewhere.

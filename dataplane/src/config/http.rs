@@ -2,8 +2,9 @@
 
 use super::raw::{at_least, http_url, time, written};
 use super::{Error, defaults};
-use orion_http::http::connections;
-use orion_http::http::{Certificate, HttpSettings, Pace};
+use orion_http::http::HttpSettings;
+use orion_listener::connections;
+use orion_listener::{Certificate, Pace};
 use serde::Deserialize;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -29,8 +29,8 @@ use orion_api::{DatabaseName, GroupName};
 use url::Url;
 
 use orion_engine::node::Cluster;
-use orion_http::auth::Auth;
-use orion_http::http::Certificate;
+use orion_listener::Certificate;
+use orion_session::auth::Auth;
 use orion_sqlite::vfs::Quota;
 use orion_storage::store;
 

@@ -358,7 +358,7 @@ audit:
         cpu_percent = limits.cpu_percent,
         background_io = limits.background_io_bytes_per_second,
         stuck_threads = limits.stuck_threads,
-        connections = orion_http::http::connections::Limits::default().most,
+        connections = orion_listener::connections::Limits::default().most,
         streams_total = http.streams_total,
         replies = http.reply_bytes_total,
         heap = limits.heap_bytes_total,

@@ -15,7 +15,7 @@ use http::header;
 use orion_engine::database::Databases;
 use orion_engine::node::Node;
 use orion_http::http::Http;
-use orion_http::http::connections::Connections;
+use orion_listener::connections::Connections;
 use orion_storage::store::{Area, Operation};
 use orion_telemetry::Telemetry;
 use orion_telemetry::audit::AuditLog;

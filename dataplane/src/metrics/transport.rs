@@ -2,7 +2,7 @@
 
 use super::{counter, gauge};
 use orion_core::memory_pool::MemoryPool;
-use orion_http::http::connections::Connections;
+use orion_listener::connections::Connections;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use std::fmt;

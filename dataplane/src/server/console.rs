@@ -1,20 +1,17 @@
 //! Connects the web console to this node.
 
 use axum::Router;
-use axum::body::Body;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
-use bytes::Bytes;
-use http::{HeaderMap, Request, header};
-use http_body_util::{BodyExt, Full};
+use http::{HeaderMap, header};
 use orion_api::admin::Operation;
-use orion_api::client::{Client, Handler, PendingReply};
+use orion_api::client::Client;
 use orion_api::{Code, NodeId};
 use orion_engine::database::Databases;
 use orion_engine::node::Node;
-use orion_http::auth::SharedAuth;
 use orion_http::http::{Http, HttpError};
-use orion_raft::peer::{Link, forward_request};
+use orion_session::Members;
+use orion_session::auth::SharedAuth;
 use orion_sqlite::sql::Splitter;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,17 +50,9 @@ impl orion_console::Host for NodeHost {
     }
 
     fn peers(&self) -> BTreeMap<NodeId, Client> {
-        let mut members = Vec::new();
-        for group in self.node.groups.live() {
-            let config = group.metrics().membership_config;
-            members.extend(config.membership().nodes().map(|(id, _)| NodeId(*id)));
-        }
-        let with_client = |id| {
-            let link = self.node.peers()?.links.to(id)?;
-            Some((id, Client::in_process(Arc::new(Peer(link)))))
-        };
-        let others = members.into_iter().filter(|id| *id != self.node.id());
-        others.filter_map(with_client).collect()
+        let members = Members::of(&self.node);
+        let with_client = |id| Some((id, members.client(id)?));
+        members.others().into_iter().filter_map(with_client).collect()
     }
 
     fn moves(&self) -> Vec<Operation> {
@@ -75,26 +64,5 @@ impl orion_console::Host for NodeHost {
         let mut statements = splitter.line(script);
         statements.extend(splitter.take_rest());
         statements
-    }
-}
-
-/// The routes of another node, reached over the peer transport.
-struct Peer(Arc<Link>);
-
-impl std::fmt::Debug for Peer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Peer")
-    }
-}
-
-impl Handler for Peer {
-    fn handle(&self, request: Request<Full<Bytes>>) -> PendingReply {
-        let link = Arc::clone(&self.0);
-        Box::pin(async move {
-            forward_request(&link, request.map(Body::new))
-                .await
-                .unwrap_or_else(|error| HttpError::new(Code::Unavailable, error.to_string()).into_response())
-                .map(|body| body.map_err(std::io::Error::other).boxed_unsync())
-        })
     }
 }

@@ -7,7 +7,7 @@
 //! `temporary_files_leave_descriptors_to_the_log`.
 
 use super::Error;
-use orion_http::http::connections::Limits;
+use orion_listener::connections::Limits;
 use orion_sqlite::vfs::Quota;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::Arc;

@@ -5,7 +5,10 @@ use crate::config::Config;
 use axum::Router;
 use futures::future::join_all;
 use orion_engine::node::Node;
-use orion_http::http::gateway::{Gateway, Port, Protocol};
+use orion_http::http::{Http, procedures};
+use orion_listener::{Port, Protocol};
+use orion_session::cancel::Registry;
+use orion_session::{Endpoints, Gateway, Members, NodeDatabases};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -38,6 +41,7 @@ pub(super) struct FrontEnds {
     postgres: Arc<orion_postgres::Server>,
     redis: Arc<orion_redis::Server>,
     buckets: Arc<orion_buckets::Server>,
+    cancellable: Arc<Registry>,
 }
 
 impl FrontEnds {
@@ -45,25 +49,28 @@ impl FrontEnds {
         node: &Arc<Node>,
         config: &Config,
         gateway: &Gateway,
+        http: &Arc<Http<NodeDatabases>>,
         stop: &CancellationToken,
     ) -> FrontEnds {
-        let postgres = orion_postgres::Server::new(gateway.clone(), node);
+        let cancellable = Registry::new(Members::of(node));
+        let postgres = orion_postgres::Server::new(gateway.clone(), Arc::clone(&cancellable));
         let redis = orion_redis::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
 
         let peer_urls = config.bucket_peer_urls.clone();
-        let buckets = orion_buckets::Server::start(gateway.clone(), node, peer_urls, stop.clone());
+        let buckets = orion_buckets::Server::start(Arc::clone(http), node, peer_urls, stop.clone());
 
         FrontEnds {
             postgres,
             redis,
             buckets,
+            cancellable,
         }
     }
 
-    pub(super) fn router(&self) -> Router {
-        self.postgres
-            .router()
-            .merge(self.redis.router())
+    pub(super) fn router(&self, http: &Arc<Http<NodeDatabases>>) -> Router {
+        let redis: Arc<dyn Endpoints> = self.redis.clone();
+        procedures::cancel_router(Arc::clone(&self.cancellable))
+            .merge(procedures::router(http, &redis))
             .merge(self.buckets.router())
     }
 

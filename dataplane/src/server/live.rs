@@ -3,7 +3,7 @@
 
 use crate::config::{self, Live};
 use orion_core::error_chain;
-use orion_http::auth::NeedsRestart;
+use orion_session::auth::NeedsRestart;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 

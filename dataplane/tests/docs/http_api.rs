@@ -13,7 +13,7 @@ const ROUTES: [[&str; 3]; 26] = [
     [
         "GET",
         "/",
-        "Opens a [WebSocket](../websocket.md), if the request asks for the upgrade.",
+        "Opens a [WebSocket](../use/clients.md#websocket), if the request asks for the upgrade.",
     ],
     ["POST", "/v1/execute", "Runs one statement, as in Hrana 1."],
     ["POST", "/v1/batch", "Runs one batch, as in Hrana 1."],
@@ -37,7 +37,7 @@ const ROUTES: [[&str; 3]; 26] = [
     [
         "GET",
         "/info",
-        "Returns the generation for a new [embedded replica](../embedded-replicas.md).",
+        "Returns the generation for a new [embedded replica](../use/embedded-replicas.md).",
     ],
     [
         "GET",
@@ -87,12 +87,12 @@ const ROUTES: [[&str; 3]; 26] = [
     [
         "GET",
         "/changes",
-        "Streams the [change feed](../change-feed.md). It needs the database's name in the path.",
+        "Streams the [change feed](../use/change-feed.md). It needs the database's name in the path.",
     ],
     [
         "GET",
         "/insights",
-        "Returns [query insights](../insights.md). It needs the database's name in the path.",
+        "Returns [query insights](../use/insights.md). It needs the database's name in the path.",
     ],
     [
         "GET",
@@ -102,7 +102,7 @@ const ROUTES: [[&str; 3]; 26] = [
     [
         "POST",
         "/mcp",
-        "Serves [MCP](../mcp.md). It needs the database's name in the path.",
+        "Serves [MCP](../use/mcp.md). It needs the database's name in the path.",
     ],
     ["GET", "/health", "Returns 200 while the process runs."],
     [
@@ -161,7 +161,7 @@ const BUCKET_ROUTES: [[&str; 3]; 13] = [
 const HEADERS: [[&str; 2]; 13] = [
     [
         "authorization",
-        "`Bearer <token>`, if the server requires [tokens](../tokens.md).",
+        "`Bearer <token>`, if the server requires [tokens](../operate/tokens.md).",
     ],
     [
         "x-namespace",
@@ -173,7 +173,7 @@ const HEADERS: [[&str; 2]; 13] = [
     ],
     [
         "x-orion-read-policy",
-        "`strong`, `revocation_safe`, `session`, `bounded_staleness` or `local`. See [consistency](../consistency.md).",
+        "`strong`, `revocation_safe`, `session`, `bounded_staleness` or `local`. See [consistency](../concepts/consistency.md).",
     ],
     [
         "x-orion-session-token",
@@ -193,11 +193,11 @@ const HEADERS: [[&str; 2]; 13] = [
     ],
     [
         "x-orion-region",
-        "The client's region, for [follow the tenant](../placement-modes.md#follow-the-tenant).",
+        "The client's region, for [follow the tenant](../operate/placement.md#follow-the-tenant).",
     ],
     [
         "x-orion-idempotency-key",
-        "Makes a pipeline or a write to a bucket safe to [retry](../transactions.md): it is applied once.",
+        "Makes a pipeline or a write to a CRDT bucket safe to [retry](../concepts/transactions.md): it is applied once.",
     ],
     [
         "x-orion-database-id",
@@ -315,11 +315,11 @@ fn the_http_reference_is_current() {
         "# HTTP API\n\n## Routes\n\n\
          Each of these paths may follow the name of a database, as in `/appdb/v2/pipeline`.\n\
          `GET /metrics` returns the node's [metrics](metrics.md). Other pages describe the routes of\n\
-         [blobs](../blobs.md), the [JSON metrics](../monitoring.md#json-metrics) and\n\
-         [libsql-server's admin API](../libsql-server.md).\n\n{}\n\
-         ## Bucket routes\n\n\
+         [blobs](../use/blobs.md), the [JSON metrics](../operate/monitoring.md#json-metrics) and\n\
+         [libsql-server's admin API](../use/clients.md#the-admin-routes-of-libsql-server).\n\n{}\n\
+         ## CRDT bucket routes\n\n\
          These paths must follow the name of a database. `/kv`, `/set` and `/counter` can replace\n\
-         `/bucket/{{bucket}}`. [Buckets](../buckets.md) describes the bodies and replies.\n\n{}\n\
+         `/bucket/{{bucket}}`. [CRDT buckets](../use/buckets.md) describes the bodies and replies.\n\n{}\n\
          ## Headers\n\n{}\n\
          ## Admin routes\n\n\
          [openapi.json](../../dataplane/api/openapi.json) has the parameters, bodies and replies.\n\n{}\n\

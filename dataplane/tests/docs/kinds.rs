@@ -48,7 +48,8 @@ fn fields(schema: &Value, path: &str, rows: &mut Vec<[String; 4]>) {
 #[test]
 fn the_kinds_reference_is_current() {
     let mut text =
-        "# Kinds\n\nThe [runbook](../runbook.md) explains the reasons of the conditions.\n".to_owned();
+        "# Kinds\n\nThe [runbook](../operate/runbook.md) explains the reasons of the conditions.\n"
+            .to_owned();
     for definition in orion_crds::schema::crds().expect("the definitions are JSON") {
         let (spec, version) = (&definition["spec"], &definition["spec"]["versions"][0]);
         let schema = &version["schema"]["openAPIV3Schema"];

@@ -1,8 +1,9 @@
-//! The documentation agrees with the product: the reference pages are current, and the README's commands
-//! work.
+//! The documentation agrees with the product: the reference pages are current, no link is dead, and the
+//! README's commands work.
 
 mod http_api;
 mod kinds;
+mod links;
 mod pages;
 mod readme;
 mod server;

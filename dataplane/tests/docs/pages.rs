@@ -90,7 +90,7 @@ async fn the_metrics_reference_is_current() {
     let text = format!(
         "# Metrics\n\n\
          A node serves these metrics at `/metrics`. A metric with labels appears with its first sample.\n\
-         [Monitoring](../monitoring.md) says which ones to alert on.\n\n{table}"
+         [Monitoring](../operate/monitoring.md) says which ones to alert on.\n\n{table}"
     );
     check("metrics.md", &text);
 }

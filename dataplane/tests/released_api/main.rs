@@ -40,6 +40,15 @@ fn every_other_former_name_resolves() {
     let _: fn(owner::Wish) -> owner::RecoveryRequest = |same| same;
     let _: fn(sql::TransactionStep) -> sql::TransactionControl = |same| same;
 
+    let is_paused = |progress| {
+        matches!(
+            progress,
+            database::Progress::NeedsTurn | database::Progress::NeedsPatience
+        )
+    };
+    assert!(is_paused(database::Progress::MustBlock) && !is_paused(database::Progress::Done));
+    let _ = (sql::Kind::NeedsTurn, vfs::Refusal::NoTurn, vfs::Refusal::Crowded);
+
     let _ = database::Database::leader_elsewhere;
     let _ = database::Stream::holds_turn;
     let _ = hrana::Service::<std::sync::Arc<database::Database>>::share;

@@ -228,7 +228,7 @@ impl Client {
         }
     }
 
-    pub(super) async fn get<T: serde::de::DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
+    pub(super) async fn get<T: crate::json::FromJson>(&self, path: &str) -> Result<T, Error> {
         self.json(Method::GET, self.admin_url(path), HeaderMap::new(), None::<&()>)
             .await
     }

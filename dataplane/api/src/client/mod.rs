@@ -17,6 +17,7 @@ mod stream;
 mod transfer;
 mod trust;
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,7 +29,8 @@ use hyper_util::client::legacy::Client as Http;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+
+use crate::json::FromJson;
 
 pub use download::{DownloadError, Downloads};
 pub use error::{Error, cause};
@@ -57,6 +59,9 @@ const GONE: Duration = Duration::from_secs(15);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// Exceeds the largest response that an Orion server sends.
 const REPLY_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+/// An exchange in progress. It is boxed, so that the HTTP client is compiled only in this crate.
+type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
 /// A server, and one of its databases. Cheap to clone; clones share connections.
 #[derive(Clone, Debug)]
@@ -169,7 +174,7 @@ impl Client {
         String::from_utf8(body.into()).map_err(|_| Error::Protocol("the response is not UTF-8".into()))
     }
 
-    async fn json<T: DeserializeOwned>(
+    async fn json<T: FromJson>(
         &self,
         method: Method,
         url: String,
@@ -183,16 +188,9 @@ impl Client {
         parsed(&self.send(method, url, headers, body.into()).await?)
     }
 
-    async fn send(
-        &self,
-        method: Method,
-        url: String,
-        headers: HeaderMap,
-        body: Bytes,
-    ) -> Result<Bytes, Error> {
-        let request = self.request(method, &url, headers, body)?;
-        let exchange = async {
-            let reply = self.begin(request).await?;
+    fn send(&self, method: Method, url: String, headers: HeaderMap, body: Bytes) -> Pending<'_, Bytes> {
+        let exchange = async move {
+            let reply = self.begin(self.request(method, &url, headers, body)?).await?;
             let status = reply.status();
             let body = Limited::new(reply.into_body(), self.reply_bytes_max);
             let bytes = body
@@ -205,7 +203,7 @@ impl Client {
                 false => Err(Error::from_reply(status, &bytes)),
             }
         };
-        self.in_time(exchange).await
+        Box::pin(self.in_time(exchange))
     }
 
     /// Streams a response body of any size to `take`. The timeout applies to each chunk.
@@ -265,16 +263,18 @@ impl Client {
     }
 
     /// Sends the request and waits for the response headers.
-    async fn begin(&self, request: Request<Full<Bytes>>) -> Result<Response<ReplyBody>, Error> {
-        let http = match &self.transport {
-            Transport::Network(http) => http,
-            Transport::InProcess(handler) => return Ok(handler.handle(request).await),
-        };
-        match http.request(request).await {
-            Ok(reply) => Ok(reply.map(|body| body.map_err(std::io::Error::other).boxed_unsync())),
-            Err(error) if error.is_connect() => Err(Error::connect(&self.root, error)),
-            Err(error) => Err(Error::lost(&self.root, error)),
-        }
+    fn begin(&self, request: Request<Full<Bytes>>) -> Pending<'_, Response<ReplyBody>> {
+        Box::pin(async move {
+            let http = match &self.transport {
+                Transport::Network(http) => http,
+                Transport::InProcess(handler) => return Ok(handler.handle(request).await),
+            };
+            match http.request(request).await {
+                Ok(reply) => Ok(reply.map(|body| body.map_err(std::io::Error::other).boxed_unsync())),
+                Err(error) if error.is_connect() => Err(Error::connect(&self.root, error)),
+                Err(error) => Err(Error::lost(&self.root, error)),
+            }
+        })
     }
 
     async fn in_time<T>(&self, exchange: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
@@ -327,11 +327,11 @@ fn connector(url: &url::Url, trust: &Trust) -> Result<HttpsConnector<HttpConnect
     Ok(secure.enable_http1().wrap_connector(connector))
 }
 
-fn parsed<T: DeserializeOwned>(reply: &[u8]) -> Result<T, Error> {
+fn parsed<T: FromJson>(reply: &[u8]) -> Result<T, Error> {
     let malformed =
         |error: &dyn std::error::Error| Error::Protocol(format!("the reply is malformed: {error}"));
     let text = str::from_utf8(reply).map_err(|error| malformed(&error))?;
-    crate::json::from_str(text).map_err(|error| malformed(&error))
+    T::from_json(text).map_err(|error| malformed(&error))
 }
 
 #[cfg(test)]

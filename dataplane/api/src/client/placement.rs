@@ -6,10 +6,10 @@ use crate::admin::{
     MemberSettings, MovePlan, Operation, OperationId, OperationList, ProbeForwarding, Probed, Refusal,
     RefusalReason, RepairOperation, RequestGrant, StartMove,
 };
+use crate::json::FromJson;
 use crate::{Code, DatabaseName, GroupName, Kind, NodeId};
 use http::{HeaderMap, Method};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 /// The result of [`Client::start_move`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -179,7 +179,7 @@ impl Client {
         }
     }
 
-    pub(super) async fn call<T: DeserializeOwned>(
+    pub(super) async fn call<T: FromJson>(
         &self,
         method: Method,
         path: &str,

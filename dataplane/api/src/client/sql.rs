@@ -21,6 +21,16 @@ pub enum ChangeFeed {
     Off,
 }
 
+impl ChangeFeed {
+    /// The statement that sets a database's feed to this state.
+    pub fn pragma(self) -> &'static str {
+        match self {
+            ChangeFeed::On => "PRAGMA change_feed = on",
+            ChangeFeed::Off => "PRAGMA change_feed = off",
+        }
+    }
+}
+
 /// Per-request options, sent as HTTP headers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SqlOptions {
@@ -111,12 +121,10 @@ impl Client {
 
     /// Turns the database's change feed on or off. The call is idempotent, and needs a token that may write.
     pub async fn set_change_feed(&self, feed: ChangeFeed) -> Result<(), Error> {
-        let sql = match feed {
-            ChangeFeed::On => "PRAGMA change_feed = on",
-            ChangeFeed::Off => "PRAGMA change_feed = off",
-        };
         let options = SqlOptions::default();
-        self.execute(Statement::new(sql), &options).await.map(drop)
+        self.execute(Statement::new(feed.pragma()), &options)
+            .await
+            .map(drop)
     }
 
     /// Returns what the database's statements cost, summed over the members of its group.

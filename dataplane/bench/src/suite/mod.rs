@@ -1,4 +1,4 @@
-//! `orion bench suite` measures the workloads of `docs/benchmarks.md`.
+//! `orion bench suite` measures the workloads of `docs/operate/benchmarks.md`.
 //!
 //! Each part starts its own servers with empty data directories, and stops them afterwards. Each [`Line`]
 //! shows a result and its target. A measurement that fails reports the reason, and the suite continues.

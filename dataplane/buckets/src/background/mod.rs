@@ -18,7 +18,6 @@ use orion_core::memory_pool::{MemoryPool, Reservation};
 use orion_engine::database::{Access, Database, Databases, Error, ForwardTo, RequestOptions};
 use orion_engine::node::Node;
 use orion_group::group::{self, Group, Groups, Setting};
-use orion_http::http::gateway;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -227,7 +226,7 @@ impl Background {
 async fn call<T: Send + 'static>(database: &Database, job: Job<T>) -> Result<T, Error> {
     let reservation = Reservation::of(&MemoryPool::unlimited());
     Ok(
-        gateway::call(database, job, &RequestOptions::default(), reservation)
+        orion_session::call(database, job, &RequestOptions::default(), reservation)
             .await?
             .output,
     )

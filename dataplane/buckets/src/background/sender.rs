@@ -10,7 +10,7 @@ use crate::store::Bucket;
 use crate::store::keys::{self, BATCH_KEYS_MAX, Row};
 use crate::store::peers::{Peer, Progress};
 use orion_engine::database::Access;
-use orion_http::http::gateway::{Abort, Transaction};
+use orion_session::{Abort, Transaction};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;

@@ -10,7 +10,7 @@ use crate::store::{Bucket, Consistency, peers};
 use http::StatusCode;
 use orion_api::Code;
 use orion_engine::database::Access;
-use orion_http::http::gateway::{Abort, Transaction};
+use orion_session::{Abort, Transaction};
 use serde::Serialize;
 use std::sync::Arc;
 

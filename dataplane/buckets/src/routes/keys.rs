@@ -10,7 +10,7 @@ use crate::store::keys::{self, Entry};
 use orion_api::Code;
 use orion_engine::database::Access;
 use orion_http::http::HttpError;
-use orion_http::http::gateway::Abort;
+use orion_session::Abort;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 

@@ -12,7 +12,7 @@ use orion_api::Code;
 use orion_core::contention::block_in_place_if;
 use orion_engine::database::Access;
 use orion_http::http::HttpError;
-use orion_http::http::gateway::Abort;
+use orion_session::Abort;
 use serde::Deserialize;
 
 /// A larger message is not parsed on the event loop.

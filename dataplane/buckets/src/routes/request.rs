@@ -12,8 +12,8 @@ use http::Method;
 use orion_api::Code;
 use orion_api::hrana::ReadPolicy;
 use orion_engine::database::{Access, Database};
-use orion_http::http::HttpError;
-use orion_http::http::gateway::{Authorized, Called, Procedure};
+use orion_http::http::{HttpError, procedures};
+use orion_session::{Authorized, Called, Procedure};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -69,7 +69,8 @@ impl FromRequest<Arc<Server>> for Request {
         let (mut parts, body) = request.into_parts();
         let path = Path::<Segments>::from_request_parts(&mut parts, &()).await;
         let Path(path) = path.map_err(|error| invalid(error.body_text()))?;
-        let (mut authorized, body) = server.gateway.receive(Some(&path.database), &parts, body).await?;
+        let (mut authorized, body) =
+            procedures::receive(&server.http, Some(&path.database), &parts, body).await?;
         let options = authorized.options();
         if options.access == Access::Read && !matches!(parts.method, Method::GET | Method::HEAD) {
             return Err(HttpError::new(
@@ -176,7 +177,7 @@ impl Request {
                 seen,
                 reservation,
             };
-            self.authorized.reply(called, "application/json")
+            procedures::reply(&self.authorized, called, "application/json")
         };
         match output {
             Lookup::Found(body) => Ok(reply(body)),
@@ -196,6 +197,6 @@ impl Request {
         if let Some(worker) = self.worker {
             worker.notify_one();
         }
-        Ok(self.authorized.reply(called, "application/json"))
+        Ok(procedures::reply(&self.authorized, called, "application/json"))
     }
 }

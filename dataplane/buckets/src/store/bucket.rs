@@ -4,7 +4,7 @@ use super::{FORMAT, integer, invalid, select, text};
 use crate::state::Type;
 use orion_api::Code;
 use orion_api::hrana::ReadPolicy;
-use orion_http::http::gateway::{Abort, Transaction};
+use orion_session::{Abort, Transaction};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;

@@ -7,7 +7,7 @@ use crate::state::{Actor, Change, State, Writer};
 use crate::{json, now_ms};
 use orion_api::{Code, Value};
 use orion_engine::database::Position;
-use orion_http::http::gateway::{Abort, Transaction};
+use orion_session::{Abort, Transaction};
 use serde::Deserialize;
 
 /// LIMIT: the size up to which clients can grow a state. A merge may exceed it, or peers would not converge.

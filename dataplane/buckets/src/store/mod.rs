@@ -13,7 +13,7 @@ pub(crate) mod peers;
 pub(crate) use bucket::{BUILT_IN, Bucket, Consistency};
 
 use orion_api::{Code, Value};
-use orion_http::http::gateway::{Abort, Transaction};
+use orion_session::{Abort, Transaction};
 use serde::de::DeserializeOwned;
 
 /// The version of a bucket's rows, and of the messages between peers.

@@ -4,7 +4,7 @@ use super::{integer, select, text};
 use crate::json;
 use crate::state::Actor;
 use orion_api::Value;
-use orion_http::http::gateway::{Abort, Transaction};
+use orion_session::{Abort, Transaction};
 use serde::Deserialize;
 
 /// LIMIT: the peers of all buckets of a database. Each has a task and a connection.

@@ -1,6 +1,6 @@
 //! The log entries of a move between groups, and the offer that hands a database over. Since level 5.
 //!
-//! `placement` in the `orion` crate describes the protocol. `group/moves` in `orion-group` applies the steps.
+//! `orion-placement` describes the protocol. `group/moves` in `orion-group` applies the steps.
 
 use super::{Create, Policy, SetObject, TokenKeys};
 use bytes::Bytes;

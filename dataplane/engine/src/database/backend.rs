@@ -125,7 +125,7 @@ impl ConnectionBackend {
     fn refused(&self, why: Refusal) -> Refusal {
         match why {
             Refusal::Stale => self.is_overtaken.store(true, Ordering::Relaxed),
-            Refusal::Crowded => self.is_overloaded.store(true, Ordering::Relaxed),
+            Refusal::NoMemory => self.is_overloaded.store(true, Ordering::Relaxed),
             _ => {}
         }
         why
@@ -228,7 +228,7 @@ impl Backend for ConnectionBackend {
 
     fn reserve(&self, _view: &Arc<dyn View>) -> Result<(), Refusal> {
         if !self.holds_write_lock() {
-            return Err(Refusal::NoTurn);
+            return Err(Refusal::NoWriteLock);
         }
         let newest = self.queue.check_newest(*self.began.lock());
         newest.map_err(|why| self.refused(why))
@@ -241,7 +241,7 @@ impl Backend for ConnectionBackend {
     fn commit(&self, batch: Batch) -> Result<Arc<dyn View>, Refusal> {
         fail::fail_point!("queue::commit");
         if !self.holds_write_lock() {
-            return Err(Refusal::NoTurn);
+            return Err(Refusal::NoWriteLock);
         }
         let bytes = batch.pages.iter().map(|(_, image)| image.len() as u64);
         self.queue.throttle.charge_commit(bytes.sum());

@@ -1,6 +1,6 @@
 //! Former names of released items, kept so that code that uses them still compiles.
 
-use super::{Database, ForwardTo, Stream};
+use super::{Database, ForwardTo, Progress, Stream};
 
 /// The former name of `ForwardTo`.
 pub use super::ForwardTo as Elsewhere;
@@ -19,4 +19,15 @@ impl Stream {
     pub fn holds_turn(&self) -> bool {
         self.holds_write_lock()
     }
+}
+
+#[allow(non_upper_case_globals, reason = "they were variants")]
+impl Progress {
+    /// The former name of [`Self::NeedsWriteLock`].
+    #[deprecated(note = "use `NeedsWriteLock`")]
+    pub const NeedsTurn: Progress = Progress::NeedsWriteLock;
+
+    /// The former name of [`Self::MustBlock`].
+    #[deprecated(note = "use `MustBlock`")]
+    pub const NeedsPatience: Progress = Progress::MustBlock;
 }

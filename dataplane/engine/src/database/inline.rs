@@ -67,7 +67,7 @@ impl Stalls {
     }
 }
 
-/// Runs `work` inline. The connection stops with [`Progress::NeedsPatience`] at `until`, or when it needs a
+/// Runs `work` inline. The connection stops with [`Progress::MustBlock`] at `until`, or when it needs a
 /// page that is not in memory.
 pub(super) fn run_inline(
     connection: &mut Connection,

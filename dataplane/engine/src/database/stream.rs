@@ -21,6 +21,7 @@ use super::queue::{Holder, WriteLockGuard};
 use super::session::Session;
 use super::view_scope::Scoped;
 use super::{Access, Error, Finished, Position, Progress, RequestOptions, Work, WorkResult};
+use futures::future::{BoxFuture, FutureExt};
 use orion_api::Code;
 use orion_sqlite::sql::{Connection, Loss};
 use parking_lot::Mutex;
@@ -151,13 +152,22 @@ impl Stream {
     /// A later transaction of the same unit is as fresh as requested, or fails. Tested by
     /// `a_stream_of_a_replaced_leader_begins_no_stale_read`.
     pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
+        self.run_erased(Box::new(work), options)
+            .await
+            .map(Scoped::into_inner)
+    }
+
+    fn run_erased<'a>(
+        &'a self,
+        work: Box<dyn Work>,
+        options: &'a RequestOptions,
+    ) -> BoxFuture<'a, WorkResult<Scoped>> {
         let work = self.database.views.scoped(work, options.view_scope);
-        let result = self.run_uncounted(work, options).await.map(Scoped::into_inner);
-        match &result {
+        let count = |result: &WorkResult<Scoped>| match result {
             Ok(_) => self.slot.lock().answered += 1,
             Err(error) => self.database.counters.count_error(error),
-        }
-        result
+        };
+        self.run_uncounted(work, options).inspect(count).boxed()
     }
 
     async fn run_uncounted<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
@@ -205,7 +215,7 @@ impl Stream {
                 .set_unconfirmed(unconfirmed.map(|error| error.message));
         }
         let (mut session, mut work, mut progress) = self.step(session, work).await?;
-        while progress == Progress::NeedsTurn {
+        while progress == Progress::NeedsWriteLock {
             let write_lock = self.acquire_write_lock(options).await;
             match write_lock {
                 Ok(write_lock) => session.take_write_lock(write_lock),

@@ -254,7 +254,7 @@ impl SqlThreads {
     /// Runs `work` that other requests wait for under a deadline. The watchdog does not lower the current
     /// thread's priority meanwhile.
     pub(crate) fn urgently<T>(&self, work: impl FnOnce() -> T) -> T {
-        let own = rustix::thread::gettid();
+        let own = thread_id();
         let set = |is_urgent| {
             let state = &mut *self.shared.state.lock();
             if let Some((_, worker)) = state.worker(own) {
@@ -275,7 +275,7 @@ impl SqlThreads {
     /// whether it is detached.
     pub(super) fn detach_current_thread(&self) -> bool {
         let state = &mut *self.shared.state.lock();
-        let number = state.worker(rustix::thread::gettid()).map(|(number, _)| number);
+        let number = state.worker(thread_id()).map(|(number, _)| number);
         number.is_some_and(|number| self.shared.detach(state, number).is_some())
     }
 
@@ -505,7 +505,7 @@ impl Shared {
         let stopwatch = Arc::<Stopwatch>::default();
         stopwatch.enlist();
         if let Some(worker) = self.state.lock().workers.get_mut(&thread) {
-            worker.id = Some(rustix::thread::gettid());
+            worker.id = Some(thread_id());
             worker.stopwatch = Arc::clone(&stopwatch);
         }
         let bed = Arc::new(Condvar::new());
@@ -615,6 +615,24 @@ impl State {
             }
         }
     }
+}
+
+#[cfg(target_os = "linux")]
+fn thread_id() -> Pid {
+    rustix::thread::gettid()
+}
+
+/// A number that is unique to the current thread, and too large to name a process.
+///
+/// LIMIT: only Linux has [`cpu_time`], so on other systems the watchdog finds no heavy or stuck tasks.
+#[cfg(not(target_os = "linux"))]
+fn thread_id() -> Pid {
+    use std::sync::atomic::AtomicI32;
+    static NEXT: AtomicI32 = AtomicI32::new(1 << 30);
+    thread_local! {
+        static OWN: i32 = NEXT.fetch_add(1, Ordering::Relaxed);
+    }
+    Pid::from_raw(OWN.with(|own| *own)).expect("the number is positive")
 }
 
 /// Lowers one thread's priority. On Linux the nice value is per thread, and the kernel clamps it to the

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use orion_api::DatabaseId;
 use orion_sqlite::sql::{Connection, SystemViews};
 use orion_sqlite::vfs::Table;
+use std::any::Any;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -63,7 +64,7 @@ pub(super) struct DatabaseViews {
 }
 
 impl DatabaseViews {
-    pub(super) fn scoped<W>(&self, work: W, scope: ViewScope) -> Scoped<W> {
+    pub(super) fn scoped(&self, work: Box<dyn Work>, scope: ViewScope) -> Scoped {
         let views = Arc::clone(match scope {
             ViewScope::Database => &self.database,
             ViewScope::Node => &self.node,
@@ -72,16 +73,21 @@ impl DatabaseViews {
     }
 }
 
-/// A unit and the views that it may read.
-pub(super) struct Scoped<W> {
-    work: W,
+/// A unit and the views that it may read. The unit's type is erased, so that the code that runs units is
+/// compiled once, in this crate.
+pub(super) struct Scoped {
+    work: Box<dyn Work>,
     views: Arc<SystemViews>,
 }
 
-impl<W> Scoped<W> {
-    pub(super) fn into_inner(finished: Finished<Scoped<W>>) -> Finished<W> {
+impl Scoped {
+    /// Returns the unit with its own type, which must be `W`.
+    pub(super) fn into_inner<W: Work>(finished: Finished<Scoped>) -> Finished<W> {
+        let work: Box<dyn Any> = finished.work.work;
         Finished {
-            work: finished.work.work,
+            work: *work
+                .downcast()
+                .expect("a unit comes back to the call that ran it"),
             seen: finished.seen,
             staleness: finished.staleness,
             idempotency: finished.idempotency,
@@ -90,7 +96,7 @@ impl<W> Scoped<W> {
 }
 
 #[deny(clippy::missing_trait_methods)]
-impl<W: Work> Work for Scoped<W> {
+impl Work for Scoped {
     fn statements(&self, visit: &mut dyn FnMut(&str)) {
         self.work.statements(visit);
     }

@@ -8,10 +8,11 @@ use super::Error;
 use bytes::Bytes;
 use orion_api::{DatabaseId, Epoch, Version};
 use orion_sqlite::sql::Connection;
+use std::any::Any;
 use std::time::Duration;
 
 /// A unit of statements, resumable between two of them.
-pub trait Work: Send + 'static {
+pub trait Work: Any + Send {
     /// Shows all SQL texts of the unit, so that the database can remember which texts write.
     fn statements(&self, visit: &mut dyn FnMut(&str));
 
@@ -72,9 +73,9 @@ pub enum Progress {
     /// All of it ran.
     Done,
     /// The current statement writes, and the connection lacks the write lock. The statement had no effect.
-    NeedsTurn,
+    NeedsWriteLock,
     /// The current statement is too slow to run inline. It had no effect.
-    NeedsPatience,
+    MustBlock,
     /// The next statement must not run on a shared connection. It has not run, and no transaction is open.
     /// `Database::run` returns the unit, which continues on a stream.
     NeedsOwnConnection,

@@ -44,10 +44,12 @@ pub(super) struct Archivers {
 
 impl Archivers {
     /// Nobody writes any more when this returns.
-    pub(super) async fn end(&self) {
-        self.stop.cancel();
-        self.tasks.close();
-        self.tasks.wait().await;
+    pub(super) fn end(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.stop.cancel();
+            self.tasks.close();
+            self.tasks.wait().await;
+        })
     }
 }
 
@@ -59,34 +61,39 @@ type IsInherited<'a> = &'a (dyn Fn(&group::Database) -> bool + Sync);
 impl Node {
     /// Like [`Hosted::end`], but first gives the dropped databases to the group's heir. The two groups may
     /// have different leaders, so an error names the group that it is about.
-    pub async fn end_group(&self, hosted: &Hosted) -> Result<(), (GroupName, LifecycleError)> {
-        let own = |error| (hosted.group.name.clone(), error);
-        let mut others = self.hosted();
-        others.retain(|other| other.group.name != hosted.group.name && other.can_inherit());
-        let is_inherited = |database: &group::Database| {
-            others
-                .iter()
-                .any(|it| it.group.catalog.has_tombstone(database.id))
-        };
-        let heir = hosted.heir_among(&others);
-        if !hosted.group.catalog.has_ended() {
-            hosted.log_end(heir.is_some()).await.map_err(own)?;
-        }
-        if let Some(heir) = heir.filter(|_| !hosted.dropped().is_empty()) {
-            let of_heir = |error: group::Error| (heir.group.name.clone(), error.into());
-            heir.group.catch_up(false).await.map_err(of_heir)?;
-            let dropped = hosted.dropped().into_iter().map(|(database, _)| database);
-            let left = Vec::from_iter(dropped.filter(|it| !is_inherited(it)));
-            if !left.is_empty() {
-                heir.group.check_leads().map_err(of_heir)?;
-                heir.inherit(&left, |keys| keys.cloned()).await.map_err(of_heir)?;
-                if !hosted.group.serves() {
-                    // The next request goes to the ended group's leader.
-                    return Ok(());
+    pub fn end_group<'a>(
+        &'a self,
+        hosted: &'a Hosted,
+    ) -> BoxFuture<'a, Result<(), (GroupName, LifecycleError)>> {
+        Box::pin(async move {
+            let own = |error| (hosted.group.name.clone(), error);
+            let mut others = self.hosted();
+            others.retain(|other| other.group.name != hosted.group.name && other.can_inherit());
+            let is_inherited = |database: &group::Database| {
+                others
+                    .iter()
+                    .any(|it| it.group.catalog.has_tombstone(database.id))
+            };
+            let heir = hosted.heir_among(&others);
+            if !hosted.group.catalog.has_ended() {
+                hosted.log_end(heir.is_some()).await.map_err(own)?;
+            }
+            if let Some(heir) = heir.filter(|_| !hosted.dropped().is_empty()) {
+                let of_heir = |error: group::Error| (heir.group.name.clone(), error.into());
+                heir.group.catch_up(false).await.map_err(of_heir)?;
+                let dropped = hosted.dropped().into_iter().map(|(database, _)| database);
+                let left = Vec::from_iter(dropped.filter(|it| !is_inherited(it)));
+                if !left.is_empty() {
+                    heir.group.check_leads().map_err(of_heir)?;
+                    heir.inherit(&left, |keys| keys.cloned()).await.map_err(of_heir)?;
+                    if !hosted.group.serves() {
+                        // The next request goes to the ended group's leader.
+                        return Ok(());
+                    }
                 }
             }
-        }
-        hosted.delete_for_a_while(&is_inherited).await.map_err(own)
+            hosted.delete_for_a_while(&is_inherited).await.map_err(own)
+        })
     }
 }
 

@@ -35,6 +35,7 @@ mod threads;
 mod tombstones;
 
 use crate::database::{Databases, SqlThreads};
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt, future, stream};
 use hosted::Shared;
@@ -95,140 +96,143 @@ impl std::fmt::Debug for Node {
 impl Node {
     /// Starts the node. A single node leads its groups when this returns. A cluster node continues to search
     /// for its peers in the background.
-    pub async fn start(options: Options) -> Result<Arc<Node>, Error> {
-        orion_sqlite::sql::compile_options::check()?;
-        let dir = &options.data_dir;
-        let io = |what, path: &std::path::Path| {
-            let path = path.to_owned();
-            move |source| Error::Io { what, path, source }
-        };
-        orion_core::durable::make_folder(dir).map_err(io("create", dir))?;
-        // Opening the log locks the directory; nothing else is touched before.
-        let id_path = dir.join("node-id");
-        // INVARIANT: a node that lost its log must not keep its id, because it has forgotten votes and
-        // entries that it promised to keep. The log is created before the id. Tested by
-        // `a_node_whose_log_is_gone_does_not_start`.
-        let is_new = !id_path.exists();
-        let log = log::Options {
-            must_exist: !is_new,
-            ..options.log.clone()
-        };
-        let disk = Disk::open(&dir.join("log"), log)?;
-        check_groups(&disk, &options)?;
-        // Alone, another id would never lead what the log has.
-        if is_new && options.cluster.is_none() && !disk.unclaimed().is_empty() {
-            return Err(Error::Identity(id_path));
-        }
-        let id = identity::load_or_make(&id_path)?;
-        let temp_dir = options.database.temp_dir.clone();
-        std::fs::create_dir_all(&temp_dir).map_err(io("create", &temp_dir))?;
-        // INVARIANT: only a new node creates a `file://` store. Otherwise an empty directory would take the
-        // place of one that is not mounted. Tested by `a_missing_store_directory_is_not_created_again`.
-        if let Some(folder) = options.store.folder()
-            && disk.has_unclaimed_entries()
-            && matches!(folder.try_exists(), Ok(false))
-        {
-            return Err(Error::StoreMissing(folder));
-        }
-        let store = Store::open(&options.store)?;
-        let base = base::Options {
-            retention: options.archive.as_ref().map(|it| base::Retention(it.retention)),
-            ..options.base.clone()
-        };
-        let bases = Arc::new(Bases::new(store.clone(), base));
-        let cache = PageCache::over(options.page_cache_bytes, page_store::start(&options));
-        let pages = Pages::new(cache, bases, Handle::current(), options.base_timeout);
-        let pages = Arc::new(pages.with_warming(options.warms_disk_cache || options.base.waking_bytes > 0));
-        let (stop_peers, answers_peers) = (CancellationToken::new(), TaskTracker::new());
-        let for_maintenance =
-            Threads::for_maintenance().map_err(io("start the maintenance threads for", dir))?;
-        let maintenance = for_maintenance.handle();
-        let of_raft = Threads::of_raft().map_err(io("start Raft's threads for", dir))?;
-        let raft = of_raft.handle();
-        let mut own_threads = vec![for_maintenance, of_raft];
-        let peers = match &options.cluster {
-            None => None,
-            Some(cluster) => {
-                let of_handshakes =
-                    Threads::of_handshakes().map_err(io("start the TLS handshake thread for", dir))?;
-                let threads = peer::Threads {
-                    raft: raft.clone(),
-                    requests: Handle::current(),
-                    handshakes: of_handshakes.handle(),
-                };
-                own_threads.push(of_handshakes);
-                Some(listen(&options, cluster, id, threads, &stop_peers, &answers_peers).await?)
+    pub fn start(options: Options) -> BoxFuture<'static, Result<Arc<Node>, Error>> {
+        Box::pin(async move {
+            orion_sqlite::sql::compile_options::check()?;
+            let dir = &options.data_dir;
+            let io = |what, path: &std::path::Path| {
+                let path = path.to_owned();
+                move |source| Error::Io { what, path, source }
+            };
+            orion_core::durable::make_folder(dir).map_err(io("create", dir))?;
+            // Opening the log locks the directory; nothing else is touched before.
+            let id_path = dir.join("node-id");
+            // INVARIANT: a node that lost its log must not keep its id, because it has forgotten votes and
+            // entries that it promised to keep. The log is created before the id. Tested by
+            // `a_node_whose_log_is_gone_does_not_start`.
+            let is_new = !id_path.exists();
+            let log = log::Options {
+                must_exist: !is_new,
+                ..options.log.clone()
+            };
+            let disk = Disk::open(&dir.join("log"), log)?;
+            check_groups(&disk, &options)?;
+            // Alone, another id would never lead what the log has.
+            if is_new && options.cluster.is_none() && !disk.unclaimed().is_empty() {
+                return Err(Error::Identity(id_path));
             }
-        };
-        let of_threads = Arc::clone(&pages);
-        let threads = SqlThreads::start(options.sql_threads, options.cores, move || of_threads.waiting())
-            .map_err(io("start SQL threads for", dir))?;
-        let (groups, tasks, stop) = (
-            Arc::<Groups>::default(),
-            TaskTracker::new(),
-            CancellationToken::new(),
-        );
-        let databases = Databases::new(
-            Arc::clone(&groups),
-            Arc::clone(&threads),
-            options.database.clone(),
-            tasks.clone(),
-        );
-        let shared = Shared {
-            options,
-            node: id,
-            is_new,
-            disk,
-            logs: Mutex::default(),
-            chains: Chains::new(store.clone()),
-            store,
-            pages,
-            peers,
-            raft,
-            maintenance,
-            groups: Arc::clone(&groups),
-            tasks,
-            stop,
-        };
-        // What was begun ends if not all of it begins.
-        let starting = shared.stop.clone().drop_guard();
-        let home = shared.host(&shared.options.group, None).await?;
-        let mut hosted = vec![Arc::clone(&home)];
-        for name in &shared.options.more_groups {
-            hosted.push(shared.host(name, None).await?);
-        }
-        shared
-            .tasks
-            .spawn(Arc::clone(&databases).close_idle(shared.stop.clone()));
-        let watches = shared.stop.clone().run_until_cancelled_owned(shared.disk.watch());
-        shared.tasks.spawn(watches);
-        let node = Arc::new(Node {
-            home,
-            groups,
-            hosted: watch::Sender::new(hosted),
-            shared,
-            databases,
-            threads,
-            stop_peers,
-            answers_peers,
-            own_threads: Mutex::new(own_threads),
-        });
-        node.start_created_groups().await;
-        if let Some(ending) = superseded::Ending::of(&node.first_live().group) {
-            // Every group of the node has ended.
-            node.stop().await;
-            return Err(ending.error());
-        }
-        warn_of_unclaimed(node.disk());
-        let Shared { tasks, stop, .. } = &node.shared;
-        tasks.spawn(created::follow(Arc::downgrade(&node), stop.clone()));
-        tasks.spawn(
-            stop.clone()
-                .run_until_cancelled_owned(standbys::supervise(Arc::downgrade(&node))),
-        );
-        node.spawn_maintenance(standby_checks::run(Arc::downgrade(&node)));
-        starting.disarm();
-        Ok(node)
+            let id = identity::load_or_make(&id_path)?;
+            let temp_dir = options.database.temp_dir.clone();
+            std::fs::create_dir_all(&temp_dir).map_err(io("create", &temp_dir))?;
+            // INVARIANT: only a new node creates a `file://` store. Otherwise an empty directory would take the
+            // place of one that is not mounted. Tested by `a_missing_store_directory_is_not_created_again`.
+            if let Some(folder) = options.store.folder()
+                && disk.has_unclaimed_entries()
+                && matches!(folder.try_exists(), Ok(false))
+            {
+                return Err(Error::StoreMissing(folder));
+            }
+            let store = Store::open(&options.store)?;
+            let base = base::Options {
+                retention: options.archive.as_ref().map(|it| base::Retention(it.retention)),
+                ..options.base.clone()
+            };
+            let bases = Arc::new(Bases::new(store.clone(), base));
+            let cache = PageCache::over(options.page_cache_bytes, page_store::start(&options));
+            let pages = Pages::new(cache, bases, Handle::current(), options.base_timeout);
+            let pages =
+                Arc::new(pages.with_warming(options.warms_disk_cache || options.base.waking_bytes > 0));
+            let (stop_peers, answers_peers) = (CancellationToken::new(), TaskTracker::new());
+            let for_maintenance =
+                Threads::for_maintenance().map_err(io("start the maintenance threads for", dir))?;
+            let maintenance = for_maintenance.handle();
+            let of_raft = Threads::of_raft().map_err(io("start Raft's threads for", dir))?;
+            let raft = of_raft.handle();
+            let mut own_threads = vec![for_maintenance, of_raft];
+            let peers = match &options.cluster {
+                None => None,
+                Some(cluster) => {
+                    let of_handshakes =
+                        Threads::of_handshakes().map_err(io("start the TLS handshake thread for", dir))?;
+                    let threads = peer::Threads {
+                        raft: raft.clone(),
+                        requests: Handle::current(),
+                        handshakes: of_handshakes.handle(),
+                    };
+                    own_threads.push(of_handshakes);
+                    Some(listen(&options, cluster, id, threads, &stop_peers, &answers_peers).await?)
+                }
+            };
+            let of_threads = Arc::clone(&pages);
+            let threads = SqlThreads::start(options.sql_threads, options.cores, move || of_threads.waiting())
+                .map_err(io("start SQL threads for", dir))?;
+            let (groups, tasks, stop) = (
+                Arc::<Groups>::default(),
+                TaskTracker::new(),
+                CancellationToken::new(),
+            );
+            let databases = Databases::new(
+                Arc::clone(&groups),
+                Arc::clone(&threads),
+                options.database.clone(),
+                tasks.clone(),
+            );
+            let shared = Shared {
+                options,
+                node: id,
+                is_new,
+                disk,
+                logs: Mutex::default(),
+                chains: Chains::new(store.clone()),
+                store,
+                pages,
+                peers,
+                raft,
+                maintenance,
+                groups: Arc::clone(&groups),
+                tasks,
+                stop,
+            };
+            // What was begun ends if not all of it begins.
+            let starting = shared.stop.clone().drop_guard();
+            let home = shared.host(&shared.options.group, None).await?;
+            let mut hosted = vec![Arc::clone(&home)];
+            for name in &shared.options.more_groups {
+                hosted.push(shared.host(name, None).await?);
+            }
+            shared
+                .tasks
+                .spawn(Arc::clone(&databases).close_idle(shared.stop.clone()));
+            let watches = shared.stop.clone().run_until_cancelled_owned(shared.disk.watch());
+            shared.tasks.spawn(watches);
+            let node = Arc::new(Node {
+                home,
+                groups,
+                hosted: watch::Sender::new(hosted),
+                shared,
+                databases,
+                threads,
+                stop_peers,
+                answers_peers,
+                own_threads: Mutex::new(own_threads),
+            });
+            node.start_created_groups().await;
+            if let Some(ending) = superseded::Ending::of(&node.first_live().group) {
+                // Every group of the node has ended.
+                node.stop().await;
+                return Err(ending.error());
+            }
+            warn_of_unclaimed(node.disk());
+            let Shared { tasks, stop, .. } = &node.shared;
+            tasks.spawn(created::follow(Arc::downgrade(&node), stop.clone()));
+            tasks.spawn(
+                stop.clone()
+                    .run_until_cancelled_owned(standbys::supervise(Arc::downgrade(&node))),
+            );
+            node.spawn_maintenance(standby_checks::run(Arc::downgrade(&node)));
+            starting.disarm();
+            Ok(node)
+        })
     }
 
     /// Its id.
@@ -364,54 +368,58 @@ impl Node {
 
     /// Hands leadership to other nodes where possible. This is the first step of shutdown: the node stops
     /// standing for election.
-    pub async fn hand_over(&self) {
-        if self.peers().is_some() {
-            future::join_all(self.hosted().iter().map(|hosted| hosted.hand_over())).await;
-        }
+    pub fn hand_over(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.peers().is_some() {
+                future::join_all(self.hosted().iter().map(|hosted| hosted.hand_over())).await;
+            }
+        })
     }
 
     /// Stops: no new work, what is in flight is answered, then the log is closed.
-    pub async fn stop(&self) {
-        let tasks = &self.shared.tasks;
-        self.shared.stop.cancel();
-        tasks.close();
-        if tokio::time::timeout(Duration::from_secs(10), tasks.wait())
-            .await
-            .is_err()
-        {
-            tracing::warn!("some tasks did not stop in time");
-        }
-        for hosted in self.all_hosted() {
-            hosted.tell_what_is_not_archived();
-            // Where there are others, they wait for this leader to go.
-            if self.peers().is_none() {
-                hosted.last_snapshot().await;
+    pub fn stop(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let tasks = &self.shared.tasks;
+            self.shared.stop.cancel();
+            tasks.close();
+            if tokio::time::timeout(Duration::from_secs(10), tasks.wait())
+                .await
+                .is_err()
+            {
+                tracing::warn!("some tasks did not stop in time");
             }
-            if !hosted.group.has_disk_space() {
-                self.disk().stop_waiting();
+            for hosted in self.all_hosted() {
+                hosted.tell_what_is_not_archived();
+                // Where there are others, they wait for this leader to go.
+                if self.peers().is_none() {
+                    hosted.last_snapshot().await;
+                }
+                if !hosted.group.has_disk_space() {
+                    self.disk().stop_waiting();
+                }
+                hosted.group.stop().await;
             }
-            hosted.group.stop().await;
-        }
-        for group in self.groups.all().iter() {
-            // Its start was cut short.
-            if self.hosted_named(&group.name).is_none() {
-                group.stop().await;
+            for group in self.groups.all().iter() {
+                // Its start was cut short.
+                if self.hosted_named(&group.name).is_none() {
+                    group.stop().await;
+                }
             }
-        }
-        self.stop_peers.cancel();
-        // The threads exit later, so wait for the port here. Otherwise the next node to start would find it
-        // in use.
-        self.answers_peers.close();
-        self.answers_peers.wait().await;
-        self.own_threads.lock().clear();
-        let (threads, disk) = (Arc::clone(&self.threads), self.disk());
-        tokio::task::block_in_place(|| {
-            threads.stop();
-            if let Some(store) = self.pages().cache.disk() {
-                store.close(page_store::CLOSE_TIMEOUT);
-            }
-            disk.close();
-        });
+            self.stop_peers.cancel();
+            // The threads exit later, so wait for the port here. Otherwise the next node to start would find it
+            // in use.
+            self.answers_peers.close();
+            self.answers_peers.wait().await;
+            self.own_threads.lock().clear();
+            let (threads, disk) = (Arc::clone(&self.threads), self.disk());
+            tokio::task::block_in_place(|| {
+                threads.stop();
+                if let Some(store) = self.pages().cache.disk() {
+                    store.close(page_store::CLOSE_TIMEOUT);
+                }
+                disk.close();
+            });
+        })
     }
 }
 

@@ -41,10 +41,10 @@ impl Work for Script {
         while let Some(sql) = self.statements.get(self.results.len()) {
             let result = connection.execute(sql, &Args::default(), true, &mut budget);
             if result.is_err() && connection.take_needs_write_lock() {
-                return Progress::NeedsTurn;
+                return Progress::NeedsWriteLock;
             }
             if result.is_err() && connection.take_needs_blocking() {
-                return Progress::NeedsPatience;
+                return Progress::MustBlock;
             }
             self.results.push(result);
         }

@@ -38,7 +38,10 @@ impl Threads {
     pub(super) fn for_maintenance() -> io::Result<Threads> {
         let mut builder = cores::runtime("orion-upkeep", cores::count().clamp(1, 4));
         builder.on_thread_start(|| {
-            if let Err(error) = rustix::process::setpriority_process(None, MAINTENANCE_NICE) {
+            // On other systems the nice value belongs to the whole process.
+            if cfg!(target_os = "linux")
+                && let Err(error) = rustix::process::setpriority_process(None, MAINTENANCE_NICE)
+            {
                 tracing::warn!(%error, "cannot lower the priority of a maintenance thread");
             }
         });

@@ -361,7 +361,7 @@ impl Archiver {
             // write pages to the same bases. Tested by
             // `of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no_more`.
             Err(error @ Error::Forked { .. }) => {
-                let advice = "a copy of a data directory has run against this object store; keep both directories, and see \"Two copies\" in docs/recovery.md";
+                let advice = "a copy of a data directory has run against this object store; keep both directories, and see \"Two copies\" in docs/operate/backup.md";
                 self.group.retire(format!("{error}; {advice}"));
                 false
             }

@@ -91,7 +91,7 @@ impl Group {
 
     /// [Retires](Group::retire) this member because a later incarnation exists.
     pub fn retire_as_recovered(&self) {
-        let why = "the group was recovered or taken over, so this incarnation has ended; keep its data directories, and see docs/recovery.md or docs/failover.md";
+        let why = "the group was recovered or taken over, so this incarnation has ended; keep its data directories, and see docs/operate/backup.md#what-remains-of-the-old-group or docs/operate/failover.md#the-old-group";
         self.retire(why.to_owned());
     }
 

@@ -1,5 +1,5 @@
-//! A stateright model of the lease, the seal and the claims of a takeover (`placement/takeover.rs` in the
-//! `orion` crate), with a living source and two takers that may crash.
+//! A stateright model of the lease, the seal and the claims of a takeover (`takeover.rs` in
+//! `orion-placement`), with a living source and two takers that may crash.
 //!
 //! One taker is automatic. The other is a person's forced promotion, which does not wait for silence. The
 //! source may turn automatic failover off at any time. The pages and clock drift are in the parent model.

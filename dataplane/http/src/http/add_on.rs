@@ -1,7 +1,7 @@
 //! Helpers for routes in other crates, which serve a request by sending requests to their own server.
 
+use super::Pace;
 use super::body::Reading;
-use super::pace::Pace;
 use super::path::NamePath;
 use super::status::HttpError;
 use axum::body::Body;

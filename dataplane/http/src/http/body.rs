@@ -1,7 +1,7 @@
 //! Reads request bodies. [`Reading`] enforces a maximum size, a minimum rate and the node's memory pool for
 //! bodies. [`Arrival`] keeps a body that was read, in case the request must be forwarded.
 
-use super::pace::Pace;
+use super::Pace;
 use super::replay::Replay;
 use super::status::HttpError;
 use axum::body::Body;

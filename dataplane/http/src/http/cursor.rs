@@ -70,7 +70,7 @@ async fn answer<D: Databases>(
     };
     write_reply(answer.share, content_type, |buffer| {
         // A dry run has no outcome.
-        if let Some(outcome) = pipeline::outcomes(answer.outcomes)?.pop() {
+        if let Some(outcome) = answer.outcomes.into_values()?.pop() {
             encoding.write_cursor_reply(buffer, head, outcome);
         }
         Ok(())

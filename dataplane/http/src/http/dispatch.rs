@@ -5,32 +5,34 @@
 //! and the bodies, which is a significant part of the cost of a point query.
 
 use super::body::Arrival;
-use super::connections::Routes;
+use super::connections::SharedRoutes;
 use super::cors;
-use super::forward::{self, Here, Leaders};
+use super::forward::{Here, Recorded};
 use super::fragile::Fragile;
 use super::observe::Observer;
 use super::replay::Replay;
 use super::state::Http;
+use super::status::code_of;
 use super::{dry_runs, pipeline, resolve, socket};
 use crate::hrana::Databases;
 use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, header};
+use orion_session::Gateway;
+use orion_session::forward::{Attempts, Leaders};
 use std::net::IpAddr;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
 /// Dispatches the requests of all connections.
 pub struct Dispatcher<D: Databases> {
     http: Arc<Http<D>>,
     /// All routes, pipelines too.
     here: Here,
-    /// Locates the other nodes for forwarding.
-    leaders: Option<Arc<dyn Leaders>>,
+    gateway: Gateway<D>,
     /// `None` unless traces or the audit log are enabled.
     observer: Option<Arc<Observer>>,
 }
@@ -48,47 +50,48 @@ impl<D: Databases> Dispatcher<D> {
         leaders: Option<Arc<dyn Leaders>>,
         observer: Option<Arc<Observer>>,
     ) -> Arc<Dispatcher<D>> {
-        let shared = Arc::clone(&http);
+        let of_sessions = observer.as_ref().map(|it| Arc::clone(&it.0));
+        let gateway = Gateway::new(Arc::clone(&http.sessions), leaders, of_sessions);
+        Dispatcher::with_gateway(http, router, gateway)
+    }
+
+    /// Creates a dispatcher that shares `gateway` with other protocols.
+    pub fn with_gateway(http: Arc<Http<D>>, router: Router, gateway: Gateway<D>) -> Arc<Dispatcher<D>> {
         let here = Here {
-            relays: Default::default(),
-            placement_changed: Box::new(move || shared.databases.placement_changed()),
             routes: router,
             dry_runs: dry_runs(Arc::clone(&http)),
-            bodies: Arc::clone(&http.bodies),
-            unauthenticated: Semaphore::new(forward::UNAUTHENTICATED_MAX),
+            relays: Default::default(),
         };
+        let observer = gateway.observer().cloned().map(|it| Arc::new(Observer(it)));
         Arc::new(Dispatcher {
             http,
             here,
-            leaders,
+            gateway,
             observer,
         })
     }
 
-    pub(super) fn observer(&self) -> Option<&Arc<Observer>> {
-        self.observer.as_ref()
-    }
-
-    pub(super) fn http(&self) -> &Http<D> {
+    /// The state of the handlers.
+    pub fn http(&self) -> &Arc<Http<D>> {
         &self.http
     }
 
+    /// The session layer.
+    pub fn gateway(&self) -> &Gateway<D> {
+        &self.gateway
+    }
+
     /// Whether a request whose local attempt returned `response` must be forwarded or retried.
-    pub(super) fn must_forward(&self, response: &Response) -> bool {
-        forward::is_wanted(response, self.leaders.as_ref())
+    fn must_forward(&self, response: &Response) -> bool {
+        self.gateway.forwarder().is_needed(&Recorded::verdict(response))
     }
 
     /// Forwards or retries such a request, and returns the final response.
-    pub(super) async fn forward(&self, parts: &Parts, replay: &Replay, response: Response) -> Response {
+    async fn forward(&self, parts: &Parts, replay: &Replay, response: Response) -> Response {
+        let here = &self.here;
+        let request = Recorded { here, parts, replay };
         // Box this rare and large future, which would otherwise enlarge the state of every connection.
-        Box::pin(forward::go_on(
-            &self.here,
-            self.leaders.as_ref(),
-            parts,
-            replay,
-            response,
-        ))
-        .await
+        Box::pin(self.gateway.forwarder().forward(&request, response)).await
     }
 
     /// Handles a plain pipeline without the router, and forwards it if necessary. Any other request is handed
@@ -109,7 +112,7 @@ impl<D: Databases> Dispatcher<D> {
         if !self.must_forward(&response) {
             return Ok(response);
         }
-        Ok(match body.whole(&self.here.bodies) {
+        Ok(match body.whole(&self.http.bodies) {
             Some(replay) => self.forward(&parts, &replay, response).await,
             None => response,
         })
@@ -120,7 +123,17 @@ impl<D: Databases> Dispatcher<D> {
         if socket::is_handshake(&request) {
             return socket::accept(self, request.into_parts().0).unwrap_or_else(IntoResponse::into_response);
         }
-        Box::pin(forward::answer(&self.here, self.leaders.as_ref(), request)).await
+        Box::pin(self.through_router(request)).await
+    }
+
+    async fn through_router(&self, request: Request<Body>) -> Response {
+        let (parts, body) = request.into_parts();
+        let (here, parts, replay) = (&self.here, &parts, &Replay::new(&self.http.bodies, body));
+        let response = Recorded { here, parts, replay }.run_here().await;
+        match self.must_forward(&response) {
+            true => self.forward(parts, replay, response).await,
+            false => response,
+        }
     }
 
     /// Handles any request that is not a plain pipeline.
@@ -160,7 +173,11 @@ impl<D: Databases> Dispatcher<D> {
                 self.other(request).await
             }
         };
-        self.http.errors.count(&response);
+        if !response.status().is_success()
+            && let Some(code) = code_of(&response)
+        {
+            self.http.errors.count(code);
+        }
         match fragile {
             Some(fragile) => Box::pin(fragile.adapt(response)).await,
             None => response,
@@ -168,13 +185,16 @@ impl<D: Databases> Dispatcher<D> {
     }
 }
 
-impl<D: Databases> Routes for Arc<Dispatcher<D>> {
-    async fn answer(&self, request: Request<Body>) -> Response {
-        self.answer_from(request, None).await
+impl<D: Databases> SharedRoutes for Dispatcher<D> {
+    fn reject(&self, request: &Request<()>, refusal: Response) -> BoxFuture<'static, Response> {
+        match Fragile::of(request) {
+            Some(fragile) => fragile.adapt(refusal).boxed(),
+            None => std::future::ready(refusal).boxed(),
+        }
     }
 
-    fn answer_from(
-        &self,
+    fn handle(
+        self: &Arc<Self>,
         mut request: Request<Body>,
         client: Option<IpAddr>,
     ) -> impl Future<Output = Response> + Send {

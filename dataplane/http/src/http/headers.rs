@@ -1,27 +1,25 @@
-//! Parses the `x-orion-…` headers of a request into [`RequestOptions`].
+//! Parses the `x-orion-…` headers of a request into a [`Caller`].
 
+use super::resolve;
 use super::status::HttpError;
-use crate::hrana::token::{self, TokenError};
-use http::{HeaderMap, HeaderName};
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, header};
 use orion_api::admin::REGION_BYTES_MAX;
 use orion_api::hrana::ReadPolicy;
-use orion_api::{Code, DatabaseId, NodeId, Version};
-use orion_core::secret::Secret;
-use orion_engine::database::{Access, ForwardTo, RequestOptions};
+use orion_api::{Code, NodeId, Version};
+use orion_engine::database::RequestOptions;
+use orion_session::{Caller, Error, Preferences, TraceContext, fields};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-const READ_POLICY: HeaderName = HeaderName::from_static("x-orion-read-policy");
-pub(super) const SESSION_TOKEN: HeaderName = HeaderName::from_static("x-orion-session-token");
-const MIN_APPLIED: HeaderName = HeaderName::from_static("x-orion-min-applied-index");
-const READ_TIMEOUT: HeaderName = HeaderName::from_static("x-orion-read-timeout-ms");
-const MAX_STALENESS: HeaderName = HeaderName::from_static("x-orion-max-staleness-ms");
-const REGION: HeaderName = HeaderName::from_static("x-orion-region");
+const READ_POLICY: HeaderName = HeaderName::from_static(fields::READ_POLICY);
+pub(super) const SESSION_TOKEN: HeaderName = HeaderName::from_static(fields::SESSION_TOKEN);
+const MIN_APPLIED: HeaderName = HeaderName::from_static(fields::MIN_APPLIED);
+const READ_TIMEOUT: HeaderName = HeaderName::from_static(fields::READ_TIMEOUT);
+const MAX_STALENESS: HeaderName = HeaderName::from_static(fields::MAX_STALENESS);
+const REGION: HeaderName = HeaderName::from_static(fields::REGION);
 pub(super) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("x-orion-idempotency-key");
-
-/// The maximum read timeout that a request can set.
-const READ_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 /// The parsed headers. The idempotency key is separate, because it must be combined with a hash of the body.
 #[derive(Debug)]
@@ -39,7 +37,7 @@ impl Asked {
     pub(super) fn refuse_key(&self) -> Result<(), HttpError> {
         match self.idempotency_key {
             None => Ok(()),
-            Some(_) => Err(invalid(&IDEMPOTENCY_KEY, "is supported only for pipelines")),
+            Some(_) => Err(invalid(&IDEMPOTENCY_KEY, "is supported only for pipelines").into()),
         }
     }
 }
@@ -47,90 +45,54 @@ impl Asked {
 /// The common prefix of these headers.
 const OURS: &str = "x-orion-";
 
-/// The options that do not come from headers, or that headers may omit.
-#[derive(Clone, Copy, Debug)]
-pub struct Unsaid {
-    /// What the token allows.
-    pub access: Access,
-    /// The database's default read policy.
-    pub read_policy: ReadPolicy,
-}
-
-impl Unsaid {
-    fn options(self) -> RequestOptions {
-        let is_bounded = self.read_policy == ReadPolicy::BoundedStaleness;
-        RequestOptions {
-            access: self.access,
-            read_policy: self.read_policy,
-            max_staleness: is_bounded.then_some(RequestOptions::MAX_STALENESS),
-            ..RequestOptions::default()
-        }
-    }
-}
-
-/// Reads the headers of a request to `database`, whose `leader` may be another node.
-pub fn parse(
-    headers: &HeaderMap,
-    database: DatabaseId,
-    unsaid: Unsaid,
-    key: &Secret,
-    leader: impl FnOnce() -> Option<ForwardTo>,
-) -> Result<Asked, HttpError> {
-    if !headers.keys().any(|name| name.as_str().starts_with(OURS)) {
-        // The fast path: most requests have none of these headers.
-        return Ok(Asked {
-            options: unsaid.options(),
-            idempotency_key: None,
-            forwarded_from: None,
-        });
-    }
-    let session = text(headers, &SESSION_TOKEN)?
-        .map(|text| token::decode(text, database, key))
-        .transpose()
-        .map_err(|error| refuse_token(error, leader()))?;
-    let max_staleness = number(headers, &MAX_STALENESS)?.map(Duration::from_millis);
-    check(named_policy(headers)?, session.is_some(), max_staleness.is_some())?;
-    let unsaid = unsaid.options();
-    let options = RequestOptions {
-        read_policy: read_policy(headers, unsaid.read_policy)?,
-        session,
-        min_applied: number(headers, &MIN_APPLIED)?.map(Version),
-        read_timeout: number(headers, &READ_TIMEOUT)?.map_or(RequestOptions::READ_TIMEOUT, |ms| {
-            Duration::from_millis(ms).min(READ_TIMEOUT_MAX)
-        }),
-        max_staleness: max_staleness.or(unsaid.max_staleness),
-        region: region(headers)?,
-        ..unsaid
+/// What a request states about its database, its token and its reads. `path` is the name in its path.
+pub(super) fn caller(parts: &Parts, path: Option<&str>) -> Caller {
+    let headers = &parts.headers;
+    // The fast path: most requests have none of these headers.
+    let (id, preferences) = match headers.keys().any(|name| name.as_str().starts_with(OURS)) {
+        true => (resolve::required_id(headers), preferences(headers)),
+        false => (Ok(None), Ok(Preferences::default())),
     };
-    Ok(Asked {
-        options,
-        idempotency_key: idempotency_key(headers)?,
-        forwarded_from: None,
-    })
-}
-
-/// INVARIANT: the session token may belong to a newer database with this name, so only the leader's rejection
-/// is final. Tested by `a_member_that_lags_refuses_no_token_of_a_newer_database`.
-fn refuse_token(error: TokenError, leader: Option<ForwardTo>) -> HttpError {
-    let may_be_newer = matches!(error, TokenError::OtherDatabase | TokenError::Forged);
-    HttpError {
-        elsewhere: leader.filter(|_| may_be_newer),
-        ..invalid(&SESSION_TOKEN, error)
+    let name = resolve::name(headers, path);
+    let host = || resolve::host(headers).or(parts.uri.host()).map(str::to_owned);
+    Caller {
+        host: matches!(name, Ok(None)).then(host).flatten(),
+        name: name.and_then(|name| id.clone().map(|_| name)),
+        id: id.ok().flatten(),
+        token: bearer(headers).map(str::to_owned),
+        preferences,
     }
 }
 
-/// Returns the request's read policy; `unsaid` is the database's default. A staleness bound or a session
-/// token implies a policy. A session token is honored under every policy.
-pub(super) fn read_policy(headers: &HeaderMap, unsaid: ReadPolicy) -> Result<ReadPolicy, HttpError> {
-    Ok(match named_policy(headers)? {
-        Some(named) => named,
-        None if headers.contains_key(MAX_STALENESS) => ReadPolicy::BoundedStaleness,
-        None if headers.contains_key(SESSION_TOKEN) => ReadPolicy::Session,
-        None => unsaid,
+/// Returns the token from `Authorization: Bearer`.
+pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    let (scheme, token) = value.split_once(' ')?;
+    let token = token.trim();
+    (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)
+}
+
+/// The trace that a request belongs to.
+pub(super) fn trace_context(headers: &HeaderMap) -> TraceContext {
+    TraceContext::read(|name| headers.get(name)?.to_str().ok())
+}
+
+fn preferences(headers: &HeaderMap) -> Result<Preferences, Error> {
+    let session_token = text(headers, &SESSION_TOKEN)?.map(str::to_owned);
+    let max_staleness = number(headers, &MAX_STALENESS)?.map(Duration::from_millis);
+    let read_policy = named_policy(headers)?;
+    check(read_policy, session_token.is_some(), max_staleness.is_some())?;
+    Ok(Preferences {
+        read_policy,
+        session_token,
+        min_applied: number(headers, &MIN_APPLIED)?.map(Version),
+        read_timeout: number(headers, &READ_TIMEOUT)?.map(Duration::from_millis),
+        max_staleness,
+        region: region(headers)?,
     })
 }
 
-fn named_policy(headers: &HeaderMap) -> Result<Option<ReadPolicy>, HttpError> {
+fn named_policy(headers: &HeaderMap) -> Result<Option<ReadPolicy>, Error> {
     let parse = |name: &str| {
         let known = "strong, revocation_safe, session, bounded_staleness, local";
         name.parse()
@@ -141,7 +103,7 @@ fn named_policy(headers: &HeaderMap) -> Result<Option<ReadPolicy>, HttpError> {
 
 /// Checks that a request which names a policy has the headers that the policy needs. The database's default
 /// policy does not need them: a session without a token has not seen any data yet.
-fn check(policy: Option<ReadPolicy>, has_session: bool, has_bound: bool) -> Result<(), HttpError> {
+fn check(policy: Option<ReadPolicy>, has_session: bool, has_bound: bool) -> Result<(), Error> {
     match policy {
         Some(ReadPolicy::Session) if !has_session => {
             Err(invalid(&SESSION_TOKEN, "is required by the read policy session"))
@@ -154,7 +116,7 @@ fn check(policy: Option<ReadPolicy>, has_session: bool, has_bound: bool) -> Resu
     }
 }
 
-fn region(headers: &HeaderMap) -> Result<Option<Arc<str>>, HttpError> {
+fn region(headers: &HeaderMap) -> Result<Option<Arc<str>>, Error> {
     match text(headers, &REGION)? {
         Some(name) if name.len() > REGION_BYTES_MAX => Err(invalid(
             &REGION,
@@ -164,7 +126,7 @@ fn region(headers: &HeaderMap) -> Result<Option<Arc<str>>, HttpError> {
     }
 }
 
-fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, HttpError> {
+pub(super) fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Error> {
     let Some(value) = headers.get(&IDEMPOTENCY_KEY) else {
         return Ok(None);
     };
@@ -178,7 +140,7 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, HttpError> {
     }
 }
 
-fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, HttpError> {
+fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Error> {
     headers
         .get(name)
         .map(|value| value.to_str().map(str::trim))
@@ -186,21 +148,24 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>
         .map_err(|_| invalid(name, "is not text"))
 }
 
-fn number(headers: &HeaderMap, name: &HeaderName) -> Result<Option<u64>, HttpError> {
+fn number(headers: &HeaderMap, name: &HeaderName) -> Result<Option<u64>, Error> {
     text(headers, name)?
         .map(u64::from_str)
         .transpose()
         .map_err(|_| invalid(name, "is not a number from 0 to 2^64 - 1"))
 }
 
-fn invalid(name: &HeaderName, message: impl std::fmt::Display) -> HttpError {
-    HttpError::new(Code::InvalidRequest, format!("header {name}: {message}"))
+fn invalid(name: &HeaderName, message: impl std::fmt::Display) -> Error {
+    Error::new(Code::InvalidRequest, format!("header {name}: {message}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use orion_api::{Epoch, Version};
+    use crate::hrana::fake::Fake;
+    use crate::hrana::token;
+    use orion_api::{DatabaseId, Epoch, Version};
+    use orion_core::secret::Secret;
     use orion_engine::database::Position;
 
     fn read(headers: &[(&str, &str)]) -> Result<Asked, HttpError> {
@@ -213,12 +178,12 @@ mod tests {
             let name: HeaderName = name.parse().expect("a header name");
             map.insert(name, value.parse().expect("a header value"));
         }
-        let key = Secret::from_bytes([1; 32]);
-        let unsaid = Unsaid {
-            access: Access::Write,
-            read_policy,
-        };
-        parse(&map, DatabaseId::from_bytes([2; 16]), unsaid, &key, || None)
+        let database = Fake::new().with_identity(DatabaseId::from_bytes([2; 16]), [1; 32], read_policy);
+        Ok(Asked {
+            options: preferences(&map)?.options(&database)?,
+            idempotency_key: idempotency_key(&map)?,
+            forwarded_from: None,
+        })
     }
 
     #[test]

@@ -3,31 +3,27 @@
 //! Each node records the statements that it runs. Writes run on the leader and reads on any member, so the
 //! node that gets the request asks the other members for their profiles, with the client's token.
 
-use super::forward::again;
+use super::headers;
 use super::path::InPath;
 use super::state::Http;
 use super::status::HttpError;
-use axum::body::{Body, to_bytes};
 use axum::extract::State;
 use axum::routing::get;
 use axum::{Json, Router};
 use futures::future::join_all;
 use http::request::Parts;
+use orion_api::DatabaseId;
 use orion_api::insights::Insights;
-use orion_api::{DatabaseId, NodeId};
 use orion_core::contention;
 use orion_engine::database::Databases;
 use orion_engine::node::Node;
-use orion_raft::peer::forward_request;
+use orion_session::{Call, Members};
 use orion_sqlite::sql::Profile;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// LIMIT: only this many of the costliest statements are reported.
 const STATEMENTS_MAX: usize = 500;
-
-const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// More than [`STATEMENTS_MAX`] profiles take.
 const MEMBER_REPLY_BYTES_MAX: usize = 32 << 20;
@@ -62,13 +58,18 @@ async fn of_group(
     let admitted = http.admit(&parts, path.as_deref()).await?;
     let mut others = admitted.database.members();
     others.retain(|member| *member != node.id());
-    let ask = |member: &NodeId| tokio::time::timeout(MEMBER_TIMEOUT, remote(&node, *member, &parts));
-    let replies = join_all(others.iter().map(ask)).await;
-
+    let call = Call {
+        route: &format!("{}/node", parts.uri.path()),
+        caller: Some(&headers::caller(&parts, path.as_deref())),
+        body: None,
+        reply_bytes_max: MEMBER_REPLY_BYTES_MAX,
+    };
+    let members = Members::of(&node);
+    let replies = join_all(others.iter().map(|member| members.ask(*member, &call))).await;
     let mut all = HashMap::<_, _>::from_iter(local(&node, admitted.database.id()));
     let mut unreachable_nodes = Vec::new();
     for (member, reply) in others.iter().zip(replies) {
-        let Ok(Some(profiles)) = reply else {
+        let Some(profiles) = reply.and_then(|it| serde_json::from_slice::<Profiles>(&it.ok()?).ok()) else {
             unreachable_nodes.push(member.to_string());
             continue;
         };
@@ -95,15 +96,6 @@ fn local(node: &Node, database: DatabaseId) -> Profiles {
     contention::block_in_place_if(insights.is_some(), || {
         costliest(insights.map(|it| it.of(database)).unwrap_or_default())
     })
-}
-
-async fn remote(node: &Node, member: NodeId, parts: &Parts) -> Option<Profiles> {
-    let link = node.peers()?.links.to(member)?;
-    let mut request = again(parts, Body::empty());
-    *request.uri_mut() = format!("{}/node", parts.uri.path()).parse().ok()?;
-    let reply = forward_request(&link, request).await.ok()?;
-    let body = to_bytes(reply.into_body(), MEMBER_REPLY_BYTES_MAX).await.ok()?;
-    serde_json::from_slice(&body).ok()
 }
 
 fn costliest(mut profiles: Profiles) -> Profiles {

@@ -32,7 +32,8 @@ impl<D: Databases> Loopback<D> {
         self.dispatcher.get_or_init(|| Arc::downgrade(dispatcher));
     }
 
-    pub(super) fn dispatcher(&self) -> Result<Arc<Dispatcher<D>>, HttpError> {
+    /// The dispatcher, unless the server is starting or stopping.
+    pub fn dispatcher(&self) -> Result<Arc<Dispatcher<D>>, HttpError> {
         let dispatcher = self.dispatcher.get().and_then(Weak::upgrade);
         dispatcher.ok_or_else(|| HttpError::new(Code::Unavailable, "the server is starting or stopping"))
     }

@@ -2,17 +2,16 @@
 //!
 //! A request passes through these steps:
 //!
-//! 1. `resolve` determines the database name, and `state` looks it up.
-//! 2. The token is verified with the database's keys, and its access is checked.
-//! 3. `headers` parses the options, and `body` reads the body within its limits.
-//! 4. `hrana::Service` runs the request, together with the others that are ready (`cohort`).
+//! 1. `resolve` and `headers` read the database name, the token and the options.
+//! 2. `state` has the session layer admit the request.
+//! 3. `body` reads the body within its limits.
+//! 4. The session layer runs the request, together with the others that are ready.
 //! 5. The reply is written into one buffer.
 //!
 //! There is no middleware, because every layer adds a measurable cost to a short request. For the same
 //! reason, pipelines bypass the router (`dispatch`) unless a web page sent them (`cors`).
 //!
-//! A WebSocket (`socket`) takes the same steps for each of its requests, and so do the other protocols
-//! (`gateway`).
+//! A WebSocket (`socket`) has a session, like a connection of any other protocol.
 //!
 //! The admin API (`admin`) and the metrics are separate routers, which [`router`] merges. Most routes of this
 //! file also exist under `/{database}`. Some clients join `base_url` and the path with two slashes, so those
@@ -22,31 +21,25 @@ mod add_on;
 pub mod admin;
 mod blob;
 mod body;
-mod client;
-mod cohort;
-pub mod connections;
 mod cors;
 mod cursor;
 mod dispatch;
 mod dump;
-mod fair_queue;
 mod forward;
 mod fragile;
-pub mod gateway;
 mod headers;
 mod health;
-mod https;
 pub mod insights;
 mod legacy;
 mod loopback;
-mod moved;
 mod observe;
-mod pace;
 mod path;
 mod pipeline;
+pub mod procedures;
 mod replay;
 pub mod replica;
 mod resolve;
+mod server;
 mod socket;
 mod state;
 mod status;
@@ -56,13 +49,10 @@ mod v1;
 
 pub use add_on::{client_of, read_small_body};
 pub use dispatch::Dispatcher;
-pub use forward::{Leader, Leaders};
 pub use health::Readiness;
-pub use https::Encrypted;
-pub use https::{Certificate, CertificateError};
 pub use loopback::Loopback;
 pub use observe::Observer;
-pub use pace::Pace;
+pub use server::Server;
 pub use state::{Http, HttpSettings};
 pub use status::{HttpError, status};
 
@@ -73,6 +63,8 @@ use axum::{Extension, Router};
 use http::{HeaderMap, header};
 use orion_api::Code;
 use orion_engine::database::Purpose;
+use orion_listener::{Pace, connections};
+use orion_session::{cohort, fair_queue};
 use std::sync::Arc;
 
 /// Everything that runs SQL, except a dump.

@@ -15,8 +15,7 @@ use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderValue, Method, header};
 use orion_api::hrana::{
-    Batch, Condition, Outcome, PipelineReply, PipelineRequest, Request as HranaRequest, Statement,
-    write_outcomes,
+    Batch, Condition, PipelineReply, PipelineRequest, Request as HranaRequest, Statement, write_outcomes,
 };
 use orion_core::contention;
 use orion_core::memory_pool::Reservation;
@@ -74,7 +73,7 @@ pub(super) async fn run_protobuf<D: Databases>(
         let reply = PipelineReply {
             baton: answer.baton,
             base_url,
-            results: outcomes(answer.outcomes)?,
+            results: answer.outcomes.into_values()?,
             orion: None,
         };
         write_protobuf_reply(buffer, reply);
@@ -147,14 +146,6 @@ pub(super) async fn answer<D: Databases>(
         buffer.push(b'}');
         Ok(())
     })
-}
-
-/// Returns the outcomes as values. Those of an earlier run with the same idempotency key are stored as JSON.
-pub(super) fn outcomes(outcomes: Outcomes) -> Result<Vec<Outcome>, HttpError> {
-    match outcomes {
-        Outcomes::Fresh(outcomes) => Ok(outcomes),
-        Outcomes::Stored(reply) => parse(&reply, "a stored reply"),
-    }
 }
 
 /// Estimates the memory of a parsed request, in units of one request or batch step.

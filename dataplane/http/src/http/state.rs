@@ -1,37 +1,32 @@
-//! The state that all handlers share ([`Http`]), and their common steps: finding the database, authorizing
-//! the request, reading its body and building the reply's envelope.
+//! The state that all handlers share ([`Http`]), and their common steps: admitting a request, reading its
+//! body and building the reply's envelope.
 
 use super::body::{Arrival, Reading};
-use super::cors;
-use super::fair_queue;
-use super::headers::{self, Asked};
+use super::headers::{self, Asked, bearer};
 use super::health::Readiness;
-use super::observe::current;
-use super::resolve::{self, Meant};
 use super::status::HttpError;
-use crate::auth::{self, AuthError, Grant, SharedAuth};
-use crate::hrana::{Answer, ConnectionPermit, ConnectionPermits, Databases, Service, Target, token};
-use crate::http::Pace;
+use super::{Pace, cors, fair_queue, observe};
+use crate::auth::{AuthError, Grant};
+use crate::hrana::{Answer, Databases, Target, token};
 use axum::Router;
 use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
 use axum::response::IntoResponse;
 use futures::FutureExt;
+use http::HeaderMap;
 use http::request::Parts;
-use http::{HeaderMap, header};
-use orion_api::hrana::{Envelope, Freshness, Idempotency, IdempotencyStatus, ReadPolicy};
-use orion_api::{Code, DatabaseId, Kind, Version};
+use orion_api::hrana::{Envelope, Freshness, Idempotency, IdempotencyStatus};
+use orion_api::{Code, Version};
 use orion_core::contention;
 use orion_core::memory_pool::{MemoryPool, Reservation};
-use orion_engine::database::{
-    Access, Admission, Error, ForwardTo, Position, Purpose, Recheck, Recorded, ViewScope,
-};
+use orion_engine::database::{Access, Error, Position, Recorded};
+use orion_listener::MessageLimits;
 use orion_raft::peer::Forwarded;
+use orion_session::Sessions;
 use serde::de::DeserializeOwned;
 use std::fmt::Write;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A larger body takes 100 µs or more to parse, which would delay the other requests on the thread.
 pub(super) const LARGE_BYTES: usize = 64 << 10;
@@ -70,30 +65,23 @@ impl Default for HttpSettings {
 
 /// The state that all handlers share.
 pub struct Http<D: Databases> {
-    /// Finds databases by name.
-    pub databases: D,
-    /// Runs pipelines. The owner must call its `expire` every few seconds.
-    pub service: Service<D::Database>,
-    /// Verifies tokens.
-    pub auth: SharedAuth,
+    /// What all protocols share.
+    pub sessions: Arc<Sessions<D>>,
     /// The check behind `/livez`.
     pub liveness: Readiness,
     /// The check behind `/readyz`.
     pub readiness: Readiness,
-    /// The memory pool for request bodies and their parsed form.
-    pub bodies: Arc<MemoryPool>,
-    /// Limits the number of requests in progress.
-    pub requests: ConnectionPermits,
-    /// Counts the error replies by code.
-    pub errors: super::status::Errors,
-    /// Whether the warning about a write to the default database has been logged. See `warn_of_default`.
-    pub has_warned_of_default: AtomicBool,
     /// The transport's settings.
     pub settings: HttpSettings,
 }
 
-/// The result of a lookup: the name that matched, and the database.
-type Found<D> = Result<(String, <D as Databases>::Database), HttpError>;
+impl<D: Databases> std::ops::Deref for Http<D> {
+    type Target = Sessions<D>;
+
+    fn deref(&self) -> &Sessions<D> {
+        &self.sessions
+    }
+}
 
 /// A request that is authorized for its database.
 pub(super) struct Admitted<T> {
@@ -102,12 +90,21 @@ pub(super) struct Admitted<T> {
     pub name: String,
     pub asked: Asked,
     /// The default database's version, if the request named no database and no warning was logged yet.
-    default_version: Option<Version>,
+    pub default_version: Option<Version>,
     /// The memory reserved for the body. It also covers the parsed request, until the reply is ready.
     pub(super) body_reservation: Reservation,
 }
 
 impl<D: Databases> Http<D> {
+    /// The limits on bodies, for the messages of other protocols.
+    pub fn message_limits(&self) -> MessageLimits {
+        MessageLimits {
+            bytes_max: self.settings.body_bytes_max,
+            pace: self.settings.body_pace,
+            pool: Arc::clone(&self.bodies),
+        }
+    }
+
     /// Verifies the request's token and returns its permissions. The admin API uses this too.
     pub fn authorize(&self, headers: &HeaderMap) -> Result<Grant, HttpError> {
         self.auth.verify(bearer(headers)).map_err(refused)
@@ -126,7 +123,7 @@ impl<D: Databases> Http<D> {
                 .check_page(&parts)
                 .and_then(|()| http.authorize(&parts.headers))
                 .and_then(|grant| grant.admin(wanted).map_err(refused))
-                .map(|()| current::note_admin(&http.auth, body));
+                .map(|()| observe::note_admin(&http.auth, body));
             async move {
                 match allowed {
                     Ok(body) => next.run(Request::from_parts(parts, body)).await,
@@ -164,127 +161,31 @@ impl<D: Databases> Http<D> {
         cors::check(&parts.headers, self.settings.public_host.as_deref())
     }
 
-    /// Finds the request's database, verifies the token, checks its access and parses the headers.
-    ///
-    /// INVARIANT: a client without a valid token learns nothing about a database, not even whether it exists.
-    /// A client with a token for single databases learns nothing about the others. Tested by
-    /// `without_a_good_token_no_database_is_there` and
-    /// `a_token_for_one_database_does_not_tell_which_others_there_are`.
+    /// Has the session layer admit a request. `path` is the database's name in its path.
     pub(super) async fn admit(
         &self,
         parts: &Parts,
         path: Option<&str>,
     ) -> Result<Admitted<D::Database>, HttpError> {
         self.check_page(parts)?;
-        let meant = resolve::meant(&parts.headers, &parts.uri, path);
-        let meant = meant.map(|meant| meant.or_token(|| self.database_of_token(&parts.headers)));
-        let purpose = parts.extensions.get().copied().unwrap_or_default();
-        let found = match &meant {
-            // A dry run does not catch up: the first attempt did, and the leader may be down by now.
-            Ok(meant) if purpose == Purpose::Look => self.find_here(meant, &parts.headers).await,
-            Ok(meant) => self.find(meant, &parts.headers).await,
-            Err(error) => Err(error.clone()),
-        };
-        // Only the database's next owner knows the keys to verify the token with.
-        if let Err(error) = &found
-            && matches!(error.elsewhere, Some(ForwardTo::Moving | ForwardTo::Moved(_)))
-        {
-            return Err(error.clone());
-        }
-        let known = found.as_ref().ok();
-        let named = || meant.as_ref().ok()?.names().last();
-        current::note_target(known.map(|(name, _)| name).or_else(named));
-        let keys = known.and_then(|(_, database)| database.token_keys());
-        let token = bearer(&parts.headers);
-        let grant = self.auth.verify_on(token, keys.as_deref());
-        let grant = grant.map_err(|error| self.refused_on(known, token, error))?;
-        let (name, database) =
-            found.map_err(|error| hidden(error, &grant, meant.as_ref().map_or(&[], Meant::names)))?;
-        let access = grant.access(database.id(), &name).map_err(not_this_one)?;
-        current::note_database(&name);
-        if !database.secret().is_known() {
-            return Err(HttpError::new(
-                Code::Unavailable,
-                "the database's group has no secret yet; try again in a moment",
-            ));
-        }
-        let unsaid = headers::Unsaid {
-            access,
-            read_policy: database.read_policy(),
-        };
-        let leader = || database.leader_elsewhere();
-        let mut asked = headers::parse(&parts.headers, database.id(), unsaid, database.secret(), leader)?;
-        let waits = asked.options.min_applied.is_some();
-        let recheck = waits.then(|| self.recheck(&parts.headers, database.id(), &name));
-        asked.options.admission = Admission::Token { keys, recheck };
-        asked.options.purpose = purpose;
-        if grant.is_admin() {
-            asked.options.view_scope = ViewScope::Node;
-        }
-        asked.forwarded_from = parts.extensions.get::<Forwarded>().map(|forwarded| forwarded.0);
-        let is_named = meant.is_ok_and(|meant| meant.names().contains(&name));
-        let may_warn = !is_named && !self.has_warned_of_default.load(Ordering::Relaxed);
+        let (caller, purpose) = (headers::caller(parts, path), parts.extensions.get().copied());
+        let admitted = self.sessions.admit(&caller, purpose.unwrap_or_default()).await?;
         Ok(Admitted {
-            default_version: may_warn.then(|| database.version()).flatten(),
-            database,
-            name,
-            asked,
+            database: admitted.database,
+            name: admitted.name,
+            asked: Asked {
+                options: admitted.options,
+                idempotency_key: headers::idempotency_key(&parts.headers)?,
+                forwarded_from: parts.extensions.get::<Forwarded>().map(|forwarded| forwarded.0),
+            },
+            default_version: admitted.default_version,
             body_reservation: Reservation::of(&self.bodies),
         })
     }
 
-    fn database_of_token(&self, headers: &HeaderMap) -> Option<String> {
-        let token = bearer(headers).filter(|_| self.auth.needs_tokens())?;
-        let database = auth::only_database_of(token)?;
-        let by_id = database.parse().ok().and_then(|id| self.databases.name_of(id));
-        Some(by_id.unwrap_or(database))
-    }
-
     /// Reports a pipeline that has run to its trace and, if necessary, to the log.
     pub(super) fn note_answer(&self, admitted: &Admitted<D::Database>, answer: &Answer) {
-        current::note_outcomes(&answer.outcomes);
-        self.warn_of_default(admitted, answer);
-    }
-
-    /// Warns once when a request that names no database writes to the default one while others exist. The
-    /// usual cause is that `@libsql/client` drops the name from a URL that does not end with a slash.
-    fn warn_of_default(&self, admitted: &Admitted<D::Database>, answer: &Answer) {
-        let has_written = admitted
-            .default_version
-            .is_some_and(|before| answer.seen.version > before);
-        if has_written
-            && self.databases.has_several()
-            && !self.has_warned_of_default.swap(true, Ordering::Relaxed)
-        {
-            tracing::warn!(
-                database = admitted.name,
-                "a request that names no database wrote to the default database, and other databases exist; if \
-                 the client meant one of them, end its URL with a slash, as in http://host/appdb/"
-            );
-        }
-    }
-
-    /// Takes a permit for a request in progress. `baton` identifies the request's stream, if it has one.
-    ///
-    /// INVARIANT: the requests of one database leave connections free for other databases and for probes.
-    /// This needs a limit, because a connection with a waiting request is never evicted. A request in an open
-    /// transaction is exempt, because all others may be waiting for that transaction. Tested by
-    /// `requests_that_wait_leave_connections_to_other_databases`.
-    pub(super) fn permit(
-        &self,
-        database: &D::Database,
-        baton: Option<&str>,
-    ) -> Result<Option<ConnectionPermit>, HttpError> {
-        match self.requests.take(database.id()) {
-            Ok(permit) => Ok(Some(permit)),
-            Err(_) if baton.is_some_and(|baton| self.service.may_be_in_transaction(database, baton)) => {
-                Ok(None)
-            }
-            Err(_) => Err(HttpError::new(
-                Code::Overloaded,
-                "the database has too many requests in progress; nothing was done; send fewer at once",
-            )),
-        }
+        (self.sessions).note_answer(&admitted.name, admitted.default_version, answer);
     }
 
     /// Verifies the token again after the body has arrived.
@@ -296,56 +197,13 @@ impl<D: Databases> Http<D> {
         admitted: &mut Admitted<D::Database>,
         headers: &HeaderMap,
     ) -> Result<(), HttpError> {
-        let (options, keys) = (&mut admitted.asked.options, admitted.database.token_keys());
-        let recheck = self.recheck(headers, admitted.database.id(), &admitted.name);
-        options.access = options.access.min(recheck.access(keys.as_deref())?);
-        let recheck = options.min_applied.is_some().then_some(recheck);
-        options.admission = Admission::Token { keys, recheck };
-        Ok(())
-    }
-
-    /// Returns a callback that verifies the token again, for use after a wait that the client can prolong.
-    fn recheck(&self, headers: &HeaderMap, database: DatabaseId, name: &str) -> Recheck {
-        let (auth, token, name) = (
-            self.auth.clone(),
-            bearer(headers).map(str::to_owned),
-            name.to_owned(),
-        );
-        Recheck::new(move |keys| {
-            let grant = auth.verify_on(token.as_deref(), keys);
-            let access = grant.and_then(|grant| grant.access(database, &name));
-            access.map_err(|error| Error::new(error.code(), error.to_string()))
-        })
-    }
-
-    /// Builds the reply to a rejected token. If the signing key is unknown, the request is marked for
-    /// forwarding: another node may know the database, or newer keys for it.
-    fn refused_on(
-        &self,
-        known: Option<&(String, D::Database)>,
-        token: Option<&str>,
-        error: AuthError,
-    ) -> HttpError {
-        if !matches!(error, AuthError::Stranger(_)) {
-            return refused(error);
-        }
-        // If only the database's own keys reject a token for other databases, return "forbidden", as for a
-        // missing database. A different error would reveal that the database exists.
-        if let (Some((name, database)), Ok(grant)) = (known, self.auth.verify(token))
-            && let Err(forbidden) = grant.access(database.id(), name)
-        {
-            return not_this_one(forbidden);
-        }
-        if let Err(not_joined) = self.databases.check_joined() {
-            return not_joined.into();
-        }
-        HttpError {
-            elsewhere: match known {
-                Some((_, database)) => database.leader_elsewhere(),
-                None => Some(ForwardTo::AnyLeader),
-            },
-            ..refused(error)
-        }
+        let Admitted {
+            database,
+            name,
+            asked,
+            ..
+        } = admitted;
+        Ok((self.sessions).admit_again(bearer(headers), database, name, &mut asked.options)?)
     }
 
     /// Authorizes a request, then reads its body and parses it with `understand`. The body of an unauthorized
@@ -400,88 +258,6 @@ impl<D: Databases> Http<D> {
                 admitted.database.pay_for(bytes.len() as u64).await;
                 Err(error)
             }
-        }
-    }
-
-    /// Finds the database, and catches up with the leader first if the local result may be stale.
-    ///
-    /// INVARIANT: a node treats a name as missing only after it has caught up. Otherwise a lagging node would
-    /// report an existing database as missing, or serve the request from the next candidate name. A request
-    /// that accepts stale data also accepts a stale list of names. A client that may not learn about a name
-    /// does not wait for it. Tested by `a_member_that_lags_takes_no_name_for_missing`.
-    ///
-    /// LIMIT: the name may belong to any of the node's groups. So one group without a leader fails such
-    /// requests for the databases of all groups.
-    async fn find(&self, meant: &Meant, headers: &HeaderMap) -> Found<D> {
-        let was_current = self.databases.is_current();
-        let found = self.find_here(meant, headers).await;
-        if was_current || !self.is_in_doubt(meant, &found, headers) {
-            return found;
-        }
-        self.databases.catch_up().await?;
-        self.find_here(meant, headers).await
-    }
-
-    /// Whether the lookup missed a name that justifies catching up for this request.
-    fn is_in_doubt(&self, meant: &Meant, found: &Found<D>, headers: &HeaderMap) -> bool {
-        let needs_newest = |database: &D::Database| {
-            let policy = headers::read_policy(headers, database.read_policy());
-            policy.is_ok_and(ReadPolicy::is_linearizable)
-        };
-        let names = meant.names();
-        let missing = match found {
-            Ok((name, database)) if needs_newest(database) => {
-                names.split(|meant| meant == name).next().unwrap_or_default()
-            }
-            Err(error) if error.code.kind() == Kind::NotFound => names,
-            Ok(_) | Err(_) => &[],
-        };
-        let may_hear = |grant: Grant| missing.iter().any(|name| grant.may_miss(name).is_ok());
-        !missing.is_empty() && self.authorize(headers).is_ok_and(may_hear)
-    }
-
-    /// Looks at this node's state only. A database with another id than the required one counts as missing,
-    /// also if it has moved away.
-    async fn find_here(&self, meant: &Meant, headers: &HeaderMap) -> Found<D> {
-        let required = resolve::required_id(headers)?;
-        let found = self.find_by_name(meant).await;
-        let Some(id) = required else { return found };
-        match &found {
-            Ok((name, database)) if database.id() != id => Err(resolve::other_database(name, id)),
-            Err(HttpError {
-                elsewhere: Some(ForwardTo::Moved(to)),
-                ..
-            }) if to.id != id => Err(resolve::other_database(&to.name, id)),
-            _ => found,
-        }
-    }
-
-    async fn find_by_name(&self, meant: &Meant) -> Found<D> {
-        match meant {
-            Meant::Named(name) => match self.databases.find(name).await? {
-                Some(database) => return Ok((name.clone(), database)),
-                None => return Err(resolve::not_found(name)),
-            },
-            Meant::Host(names) | Meant::Token(names) => {
-                for name in names {
-                    // These names are guesses, so skip one that cannot be resolved now.
-                    match self.databases.find(name).await {
-                        Ok(Some(database)) => return Ok((name.clone(), database)),
-                        Err(error) if error.code != Code::Unavailable => return Err(error.into()),
-                        Ok(None) | Err(_) => {}
-                    }
-                }
-            }
-            Meant::Unsaid => {}
-        }
-        let last = match meant {
-            Meant::Token(names) => names.last(),
-            _ => self.settings.default_database.as_ref(),
-        };
-        let name = last.ok_or_else(resolve::unnamed)?;
-        match self.databases.find(name).await? {
-            Some(database) => Ok((name.clone(), database)),
-            None => Err(resolve::not_found(name)),
         }
     }
 
@@ -543,39 +319,6 @@ fn idempotency(answer: &Answer, asked: &Asked) -> Option<Idempotency> {
 
 fn refused(error: AuthError) -> HttpError {
     HttpError::new(error.code(), error.to_string())
-}
-
-/// Returns the same "forbidden" error whether or not the database exists.
-///
-/// Both cases are forwarded. The leader may map the name to another database. Also, if only missing names
-/// were forwarded, the response time would reveal which databases exist.
-fn not_this_one(error: AuthError) -> HttpError {
-    let message = format!(
-        "{error}; a request names its database in the path (/name/…), the host (name.host), or the header x-namespace"
-    );
-    HttpError {
-        elsewhere: Some(ForwardTo::AnyLeader),
-        ..HttpError::new(error.code(), message)
-    }
-}
-
-/// Replaces an error that reveals a missing database with "forbidden", unless the token may learn of it.
-fn hidden(error: HttpError, grant: &Grant, names: &[String]) -> HttpError {
-    if error.code.kind() != Kind::NotFound && error.code != Code::NotLeader {
-        return error;
-    }
-    match names.iter().try_for_each(|name| grant.may_miss(name)) {
-        Ok(()) => error,
-        Err(forbidden) => not_this_one(forbidden),
-    }
-}
-
-/// Returns the token from `Authorization: Bearer`.
-pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
-    let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
-    let (scheme, token) = value.split_once(' ')?;
-    let token = token.trim();
-    (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)
 }
 
 /// Parses a JSON body. The error names the expected type (`what`) and the position of the problem.

@@ -7,13 +7,11 @@ use http::{HeaderName, HeaderValue, StatusCode, header};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, GroupName, Kind, hrana};
 use orion_core::error_chain;
-use orion_engine::database::{self, CodeLabel, ForwardTo};
+use orion_engine::database::{self, ForwardTo};
 use orion_engine::node::LifecycleError;
-use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
 
 /// The header with the error code, for nodes and proxies that do not parse the body.
-pub(crate) const CODE: HeaderName = HeaderName::from_static("x-orion-code");
+pub(crate) const CODE: HeaderName = HeaderName::from_static(orion_session::fields::CODE);
 
 /// The status of a kind of error.
 pub fn status(kind: Kind) -> StatusCode {
@@ -92,6 +90,15 @@ impl From<database::Error> for HttpError {
     }
 }
 
+impl From<HttpError> for database::Error {
+    fn from(error: HttpError) -> database::Error {
+        database::Error {
+            elsewhere: error.elsewhere,
+            ..database::Error::new(error.code, error.message)
+        }
+    }
+}
+
 /// For routes on which the error of a statement fails the whole request.
 impl From<hrana::Error> for HttpError {
     fn from(error: hrana::Error) -> HttpError {
@@ -140,23 +147,9 @@ impl IntoResponse for HttpError {
     }
 }
 
-/// Replies that were errors, by code.
-#[derive(Debug, Default)]
-pub struct Errors(pub Family<CodeLabel, Counter>);
-
-impl Errors {
-    /// Counts an error reply by its code header, which forwarded replies have too.
-    ///
-    /// LIMIT: only the codes that this release knows are counted.
-    pub(super) fn count(&self, response: &Response) {
-        if response.status().is_success() {
-            return;
-        }
-        let name = response.headers().get(CODE).and_then(|name| name.to_str().ok());
-        if let Some(code) = name.and_then(Code::from_name) {
-            self.0.get_or_create(&CodeLabel { code: code.as_str() }).inc();
-        }
-    }
+/// The code of an error reply, which forwarded replies have too. `None` if this release does not know it.
+pub(super) fn code_of(response: &Response) -> Option<Code> {
+    Code::from_name(response.headers().get(CODE)?.to_str().ok()?)
 }
 
 #[cfg(test)]

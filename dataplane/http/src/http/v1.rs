@@ -75,7 +75,7 @@ async fn run<D: Databases>(
     let (admitted, answer) =
         pipeline::execute(http, path, &parts, &mut Arrival::of(&parts, body), decode).await?;
     let orion = http.envelope(&answer, &admitted);
-    let response = match pipeline::outcomes(answer.outcomes)?.into_iter().next() {
+    let response = match answer.outcomes.into_values()?.into_iter().next() {
         Some(Outcome::Ok(response)) => Some(response),
         Some(Outcome::Error(error)) => return Ok(statement_error(error.into())),
         // A dry run has no results.

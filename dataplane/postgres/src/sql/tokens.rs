@@ -3,6 +3,7 @@
 //! The rules are SQLite's, plus `::`, `E'…'` and PostgreSQL's operators for regular expressions.
 
 use crate::error::{Error, state};
+use orion_lexer::{Kind, is_of_word};
 use std::borrow::Cow;
 
 /// LIMIT: the tokens of one statement. Each needs about 64 bytes.
@@ -237,57 +238,46 @@ fn is_within_trigger(nodes: &[Node<'_>]) -> bool {
 }
 
 fn space_length(text: &str) -> usize {
-    let mut rest = text;
-    loop {
-        rest = rest.trim_start_matches([' ', '\t', '\n', '\r', '\x0b', '\x0c', '\u{feff}']);
-        let end = match rest.as_bytes() {
-            [b'-', b'-', ..] => "\n",
-            [b'/', b'*', ..] => "*/",
-            _ => return text.len() - rest.len(),
-        };
-        rest = rest[2..].split_once(end).map_or("", |(_, after)| after);
-    }
+    orion_lexer::tokens(text)
+        .next()
+        .map_or(text.len(), |(at, _)| at.start)
 }
 
 /// Returns the first token and its length, which is zero at the end. Returns `None` for an open quote.
 fn token(text: &[u8]) -> Option<(Token, usize)> {
-    let word = |from: usize| from + text[from..].iter().take_while(|byte| is_word(**byte)).count();
+    let word = |from: usize| from + text[from..].iter().take_while(|byte| is_of_word(**byte)).count();
     Some(match text {
         [] => (Token::Symbol, 0),
-        [b'\'', ..] => (Token::String, quoted_length(text, None)?),
-        [b'e' | b'E', b'\'', ..] => (Token::Escaped, 1 + quoted_length(&text[1..], Some(b'\\'))?),
-        [b'x' | b'X', b'\'', ..] => (Token::Blob, 1 + quoted_length(&text[1..], None)?),
-        [b'"' | b'`', ..] => (Token::Quoted, quoted_length(text, None)?),
-        [b'[', ..] => (Token::Quoted, 1 + text.iter().position(|byte| *byte == b']')?),
+        [b'e' | b'E', b'\'', ..] => (Token::Escaped, 1 + escaped_length(&text[1..])?),
+        [b'x' | b'X', b'\'', ..] => (Token::Blob, 1 + token(&text[1..])?.1),
         [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => {
             let continues =
-                |pair: &&[u8]| is_word(pair[1]) || matches!(pair, [_, b'.'] | [b'e' | b'E', b'+' | b'-']);
+                |pair: &&[u8]| is_of_word(pair[1]) || matches!(pair, [_, b'.'] | [b'e' | b'E', b'+' | b'-']);
             (Token::Number, 1 + text.windows(2).take_while(continues).count())
         }
         [b'$' | b'?', ..] => (Token::Parameter, word(1)),
-        [b':' | b'@', next, ..] if is_word(*next) => (Token::Parameter, word(1)),
-        [first, ..] if is_word(*first) => (Token::Word, word(1)),
+        [b':' | b'@', next, ..] if is_of_word(*next) => (Token::Parameter, word(1)),
         _ => {
-            let operator = OPERATORS
-                .iter()
-                .find(|operator| text.starts_with(operator.as_bytes()));
-            (Token::Symbol, operator.map_or(1, |operator| operator.len()))
+            let first = orion_lexer::first(text).filter(|token| token.lacks.is_none())?;
+            match first.kind {
+                Kind::String => (Token::String, first.length),
+                Kind::Quoted => (Token::Quoted, first.length),
+                Kind::Word => (Token::Word, first.length),
+                Kind::Symbol | Kind::Space | Kind::Comment => {
+                    let operator = OPERATORS.iter().find(|it| text.starts_with(it.as_bytes()));
+                    (Token::Symbol, operator.map_or(first.length, |it| it.len()))
+                }
+            }
         }
     })
 }
 
-fn is_word(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..)
-}
-
-fn quoted_length(text: &[u8], escape: Option<u8>) -> Option<usize> {
-    let (quote, mut at) = (text[0], 1);
+/// The length of a string in which a backslash escapes the next character.
+fn escaped_length(text: &[u8]) -> Option<usize> {
+    let mut at = 1;
     loop {
-        at += text
-            .get(at..)?
-            .iter()
-            .position(|byte| *byte == quote || Some(*byte) == escape)?;
-        if text[at] == quote && text.get(at + 1) != Some(&quote) {
+        at += text.get(at..)?.iter().position(|byte| b"'\\".contains(byte))?;
+        if text[at] == b'\'' && text.get(at + 1) != Some(&b'\'') {
             return Some(at + 1);
         }
         at += 2;

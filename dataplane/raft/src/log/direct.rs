@@ -29,7 +29,14 @@ pub(super) struct Direct {
 }
 
 impl Direct {
+    /// macOS has no `O_DIRECT`, and its `O_DSYNC` does not flush the disk's cache.
+    #[cfg(not(target_os = "linux"))]
+    pub(super) fn open(_path: &Path, _len: u64) -> Option<Direct> {
+        None
+    }
+
     /// Returns `None` if the file system does not support direct I/O.
+    #[cfg(target_os = "linux")]
     pub(super) fn open(path: &Path, len: u64) -> Option<Direct> {
         let flags = rustix::fs::OFlags::DIRECT | rustix::fs::OFlags::DSYNC;
         let flags = i32::try_from(flags.bits()).ok()?;

@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_command() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/redis.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/use/redis.md");
         let page = std::fs::read_to_string(path).unwrap();
         for spec in Spec::all() {
             assert!(

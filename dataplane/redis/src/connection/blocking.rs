@@ -14,7 +14,7 @@ use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use orion_api::Code;
 use orion_engine::database::{Access, Position};
-use orion_http::http::gateway::Ended;
+use orion_listener::Ended;
 use std::time::Duration;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout_at};

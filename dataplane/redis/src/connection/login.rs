@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::resp::{Reply, Version};
 use bytes::Bytes;
 use orion_api::Kind;
-use orion_http::http::gateway::{Login, Session};
+use orion_session::{Login, Session};
 
 pub(super) fn required() -> Error {
     Error::Redis(

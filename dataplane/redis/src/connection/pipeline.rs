@@ -8,7 +8,7 @@ use crate::routes;
 use orion_api::{Code, Kind};
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::Access;
-use orion_http::http::gateway::Procedure;
+use orion_session::Procedure;
 
 /// LIMIT: the memory of the commands that share a commit, which makes about a thousand small ones. Other
 /// writers wait while they run.
@@ -75,8 +75,11 @@ impl Connection {
             .watch
             .as_ref()
             .map_or_else(Vec::new, |watch| watch.keys.clone());
+        let server = std::sync::Arc::clone(&self.server);
         let session = self.session().await?;
-        let called = session.call(batch.clone(), routes::BATCH, batch.encode()).await;
+        let called = session
+            .call(batch.clone(), &*server, routes::BATCH, batch.encode())
+            .await;
         if self.database_name.is_none()
             && let Some(session) = &self.session
         {

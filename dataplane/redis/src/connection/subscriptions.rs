@@ -10,6 +10,7 @@ use crate::resp::{Reply, Version};
 use crate::{glob, number, routes};
 use bytes::Bytes;
 use orion_api::{Code, DatabaseId};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How often an idle subscriber checks that its token is valid and its database is still here.
@@ -18,13 +19,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 impl Connection {
     /// Checks the token, and that this node has the database. Other nodes get none of its messages.
     async fn local_database(&mut self) -> Result<DatabaseId, Error> {
+        let server = Arc::clone(&self.server);
         let session = self.session().await?;
         let error = match session.authorize().await {
             Ok(authorized) => return Ok(authorized.database().id()),
             Err(error) => error,
         };
         // An empty batch waits for a move that is in progress, and fails with any lasting error.
-        Box::pin(session.forward(error, routes::BATCH, Batch::new([], Version::Resp2).encode())).await?;
+        let empty = Batch::new([], Version::Resp2).encode();
+        session.forward(error, &*server, routes::BATCH, empty).await?;
         let elsewhere = |_| {
             Error::orion(
                 Code::Moved,
@@ -97,16 +100,16 @@ impl Connection {
 
     pub(super) async fn publish(&mut self, args: &[Bytes]) -> Result<Reply, Error> {
         let (message, session) = (Message::new(args)?, self.session().await?.clone());
-        let body = message.encode();
-        let request = || session.request(routes::DELIVER, body.clone());
         let here = match session.authorize().await {
-            Ok(mut authorized) => pubsub::publish(&self.server, &mut authorized, &message, request).await,
+            Ok(mut authorized) => pubsub::publish(&self.server, &mut authorized, &message).await,
             Err(error) => Err(error),
         };
         Ok(Reply::Integer(match here {
             Ok(receivers) => receivers,
             Err(error) => {
-                let (reply, _) = Box::pin(session.forward(error, routes::PUBLISH, body)).await?;
+                let (reply, _) = session
+                    .forward(error, &*self.server, routes::PUBLISH, message.encode())
+                    .await?;
                 number::integer(&reply).unwrap_or(0)
             }
         }))

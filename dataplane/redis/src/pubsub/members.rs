@@ -5,22 +5,18 @@
 //! INVARIANT: a member that stops answering delays a publisher only once. It is then skipped until it answers
 //! a probe. Tested by `messages_cross_nodes_and_pass_a_frozen_member`.
 
-use crate::number;
-use axum::body::{Body, to_bytes};
-use axum::extract::Request;
-use axum::http::Uri;
+use crate::{number, routes};
+use bytes::Bytes;
 use futures::future::join_all;
 use orion_api::NodeId;
 use orion_engine::node::Node;
-use orion_raft::peer::forward_request;
+use orion_session::{Call, Caller};
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -31,15 +27,15 @@ const PROBE_TIME_MAX: Duration = Duration::from_secs(600);
 const REPLY_BYTES_MAX: usize = 16 << 10;
 
 pub(crate) struct Members {
-    node: Arc<Node>,
+    peers: orion_session::Members,
     unreachable: Mutex<HashSet<NodeId>>,
     stop: CancellationToken,
 }
 
 impl Members {
-    pub(crate) fn new(node: Arc<Node>, stop: CancellationToken) -> Arc<Members> {
+    pub(crate) fn new(node: &Arc<Node>, stop: CancellationToken) -> Arc<Members> {
         Arc::new(Members {
-            node,
+            peers: orion_session::Members::of(node),
             unreachable: Mutex::default(),
             stop,
         })
@@ -49,10 +45,17 @@ impl Members {
     pub(super) async fn send(
         self: &Arc<Self>,
         mut members: Vec<NodeId>,
-        request: impl Fn() -> Request,
+        caller: &Caller,
+        message: Bytes,
     ) -> i64 {
-        members.retain(|member| *member != self.node.id() && !self.unreachable.lock().contains(member));
-        let counts = join_all(members.iter().map(|member| self.ask(*member, request()))).await;
+        let call = Call {
+            route: routes::DELIVER,
+            caller: Some(caller),
+            body: Some(message),
+            reply_bytes_max: REPLY_BYTES_MAX,
+        };
+        members.retain(|member| *member != self.peers.own_id() && !self.unreachable.lock().contains(member));
+        let counts = join_all(members.iter().map(|member| self.ask(*member, &call))).await;
         for (member, count) in members.into_iter().zip(&counts) {
             if count.is_none() && self.unreachable.lock().insert(member) {
                 tokio::spawn(
@@ -66,24 +69,21 @@ impl Members {
     }
 
     /// Returns `None` if the member does not answer. Any reply but a count means no receivers.
-    async fn ask(&self, member: NodeId, request: Request) -> Option<i64> {
-        let link = self.node.peers()?.links.to(member)?;
-        let ask = async {
-            let reply = forward_request(&link, request).await.ok()?;
-            to_bytes(reply.into_body(), REPLY_BYTES_MAX).await.ok()
-        };
-        Some(number::integer(&timeout(REPLY_TIMEOUT, ask).await.ok()??).unwrap_or(0))
+    async fn ask(&self, member: NodeId, call: &Call<'_>) -> Option<i64> {
+        let answer = self.peers.ask(member, call).await?;
+        Some(answer.ok().and_then(|count| number::integer(&count)).unwrap_or(0))
     }
 
     async fn probe(self: Arc<Self>, member: NodeId) {
         tracing::warn!(%member, "a member does not answer, so its Redis subscribers miss messages");
-        let request = || {
-            let mut request = Request::new(Body::empty());
-            *request.uri_mut() = Uri::from_static("/livez");
-            request
+        let call = Call {
+            route: "/livez",
+            caller: None,
+            body: None,
+            reply_bytes_max: REPLY_BYTES_MAX,
         };
         let answered = async {
-            while self.ask(member, request()).await.is_none() {
+            while self.ask(member, &call).await.is_none() {
                 sleep(PROBE_INTERVAL).await;
             }
         };

@@ -13,12 +13,10 @@ pub(crate) use members::Members;
 use crate::Server;
 use crate::error::Error;
 use crate::resp::{Parser, put_request};
-use axum::extract::Request;
 use bytes::{Bytes, BytesMut};
 use orion_api::Code;
 use orion_engine::database::Access;
-use orion_http::http::HttpError;
-use orion_http::http::gateway::Authorized;
+use orion_session::Authorized;
 
 /// LIMIT: a channel's name is matched against every pattern.
 const CHANNEL_BYTES_MAX: usize = 4096;
@@ -66,10 +64,10 @@ pub(crate) fn deliver(
     server: &Server,
     authorized: &mut Authorized,
     message: &Message,
-) -> Result<i64, HttpError> {
+) -> Result<i64, orion_session::Error> {
     match authorized.options().access {
         Access::Write => Ok(server.hub.deliver(authorized.database().id(), message)),
-        Access::Read => Err(HttpError::new(
+        Access::Read => Err(orion_session::Error::new(
             Code::AuthForbidden,
             "this token may only read; use one that may write",
         )),
@@ -81,13 +79,13 @@ pub(crate) async fn publish(
     server: &Server,
     authorized: &mut Authorized,
     message: &Message,
-    request: impl Fn() -> Request,
-) -> Result<i64, HttpError> {
+) -> Result<i64, orion_session::Error> {
     authorized.database().pay_for(message.payload.len() as u64).await;
     let here = deliver(server, authorized, message)?;
+    let members = authorized.database().members();
     Ok(here
         + server
             .members
-            .send(authorized.database().members(), request)
+            .send(members, authorized.caller(), message.encode())
             .await)
 }

@@ -5,7 +5,7 @@ use crate::error::{Error, Failure};
 use crate::resp::Reply;
 use bytes::Bytes;
 use orion_api::Value::{self, Integer};
-use orion_http::http::gateway::Abort;
+use orion_session::Abort;
 use std::ops::Range;
 
 /// A key that holds elements. If the key is missing, the collection is empty, and an insert creates it.

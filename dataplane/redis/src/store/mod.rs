@@ -15,7 +15,7 @@ use crate::error::{Error, Failure};
 use bytes::Bytes;
 use orion_api::Value::{self, Integer};
 use orion_engine::database::Access;
-use orion_http::http::gateway::{Abort, Transaction};
+use orion_session::{Abort, Transaction};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The condition for keys that have not expired at the time `?1`.

@@ -264,7 +264,7 @@ impl Connection {
     }
 
     pub(super) fn will_retry(&self, error: &Error) -> bool {
-        error.kind() == Kind::NeedsTurn || self.link.needs_blocking()
+        error.kind() == Kind::NeedsWriteLock || self.link.needs_blocking()
     }
 
     /// Runs all statements of a script, dropping their rows.
@@ -505,7 +505,7 @@ impl Connection {
         )
     }
 
-    /// Whether the last call failed for lack of the write lock (`Refusal::NoTurn`). Clears the flag.
+    /// Whether the last call failed for lack of the write lock (`Refusal::NoWriteLock`). Clears the flag.
     pub fn take_needs_write_lock(&mut self) -> bool {
         self.link.take_needs_write_lock()
     }

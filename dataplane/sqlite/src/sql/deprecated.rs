@@ -1,6 +1,6 @@
 //! Former names of released items, kept so that code that uses them still compiles.
 
-use super::{Budget, Connection};
+use super::{Budget, Connection, Kind};
 use orion_core::memory_pool::Reservation;
 use std::time::Instant;
 
@@ -39,4 +39,11 @@ impl Connection {
     pub fn take_wants_patience(&mut self) -> bool {
         self.take_needs_blocking()
     }
+}
+
+#[allow(non_upper_case_globals, reason = "they were variants")]
+impl Kind {
+    /// The former name of [`Self::NeedsWriteLock`].
+    #[deprecated(note = "use `NeedsWriteLock`")]
+    pub const NeedsTurn: Kind = Kind::NeedsWriteLock;
 }

@@ -64,7 +64,7 @@ pub enum Kind {
     /// The snapshot is not the newest: the transaction can only be run again.
     Conflict,
     /// The statement needs the write lock, and can be retried with it.
-    NeedsTurn,
+    NeedsWriteLock,
     /// Writes are off here.
     ReadOnly,
     /// The data is damaged.
@@ -226,6 +226,12 @@ impl Error {
         &self.message
     }
 
+    /// Whether the statement names a table that does not exist. SQLite has no code for that, so this knows the
+    /// message of the bundled release. Tested by `a_missing_table_is_recognized`.
+    pub fn is_missing_table(&self) -> bool {
+        self.extended == Some(ffi::SQLITE_ERROR) && self.message.starts_with("no such table")
+    }
+
     /// Byte in the SQL text at which SQLite found it.
     pub fn offset(&self) -> Option<u32> {
         self.offset
@@ -357,13 +363,13 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
             Kind::Conflict,
             "the database has changed since this transaction began to read; run it again",
         ),
-        Fault::Refused(Refusal::NoTurn) => with(Kind::NeedsTurn, "another connection is writing"),
+        Fault::Refused(Refusal::NoWriteLock) => with(Kind::NeedsWriteLock, "another connection is writing"),
         Fault::Refused(Refusal::Full) => with(
             Kind::Full,
             "the database has reached its size limit (limits.size_bytes) and may not grow further; `orion db set-limits --size-bytes` changes it for a database; even a DELETE from a full-text index or an R-tree needs free space, and any DELETE does while the change feed is on",
         ),
         Fault::Refused(Refusal::TooLarge) => with(Kind::TooLarge, TOO_LARGE),
-        Fault::Refused(Refusal::Crowded) => (
+        Fault::Refused(Refusal::NoMemory) => (
             Kind::TooLarge,
             Some(format!("the transaction was rolled back: {OVERLOADED}")),
         ),

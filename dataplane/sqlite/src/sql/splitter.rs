@@ -17,8 +17,6 @@ enum Token {
 
 const START: u8 = 1;
 
-const BOM: &[u8] = "\u{feff}".as_bytes();
-
 /// Next state by state and token; the rows are complete.c's INVALID, START, NORMAL, EXPLAIN, CREATE, TRIGGER,
 /// SEMI and END.
 const NEXT: [[u8; 8]; 8] = [
@@ -41,20 +39,30 @@ pub struct Splitter {
     state: u8,
     /// There is more before `at` than space, comments and semicolons.
     has_words: bool,
+    /// What would close the comment or the quote that starts at `at`.
+    lacks: Option<&'static str>,
 }
 
 impl Splitter {
     /// Takes a line, and gives the statements that end in it.
     pub fn line(&mut self, line: &str) -> Vec<String> {
-        let open = enclosed(&self.text.as_bytes()[self.at..]);
         self.text.push_str(line);
         self.text.push('\n');
-        if open.is_some_and(|(_, _, end)| !line.contains(end)) {
+        if self.lacks.is_some_and(|end| !line.contains(end)) {
             return Vec::new();
         }
         let (mut statements, mut start) = (Vec::new(), 0);
-        while let Some((token, length)) = token(&self.text.as_bytes()[self.at..]) {
-            self.at += length;
+        while let Some(next) = orion_lexer::first(&self.text.as_bytes()[self.at..]) {
+            self.lacks = next.lacks;
+            if self.lacks.is_some() {
+                break;
+            }
+            let token = match &self.text.as_bytes()[self.at..][..next.length] {
+                _ if next.is_blank() => Token::Space,
+                b";" => Token::Semicolon,
+                other => keyword(other),
+            };
+            self.at += next.length;
             self.has_words |= !matches!(token, Token::Space | Token::Semicolon);
             self.state = NEXT[self.state as usize][token as usize];
             if token == Token::Semicolon && self.state == START {
@@ -83,68 +91,8 @@ impl Splitter {
 
 /// The tokens of a statement, without space, comments and semicolons.
 pub fn words(sql: &str) -> impl Iterator<Item = &str> {
-    let mut rest = sql;
-    let tokens = std::iter::from_fn(move || {
-        let (token, length) = token(rest.as_bytes())?;
-        let word;
-        (word, rest) = rest.split_at(length);
-        Some((token, word))
-    });
-    tokens.filter_map(|(token, word)| (!matches!(token, Token::Space | Token::Semicolon)).then_some(word))
-}
-
-/// The tokens of a text with their offsets, without space and comments. A quote that is never closed makes
-/// the rest of the text one token.
-pub(super) fn spans(sql: &str) -> impl Iterator<Item = (usize, &str)> {
-    let mut end = 0;
-    std::iter::from_fn(move || {
-        loop {
-            let (start, rest) = (end, &sql.as_bytes()[end..]);
-            let unclosed = || enclosed(rest).map(|(token, ..)| (token, rest.len()));
-            let (token, length) = token(rest).or_else(unclosed)?;
-            end += length;
-            if token != Token::Space {
-                return Some((start, &sql[start..end]));
-            }
-        }
-    })
-}
-
-/// The first token and its length; none at the end, or if the token does not end yet.
-fn token(text: &[u8]) -> Option<(Token, usize)> {
-    if let Some((token, from, end)) = enclosed(text) {
-        let found = memchr::memmem::find(&text[from..], end.as_bytes())?;
-        return Some((token, from + found + end.len()));
-    }
-    Some(match *text.first()? {
-        b';' => (Token::Semicolon, 1),
-        b' ' | b'\t' | b'\r' | b'\n' | 0x0b | 0x0c => (Token::Space, 1),
-        // As SQLite's tokenizer has it.
-        _ if text.starts_with(BOM) => (Token::Space, BOM.len()),
-        byte if is_identifier(byte) => {
-            let length = text.iter().take_while(|&&byte| is_identifier(byte)).count();
-            (keyword(&text[..length]), length)
-        }
-        _ => (Token::Other, 1),
-    })
-}
-
-/// If a comment, a string or a quoted name begins here: its token, how long its beginning is, and what ends
-/// it.
-fn enclosed(text: &[u8]) -> Option<(Token, usize, &'static str)> {
-    Some(match text {
-        [b'/', b'*', ..] => (Token::Space, 2, "*/"),
-        [b'-', b'-', ..] => (Token::Space, 2, "\n"),
-        [b'[', ..] => (Token::Other, 1, "]"),
-        [b'"', ..] => (Token::Other, 1, "\""),
-        [b'\'', ..] => (Token::Other, 1, "'"),
-        [b'`', ..] => (Token::Other, 1, "`"),
-        _ => return None,
-    })
-}
-
-fn is_identifier(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$' || byte >= 0x80
+    let closed = orion_lexer::tokens(sql).take_while(|(_, token)| token.lacks.is_none());
+    closed.map(|(at, _)| &sql[at]).filter(|word| *word != ";")
 }
 
 fn keyword(word: &[u8]) -> Token {

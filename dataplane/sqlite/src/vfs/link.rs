@@ -163,10 +163,10 @@ impl Link {
 
     /// Records the refusal that the VFS would give to a write without the write lock.
     pub fn request_write_lock(&self) {
-        self.set_fault(Fault::Refused(Refusal::NoTurn));
+        self.set_fault(Fault::Refused(Refusal::NoWriteLock));
     }
 
-    /// True if the last write was refused with `Refusal::NoTurn`; reading it clears it.
+    /// True if the last write was refused with `Refusal::NoWriteLock`; reading it clears it.
     pub fn take_needs_write_lock(&self) -> bool {
         take_flag(&self.needs_write_lock)
     }
@@ -260,7 +260,7 @@ impl Link {
     }
 
     pub(crate) fn set_fault(&self, fault: Fault) {
-        if matches!(fault, Fault::Refused(Refusal::NoTurn)) {
+        if matches!(fault, Fault::Refused(Refusal::NoWriteLock)) {
             self.needs_write_lock.store(true, Ordering::Relaxed);
         }
         if matches!(fault, Fault::Read(ReadError::WouldWait { .. })) {

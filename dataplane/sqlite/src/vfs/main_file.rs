@@ -271,8 +271,8 @@ impl MainFile {
 
     fn refused(&self, refusal: Refusal) -> c_int {
         let code = match refusal {
-            Refusal::Stale | Refusal::NoTurn => ffi::SQLITE_BUSY_SNAPSHOT,
-            Refusal::Full | Refusal::TooLarge | Refusal::Crowded => ffi::SQLITE_FULL,
+            Refusal::Stale | Refusal::NoWriteLock => ffi::SQLITE_BUSY_SNAPSHOT,
+            Refusal::Full | Refusal::TooLarge | Refusal::NoMemory => ffi::SQLITE_FULL,
             Refusal::ReadOnly => ffi::SQLITE_READONLY,
         };
         self.fault(Fault::Refused(refusal), code)

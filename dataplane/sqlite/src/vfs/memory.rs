@@ -215,7 +215,7 @@ impl Backend for MemoryBackend {
             return Err(refusal);
         }
         if !self.writer || state.reserved {
-            return Err(Refusal::NoTurn);
+            return Err(Refusal::NoWriteLock);
         }
         let newest = state.newest() as Arc<dyn View>;
         if !std::ptr::addr_eq(Arc::as_ptr(&newest), Arc::as_ptr(view)) {

@@ -22,7 +22,7 @@ use orion_api::admin::{ChangeDatabase, CreateDatabase, Database, DatabaseState, 
 use orion_api::client::Client;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{DatabaseName, GroupName};
-use orion_http::auth::PublicKey;
+use orion_session::auth::PublicKey;
 use std::io::Write;
 use tables::{Placement, databases, fields, metrics, nodes, placement};
 

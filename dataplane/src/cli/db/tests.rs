@@ -4,7 +4,7 @@ use super::groups::change_of_members;
 use super::*;
 use orion_api::admin::{DatabaseState, Limits, Role};
 use orion_api::{Epoch, NodeId, Version};
-use orion_http::auth::SigningKey;
+use orion_session::auth::SigningKey;
 
 fn sample() -> Database {
     Database {

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, GROUPS};
 use super::port_forward::PortForward;
 use anyhow::{Context, bail};
-use orion_http::auth::{Claims, Right, SigningKey};
+use orion_session::auth::{Claims, Right, SigningKey};
 use serde_json::Value;
 use std::io::Write;
 use std::os::unix::process::CommandExt;

@@ -44,13 +44,13 @@ async fn alerts_and_dashboard_use_only_metrics_and_labels_that_exist() {
 #[test]
 fn every_alert_has_a_runbook_section_and_a_test() {
     let (runbook, tests) = (
-        read("docs/alert-runbook.md"),
+        read("docs/operate/alert-runbook.md"),
         read("tests/monitoring/alerts.yaml"),
     );
     assert_eq!(alerts().len(), runbook.matches("\n## ").count());
     for alert in alerts() {
         let name = alert["alert"].as_str().expect("a name");
-        let link = format!("docs/alert-runbook.md#{}", name.to_lowercase());
+        let link = format!("docs/operate/alert-runbook.md#{}", name.to_lowercase());
         assert_eq!(alert["annotations"]["runbook_url"], link);
         assert!(
             runbook.contains(&format!("\n## {name}\n")),

@@ -93,7 +93,7 @@ pub async fn a_roll_fails_no_request(stage: &Stage) -> Result<String> {
         "not all pods are new: {before:?} {after:?}"
     );
     ensure!(seen.is_smooth(), "{seen}: {:?}", seen.failed_reads());
-    // How long writes waited is a figure (docs/benchmarks-scenarios.md), and differs between machines.
+    // How long writes waited is a figure (docs/operate/benchmarks.md), and differs between machines.
     Ok(format!(
         "{} pods in {:.1} s; {seen}",
         after.len(),

@@ -20,6 +20,7 @@ use super::threads::SqlThreads;
 use super::view_scope::{DatabaseViews, NodeViews, Scoped};
 use super::{Access, Error, Finished, ForwardTo, Options, Position, RequestOptions, Work, WorkResult};
 use crate::standby::Readable;
+use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId};
 use orion_core::entry::TokenKeys;
@@ -183,12 +184,24 @@ impl Database {
 
     /// Runs a whole unit on shared connections, and returns when everything that it saw is applied.
     pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
-        let work = self.views.scoped(work, options.view_scope);
-        let result = self.run_uncounted(work, options).await.map(Scoped::into_inner);
-        result.inspect_err(|error| self.counters.count_error(error))
+        self.run_erased(Box::new(work), options)
+            .await
+            .map(Scoped::into_inner)
     }
 
-    async fn run_uncounted<W: Work>(&self, mut work: W, options: &RequestOptions) -> WorkResult<W> {
+    fn run_erased<'a>(
+        &'a self,
+        work: Box<dyn Work>,
+        options: &'a RequestOptions,
+    ) -> BoxFuture<'a, WorkResult<Scoped>> {
+        let work = self.views.scoped(work, options.view_scope);
+        let running = self.run_uncounted(work, options);
+        running
+            .inspect_err(|error| self.counters.count_error(error))
+            .boxed()
+    }
+
+    async fn run_uncounted(&self, mut work: Scoped, options: &RequestOptions) -> WorkResult<Scoped> {
         self.touch();
         self.check_served()?;
         let unit = self.hints.unit(self.entry.id, &work);

@@ -46,7 +46,7 @@ impl Database {
             if lacked_page && let Some(leader) = self.remote_leader() {
                 return Err(no_page(leader));
             }
-            if progress != Progress::NeedsPatience {
+            if progress != Progress::MustBlock {
                 return Ok(self.read_ended(work, progress, version));
             }
             self.hints.note_long(unit);
@@ -127,7 +127,7 @@ impl Database {
     }
 
     fn read_ended<W: Work>(&self, work: W, progress: Progress, version: Option<Version>) -> Read<W> {
-        if progress == Progress::NeedsTurn {
+        if progress == Progress::NeedsWriteLock {
             return Read::Writes(work);
         }
         self.counters.reads.fetch_add(1, Ordering::Relaxed);

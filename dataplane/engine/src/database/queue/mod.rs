@@ -109,13 +109,13 @@ struct State {
 
 impl State {
     fn is_idle(&self) -> bool {
-        let in_flight_count = self.head.in_flight.iter().any(|waiting| !waiting.completed);
+        let is_in_flight = self.head.in_flight.iter().any(|waiting| !waiting.completed);
         !self.is_driven
             && !self.is_window_open
             && !self.is_write_locked
             && self.jobs.is_empty()
             && self.head.pending.is_none()
-            && !in_flight_count
+            && !is_in_flight
     }
 }
 

@@ -124,7 +124,7 @@ impl Queue {
                 .get_or_insert_with(new)
                 .try_grow_to(pending, limit)
             {
-                return Err(Refusal::Crowded);
+                return Err(Refusal::NoMemory);
             }
         }
         head.add_commit(batch);

@@ -42,8 +42,8 @@ impl Queue {
     pub(super) fn prepare_proposal(&self, state: &mut State) -> Option<ProposalDraft> {
         self.rebase(&mut state.head);
         if state.head.failed.is_some() {
-            let in_flight_count = state.head.in_flight.iter().any(|waiting| !waiting.completed);
-            if !in_flight_count && !state.is_write_locked {
+            let is_in_flight = state.head.in_flight.iter().any(|waiting| !waiting.completed);
+            if !is_in_flight && !state.is_write_locked {
                 state.head.pending_answers.send(&Err(not_applied(&self.group)));
                 state.head.discard(self.database.published.load_full());
                 state.first_pending = None;
@@ -61,8 +61,8 @@ impl Queue {
             .count();
         // A single disk syncs entries one after the other, so a second small entry would only wait there and
         // cost as much as a larger one. With peers, the disks and the network work in parallel.
-        let gains_by_haste = in_flight_count == 0 || self.group.has_peers();
-        let is_due = (gains_by_haste && !state.is_held() && (state.jobs.is_empty() || state.is_write_locked))
+        let starts_sooner = in_flight_count == 0 || self.group.has_peers();
+        let is_due = (starts_sooner && !state.is_held() && (state.jobs.is_empty() || state.is_write_locked))
             || state.head.pending_requests >= self.options.merge_requests
             || self.is_full(&state.head)
             || state

@@ -196,8 +196,12 @@ impl Queue {
         writer.backend.take_overtaken();
         let progress = writer.resume(&mut *request, pace);
         let was_overloaded = writer.backend.take_overloaded();
-        debug_assert_ne!(progress, Progress::NeedsTurn, "the shared writer has the turn");
-        if progress == Progress::NeedsPatience {
+        debug_assert_ne!(
+            progress,
+            Progress::NeedsWriteLock,
+            "the shared writer has the turn"
+        );
+        if progress == Progress::MustBlock {
             request.begin_anew();
             return if self.state.lock().head.commit_count == before.commit_count {
                 Ran::Unfinished(request)

@@ -31,17 +31,17 @@ impl Work for Endless {
         };
         let failed = execute(INSERT).is_err();
         if failed && connection.take_needs_write_lock() {
-            return Progress::NeedsTurn;
+            return Progress::NeedsWriteLock;
         }
         if failed && connection.take_needs_blocking() {
-            return Progress::NeedsPatience;
+            return Progress::MustBlock;
         }
         let _ = self.0.send(());
         loop {
             let mut budget = Budget::lasting(Duration::from_secs(60), 1 << 20);
             let result = connection.execute(ENDLESS, &Args::default(), true, &mut budget);
             if connection.take_needs_blocking() {
-                return Progress::NeedsPatience;
+                return Progress::MustBlock;
             }
             let kind = result.expect_err("it does not end").kind();
             if kind == Kind::Interrupted {

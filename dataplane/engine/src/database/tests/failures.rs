@@ -90,10 +90,10 @@ impl Work for Panics {
         let sql = self.first.expect("a statement");
         let result = connection.execute(sql, &orion_sqlite::sql::Args::default(), true, &mut budget);
         if result.is_err() && connection.take_needs_write_lock() {
-            return Progress::NeedsTurn;
+            return Progress::NeedsWriteLock;
         }
         if result.is_err() && connection.take_needs_blocking() {
-            return Progress::NeedsPatience;
+            return Progress::MustBlock;
         }
         panic!("on order");
     }
@@ -160,10 +160,10 @@ impl Work for ExceedsTempSpace {
             let result = connection.execute(sql, &Args::NONE, true, &mut budget);
             self.temp.shrink(taken);
             if result.is_err() && connection.take_needs_write_lock() {
-                return Progress::NeedsTurn;
+                return Progress::NeedsWriteLock;
             }
             if result.is_err() && connection.take_needs_blocking() {
-                return Progress::NeedsPatience;
+                return Progress::MustBlock;
             }
             self.done += 1;
         }

@@ -135,7 +135,7 @@ impl Work for Stalling {
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {
         if self.writes && connection.options().role != Role::Writer {
-            return Progress::NeedsTurn;
+            return Progress::NeedsWriteLock;
         }
         if current().id() == self.home {
             work_for(10 * TOLERATED);

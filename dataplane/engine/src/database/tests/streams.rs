@@ -353,8 +353,8 @@ impl WritesLate {
         let thread = std::thread::current();
         let has_time = thread.name().is_some_and(|name| name.starts_with("orion-sql"));
         match connection.options().role == Role::Writer {
-            false => Some(Progress::NeedsTurn),
-            true if !has_time => Some(Progress::NeedsPatience),
+            false => Some(Progress::NeedsWriteLock),
+            true if !has_time => Some(Progress::MustBlock),
             true => None,
         }
     }
@@ -479,7 +479,7 @@ impl Work for CommitsTwice {
             let mut budget = Budget::lasting(Duration::from_secs(60), 1 << 20);
             let result = connection.execute(INSERT, &Args::NONE, true, &mut budget);
             if result.is_err() && connection.take_needs_write_lock() {
-                return Progress::NeedsTurn;
+                return Progress::NeedsWriteLock;
             }
             result.expect("inserted");
             self.rows += 1;

@@ -4,6 +4,7 @@
 use super::lookup::Summed;
 use super::{DatabaseInfo, LifecycleError, Meant};
 use crate::node::{Hosted, Node};
+use futures::future::BoxFuture;
 use orion_api::{DatabaseId, DatabaseName, GroupName};
 use orion_core::entry::{Limits, Policy, TokenKeys};
 use orion_group::group;
@@ -47,21 +48,23 @@ impl Node {
 
     /// Creates a database in the given group, or by default in the home group. With the same `operation`, the
     /// call can be repeated until its outcome is known.
-    pub async fn create(
-        &self,
-        group: Option<&GroupName>,
-        name: &str,
+    pub fn create<'a>(
+        &'a self,
+        group: Option<&'a GroupName>,
+        name: &'a str,
         limits: Limits,
         operation: Option<Uuid>,
-    ) -> Result<DatabaseInfo, LifecycleError> {
-        let hosted = match group {
-            None => self.default_group(),
-            Some(group) => self
-                .hosted_named(group)
-                .ok_or_else(|| LifecycleError::NoGroup(group.clone()))?,
-        };
-        self.check_is_no_id(name)?;
-        hosted.create(name, limits, operation, &self.hosted(), None).await
+    ) -> BoxFuture<'a, Result<DatabaseInfo, LifecycleError>> {
+        Box::pin(async move {
+            let hosted = match group {
+                None => self.default_group(),
+                Some(group) => self
+                    .hosted_named(group)
+                    .ok_or_else(|| LifecycleError::NoGroup(group.clone()))?,
+            };
+            self.check_is_no_id(name)?;
+            hosted.create(name, limits, operation, &self.hosted(), None).await
+        })
     }
 
     /// Tokens name a database by its name or by its id, so no name may be the id of another database.
@@ -135,14 +138,16 @@ impl Node {
     }
 
     /// Frees the name of a dropped database whose drop was interrupted.
-    pub async fn finish_drop(&self, id: DatabaseId) -> Result<(), LifecycleError> {
-        for hosted in self.hosted() {
-            // One that is served was made meanwhile.
-            if let Some(database) = hosted.group.catalog.get(id).filter(|it| it.is_dropped()) {
-                hosted.finish_drop(&database).await?;
+    pub fn finish_drop(&self, id: DatabaseId) -> BoxFuture<'_, Result<(), LifecycleError>> {
+        Box::pin(async move {
+            for hosted in self.hosted() {
+                // One that is served was made meanwhile.
+                if let Some(database) = hosted.group.catalog.get(id).filter(|it| it.is_dropped()) {
+                    hosted.finish_drop(&database).await?;
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// The group for a new database whose request names none: the home, or during a drain of the home the

@@ -769,7 +769,7 @@ async fn of_two_copies_of_a_data_directory_the_one_that_archives_later_serves_no
         later.stop().await;
         drop(later);
 
-        // The way out that docs/recovery.md gives to who wants the other history.
+        // The way out that docs/operate/backup.md gives to who wants the other history.
         let chain = chain(earlier.store(), 1);
         let newest = chain.parts(0).await.expect("listed").pop().expect("one").first;
         assert!(newest <= fork + 1);

@@ -6,8 +6,8 @@
 use super::placement::placement;
 use super::reply::{Json, body, invalid};
 use super::{Admin, Error, Server, parse_name};
+use crate::http::headers::bearer;
 use crate::http::path::NamePair;
-use crate::http::state::bearer;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;

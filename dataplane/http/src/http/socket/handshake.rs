@@ -5,9 +5,8 @@
 
 use super::session;
 use crate::hrana::Databases;
-use crate::http::client::Client;
 use crate::http::connections::Upgrade;
-use crate::http::headers::IDEMPOTENCY_KEY;
+use crate::http::headers::{self, IDEMPOTENCY_KEY};
 use crate::http::{Dispatcher, HttpError};
 use crate::wire::Encoding;
 use axum::body::Body;
@@ -15,6 +14,7 @@ use axum::response::Response;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method, Request, StatusCode, header};
 use orion_api::Code;
+use orion_session::observe::current;
 use std::sync::Arc;
 use tungstenite::handshake::derive_accept_key;
 
@@ -57,7 +57,7 @@ pub(in crate::http) fn is_handshake(request: &Request<Body>) -> bool {
 /// Returns the 101 reply, which carries the code that serves the socket.
 pub(in crate::http) fn accept<D: Databases>(
     dispatcher: &Arc<Dispatcher<D>>,
-    parts: Parts,
+    mut parts: Parts,
 ) -> Result<Response, HttpError> {
     let headers = &parts.headers;
     let key = headers.get(header::SEC_WEBSOCKET_KEY);
@@ -81,9 +81,25 @@ pub(in crate::http) fn accept<D: Databases>(
             .ok_or_else(|| refused("the subprotocol must be hrana3-protobuf, hrana3, hrana2 or hrana1"))?;
         response = response.header(header::SEC_WEBSOCKET_PROTOCOL, subprotocol.name);
     }
-    let client = Client::new(Arc::clone(dispatcher), parts)?;
-    let upgrade =
-        Upgrade::new(move |upgraded| Box::pin(session::serve(upgraded, client.clone(), subprotocol)));
+    let name = parts.uri.path().trim_matches('/');
+    let mut caller = headers::caller(&parts, Some(name).filter(|name| !name.is_empty()));
+    // The messages are no navigation of a browser, whatever the method of the handshake suggests.
+    parts.method = Method::POST;
+    if let Err(error) = dispatcher.http().check_page(&parts) {
+        caller.name = Err(error.into());
+    }
+    let path = format!("{}/", parts.uri.path().trim_end_matches('/'));
+    let trace = headers::trace_context(&parts.headers);
+    let client = (dispatcher.gateway()).open("WebSocket", caller, current::client(), &path, trace);
+    let http = Arc::clone(dispatcher.http());
+    let upgrade = Upgrade::new(move |upgraded| {
+        Box::pin(session::serve(
+            upgraded,
+            Arc::clone(&http),
+            client.clone(),
+            subprotocol,
+        ))
+    });
     let response = response.extension(upgrade).body(Body::empty());
     response.map_err(|error| HttpError::new(Code::Internal, error.to_string()))
 }

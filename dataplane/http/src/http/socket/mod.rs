@@ -1,11 +1,11 @@
 //! Hrana over WebSocket.
 //!
 //! A socket is a client of the same code that serves HTTP. Each request on one of its streams becomes a
-//! pipeline with that stream's baton, and is authorized, limited and forwarded like any other (`client`). So
+//! pipeline with that stream's baton, and is authorized, limited and forwarded by the session layer. So
 //! a socket stays connected to its node across a change of leader or a move.
 //!
 //! `handshake` accepts the upgrade. `session` is the socket's event loop: it takes messages from `reader`,
-//! queues them in `streams`, runs them through `client`, and puts the responses into `outbox`. `cursors`
+//! queues them in `streams`, runs them, and puts the responses into `outbox`. `cursors`
 //! keeps the results of cursors, and `stored_sql` resolves the ids of stored SQL texts.
 
 mod cursors;

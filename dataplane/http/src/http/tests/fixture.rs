@@ -4,10 +4,12 @@ use crate::auth::{Auth, Grant, SharedAuth, StaticToken, Verifier};
 use crate::hrana::fake::Fake;
 use crate::hrana::{Databases, Service, StreamLimits};
 use crate::http::connections::{self, Connections, Loops};
-use crate::http::{Dispatcher, Http, HttpSettings, Leaders, router};
+use crate::http::{Dispatcher, Http, HttpSettings, router};
 use axum::Router;
 use orion_core::memory_pool::{GRAIN, MemoryPool};
 use orion_engine::database;
+use orion_session::Sessions;
+use orion_session::forward::Leaders;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -144,16 +146,20 @@ pub(super) async fn serve_among(leaders: Arc<dyn Leaders>, auth: Auth) -> Server
 fn http<D: Databases>(databases: D, settings: HttpSettings, auth: Auth, wait: Duration) -> Arc<Http<D>> {
     // Two of the largest results.
     let replies = MemoryPool::new(64 << 20, 0, wait);
-    Arc::new(Http {
-        has_warned_of_default: Default::default(),
+    let sessions = Arc::new(Sessions {
         databases,
         service: Service::new(orion_api::NodeId(1), limits(), replies),
         auth: SharedAuth::new(auth),
-        liveness: Arc::new(|| Ok(())),
-        readiness: Arc::new(|| Err("no leader yet".to_owned())),
         bodies: bodies(&settings, wait),
         requests: crate::hrana::ConnectionPermits::new(usize::MAX, usize::MAX),
         errors: Default::default(),
+        default_database: settings.default_database.clone(),
+        has_warned_of_default: Default::default(),
+    });
+    Arc::new(Http {
+        sessions,
+        liveness: Arc::new(|| Ok(())),
+        readiness: Arc::new(|| Err("no leader yet".to_owned())),
         settings,
     })
 }

@@ -2,7 +2,6 @@
 
 use super::fixture::{Reply, Server, baton, closed, execute, open, serve_among, value};
 use crate::auth::Auth;
-use crate::http::{Leader, Leaders};
 use async_trait::async_trait;
 use axum::Router;
 use orion_api::{Code, GroupName, NodeId};
@@ -10,6 +9,7 @@ use orion_core::memory_pool::{MemoryPool, Reservation};
 use orion_engine::database::{Error, ForwardTo};
 use orion_raft::peer::testing::peer;
 use orion_raft::peer::{Link, Peers};
+use orion_session::forward::{Leader, Leaders};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tempfile::TempDir;

@@ -4,7 +4,6 @@
 
 use super::events::{Events, Table};
 use crate::sql::dialect::tokens;
-use crate::sql::splitter::spans;
 use rusqlite::Connection;
 use std::collections::BTreeSet;
 
@@ -40,7 +39,7 @@ impl Schema {
                 events.push_contents(sqlite, &Table::read(sqlite, table)?)
             }
             _ => {
-                let all = spans(sql).map(|(start, text)| tokens::Token { text, start });
+                let all = tokens::all(sql);
                 events.push_ddl(&tables, tokens::text(sql, all.filter(|token| !token.is(";"))))
             }
         }

@@ -5,7 +5,6 @@
 
 use crate::sql::Error;
 use crate::sql::expected_panics::catch_expected_panic;
-use crate::sql::splitter::spans;
 use libsql_sqlite3_parser::ast::{Cmd, Stmt};
 use libsql_sqlite3_parser::lexer::sql::Parser;
 use rusqlite::fallible_iterator::FallibleIterator;
@@ -34,8 +33,11 @@ impl Token<'_> {
 }
 
 /// The tokens from the start of the first statement on, without space and comments.
-fn all(sql: &str) -> impl Iterator<Item = Token<'_>> {
-    let tokens = spans(sql).map(|(start, text)| Token { text, start });
+pub(in crate::sql) fn all(sql: &str) -> impl Iterator<Item = Token<'_>> {
+    let tokens = orion_lexer::tokens(sql).map(|(at, _)| Token {
+        start: at.start,
+        text: &sql[at],
+    });
     tokens.skip_while(|token| token.is(";"))
 }
 

@@ -9,7 +9,6 @@
 //! a word is kept only if it is certainly a name. Tested by `no_literal_reaches_the_insights`.
 
 use crate::sql::dialect::tokens::unquoted;
-use crate::sql::splitter::spans;
 use crate::vfs::is_keyword;
 use std::collections::HashSet;
 
@@ -61,10 +60,11 @@ fn is_any(token: &str, words: &[&str]) -> bool {
     words.iter().any(|word| token.eq_ignore_ascii_case(word))
 }
 
-/// The tokens of `sql`, with `?` for each value. `spans` splits numbers, parameters, operators and quoted
-/// texts with a doubled quote into several parts, which this puts together again.
+/// The tokens of `sql`, with `?` for each value. The lexer splits numbers, blobs, parameters and operators
+/// into several parts, which this puts together again.
 fn masked_tokens(sql: &str) -> Vec<&str> {
-    let (mut tokens, mut parts) = (Vec::<&str>::new(), spans(sql).peekable());
+    let parts = orion_lexer::tokens(sql).map(|(at, _)| (at.start, &sql[at]));
+    let (mut tokens, mut parts) = (Vec::<&str>::new(), parts.peekable());
     while let Some((start, first)) = parts.next() {
         let mut end = start + first.len();
         // Takes the adjacent parts that continue the token. The callback gets the token so far and the part.
@@ -95,10 +95,6 @@ fn masked_tokens(sql: &str) -> Vec<&str> {
             _ if is_any(first, &["TRUE", "FALSE"]) => first,
             _ if is_any(first, &["NULL"]) && !tokens.last().is_some_and(|it| is_any(it, &["IS", "NOT"])) => {
                 first
-            }
-            [b'"' | b'`', ..] => {
-                tokens.push(extend(&|_, part| part.starts_with(&first[..1])));
-                continue;
             }
             _ => {
                 let is_operator = |so_far: &str, part: &str| {

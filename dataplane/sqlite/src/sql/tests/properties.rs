@@ -67,7 +67,7 @@ fn refusal() -> impl Strategy<Value = Refusal> {
     prop::sample::select(vec![
         Refusal::Full,
         Refusal::Stale,
-        Refusal::NoTurn,
+        Refusal::NoWriteLock,
         Refusal::ReadOnly,
         Refusal::TooLarge,
     ])

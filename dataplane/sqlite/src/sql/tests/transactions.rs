@@ -15,6 +15,23 @@ fn count(connection: &mut Connection) -> i64 {
 }
 
 #[test]
+fn a_missing_table_is_recognized() {
+    let (_memory, mut connection) = writer();
+    script(&mut connection, "CREATE TABLE t(a)");
+    for (sql, is_missing) in [
+        ("SELECT * FROM u", true),
+        ("DELETE FROM u", true),
+        ("SELECT b FROM t", false),
+    ] {
+        assert_eq!(
+            error(&mut connection, sql).is_missing_table(),
+            is_missing,
+            "{sql}"
+        );
+    }
+}
+
+#[test]
 fn a_transaction_is_one_batch() {
     let (memory, mut connection) = writer();
     script(&mut connection, "CREATE TABLE t(a)");
@@ -39,7 +56,11 @@ fn a_refused_commit_leaves_nothing_and_the_connection_usable() {
         (Refusal::Full, ffi::SQLITE_FULL, Kind::Full),
         (Refusal::TooLarge, ffi::SQLITE_FULL, Kind::TooLarge),
         (Refusal::Stale, ffi::SQLITE_BUSY_SNAPSHOT, Kind::Conflict),
-        (Refusal::NoTurn, ffi::SQLITE_BUSY_SNAPSHOT, Kind::NeedsTurn),
+        (
+            Refusal::NoWriteLock,
+            ffi::SQLITE_BUSY_SNAPSHOT,
+            Kind::NeedsWriteLock,
+        ),
         (Refusal::ReadOnly, ffi::SQLITE_READONLY, Kind::ReadOnly),
     ] {
         for explicit in [false, true] {
@@ -67,7 +88,10 @@ fn a_refused_commit_leaves_nothing_and_the_connection_usable() {
                 "{refusal:?} {explicit}"
             );
             assert!(connection.is_autocommit(), "{refusal:?} {explicit}");
-            assert_eq!(connection.take_needs_write_lock(), refusal == Refusal::NoTurn);
+            assert_eq!(
+                connection.take_needs_write_lock(),
+                refusal == Refusal::NoWriteLock
+            );
             assert!(!memory.is_reserved());
             assert_eq!(count(&mut connection), 1);
             script(&mut connection, "INSERT INTO t VALUES (3)");
@@ -80,7 +104,7 @@ fn a_refused_commit_leaves_nothing_and_the_connection_usable() {
 #[test]
 fn a_refused_reservation_leaves_the_transaction_as_it_was() {
     // FULL is not here: after it SQLite rolls the whole transaction back.
-    for refusal in [Refusal::Stale, Refusal::NoTurn, Refusal::ReadOnly] {
+    for refusal in [Refusal::Stale, Refusal::NoWriteLock, Refusal::ReadOnly] {
         let (memory, mut connection) = writer();
         script(&mut connection, "CREATE TABLE t(a); BEGIN");
         assert_eq!(count(&mut connection), 0);
@@ -101,7 +125,7 @@ fn a_stream_that_has_read_nothing_says_so_when_it_needs_the_write_lock() {
     assert!(!stream.has_read());
     assert_eq!(
         error(&mut stream, "INSERT INTO t VALUES (1)").kind(),
-        Kind::NeedsTurn
+        Kind::NeedsWriteLock
     );
     assert!(stream.take_needs_write_lock() && !stream.take_needs_write_lock());
     assert!(!stream.has_read() && !stream.is_autocommit());
@@ -109,7 +133,7 @@ fn a_stream_that_has_read_nothing_says_so_when_it_needs_the_write_lock() {
     assert!(stream.has_read());
     stream.rollback();
     assert!(stream.is_autocommit() && !stream.has_read());
-    assert_eq!(error(&mut stream, "BEGIN IMMEDIATE").kind(), Kind::NeedsTurn);
+    assert_eq!(error(&mut stream, "BEGIN IMMEDIATE").kind(), Kind::NeedsWriteLock);
     assert!(stream.is_autocommit());
 }
 
@@ -127,7 +151,7 @@ fn a_busy_timeout_of_a_client_never_makes_a_thread_sleep() {
         [[Value::Integer(600_000)]]
     );
     // Would not come back for ten minutes.
-    assert_eq!(error(&mut stream, "BEGIN IMMEDIATE").kind(), Kind::NeedsTurn);
+    assert_eq!(error(&mut stream, "BEGIN IMMEDIATE").kind(), Kind::NeedsWriteLock);
 }
 
 #[test]
@@ -507,12 +531,12 @@ fn a_script_resumes_where_it_needed_the_write_lock() {
     script(&mut connection, "CREATE TABLE t(a)");
     let sql = "CREATE TEMP TABLE s AS SELECT 'a;b' AS a; -- INSERT INTO t VALUES (7);
                ; /* ; */ ; BEGIN; INSERT INTO t SELECT a FROM s; INSERT INTO t VALUES (2); COMMIT; -- the end";
-    memory.refuse_next_reserve(Refusal::NoTurn);
+    memory.refuse_next_reserve(Refusal::NoWriteLock);
     let mut ran = 0;
     let refused = connection
         .sequence_from(&mut ran, sql, Access::Write, &mut budget())
         .expect_err("it has no turn");
-    assert_eq!(refused.kind(), Kind::NeedsTurn);
+    assert_eq!(refused.kind(), Kind::NeedsWriteLock);
     assert!(sql[ran..].starts_with(" INSERT INTO t SELECT"), "{}", &sql[ran..]);
     connection
         .sequence_from(&mut ran, sql, Access::Write, &mut budget())
@@ -533,6 +557,6 @@ fn descriptions_and_scripts_know_of_a_migration_and_take_no_snapshot_for_it() {
     assert_eq!(described.expect("described").cols.len(), 2);
     script(&mut connection, "ALTER TABLE t ADD c");
     let stopped = stream.sequence("BEGIN; INSERT INTO t VALUES (1, 2, 3)", &mut budget());
-    assert_eq!(stopped.expect_err("it has no turn").kind(), Kind::NeedsTurn);
+    assert_eq!(stopped.expect_err("it has no turn").kind(), Kind::NeedsWriteLock);
     assert!(!stream.has_read());
 }

@@ -20,7 +20,7 @@ use super::outbox::Outbox;
 use super::reader::{Reader, Received, Terms};
 use super::streams::Streams;
 use crate::hrana::{Databases, Texts};
-use crate::http::client::{Client, Reply};
+use crate::http::Http;
 use crate::http::connections::{Activity, Presence, Upgraded};
 use crate::wire::frames::close_payload;
 use crate::wire::{ClientMessage, ServerMessage};
@@ -30,8 +30,10 @@ use futures::{FutureExt, StreamExt};
 use orion_api::DatabaseId;
 use orion_api::hrana::{Error, PipelineRequest, Request};
 use orion_core::memory_pool::Reservation;
+use orion_session::{Reply, Session as Client};
 use requests::Awaiting;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{Sleep, sleep, timeout};
 use tungstenite::protocol::frame::coding::{CloseCode, Control};
@@ -58,6 +60,7 @@ const LOST_GRACE: Duration = Duration::from_secs(1);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 struct Session<D: Databases> {
+    http: Arc<Http<D>>,
     client: Client<D>,
     subprotocol: Subprotocol,
     presence: Presence,
@@ -89,16 +92,22 @@ enum Login {
     reason = "nearly all results are of the large variant"
 )]
 enum Done<D: Databases> {
-    Hello(Result<(Client<D>, Option<DatabaseId>), Error>),
+    Hello(Result<Client<D>, Error>),
     Pipeline(i32, Awaiting, Result<Reply, Error>),
 }
 
 /// Serves a socket until it closes.
-pub(super) async fn serve<D: Databases>(upgraded: Upgraded, client: Client<D>, subprotocol: Subprotocol) {
+pub(super) async fn serve<D: Databases>(
+    upgraded: Upgraded,
+    http: Arc<Http<D>>,
+    client: Client<D>,
+    subprotocol: Subprotocol,
+) {
     let (input, output) = tokio::io::split(upgraded.io);
     let mut reader = Some(Reader::new(input, &upgraded.unread, subprotocol.encoding));
     drop(upgraded.unread);
     let mut session = Session {
+        http,
         client,
         subprotocol,
         presence: upgraded.presence,
@@ -118,7 +127,7 @@ pub(super) async fn serve<D: Databases>(upgraded: Upgraded, client: Client<D>, s
 impl<D: Databases> Session<D> {
     async fn run(&mut self, reader: &mut Option<Reader>) -> Closing {
         let mut receiving = pin!(not_yet(Reader::receive));
-        let idle = self.client.http().service.limits().idle;
+        let idle = self.http.service.limits().idle;
         let interval = PING_INTERVAL.min(idle / 8).min(self.presence.idle_timeout() / 4);
         let (mut tick, mut lost) = (pin!(sleep(interval)), pin!(Fuse::<Sleep>::terminated()));
         loop {
@@ -194,7 +203,7 @@ impl<D: Databases> Session<D> {
     }
 
     fn terms(&self) -> Terms {
-        let http = self.client.http();
+        let http = &self.http;
         let mut reservation = Reservation::for_database(&http.bodies, self.database);
         if self.login == Login::Accepted && self.outstanding() >= UNCOUNTED_MAX {
             reservation.refill(0);
@@ -215,7 +224,8 @@ impl<D: Databases> Session<D> {
             Received::Ping(payload) => self.outbox.control(Control::Pong, payload),
             Received::Message(ClientMessage::Hello { jwt }, _) => {
                 self.login = Login::Checking;
-                let checked = self.client.clone().authenticate(jwt);
+                let client = self.client.clone();
+                let checked = async move { client.authenticate(jwt.as_deref()).await };
                 self.running.push(Box::pin(checked.map(Done::Hello)));
             }
             Received::Message(ClientMessage::Request { .. }, _) if self.login != Login::Accepted => {
@@ -229,7 +239,7 @@ impl<D: Databases> Session<D> {
         Ok(())
     }
 
-    fn greet(&mut self, checked: Result<(Client<D>, Option<DatabaseId>), Error>) -> Result<(), Closing> {
+    fn greet(&mut self, checked: Result<Client<D>, Error>) -> Result<(), Closing> {
         let (kind, encoding) = (
             self.subprotocol.encoding.message_kind(),
             self.subprotocol.encoding,
@@ -237,10 +247,10 @@ impl<D: Databases> Session<D> {
         let result = checked.as_ref().map(drop).map_err(Error::clone);
         let message = encoding.server_message(ServerMessage::Hello(result));
         self.outbox.message(kind, message, [None, None]);
-        (self.client, self.database) =
-            checked.map_err(|error| Closing::new(CloseCode::Policy, error.message))?;
+        self.client = checked.map_err(|error| Closing::new(CloseCode::Policy, error.message))?;
+        self.database = self.client.database();
         if self.texts.is_empty() {
-            self.texts = self.client.http().service.new_texts(self.database);
+            self.texts = self.http.service.new_texts(self.database);
         }
         self.login = Login::Accepted;
         Ok(())
@@ -270,7 +280,10 @@ impl<D: Databases> Session<D> {
         let client = &self.client;
         let end = async |baton| {
             let (baton, requests) = (Some(baton), vec![Request::Close]);
-            client.run(PipelineRequest { baton, requests }, 0).await.is_ok()
+            client
+                .pipeline(PipelineRequest { baton, requests }, 0)
+                .await
+                .is_ok()
         };
         // A stream that cannot be ended now expires later.
         let _ = timeout(

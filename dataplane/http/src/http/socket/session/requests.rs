@@ -3,7 +3,6 @@
 
 use super::{Done, Session, lost_stream};
 use crate::hrana::Databases;
-use crate::http::client::Reply;
 use crate::http::socket::cursors::Cursor;
 use crate::http::socket::reader::Cost;
 use crate::http::socket::streams::{Action, Job, Ticket};
@@ -13,6 +12,7 @@ use orion_api::Code;
 use orion_api::hrana::{Error, Outcome, PipelineRequest, Request, Response, Statement};
 use orion_core::contention;
 use orion_core::memory_pool::Reservation;
+use orion_session::Reply;
 use orion_sqlite::sql::words;
 use std::time::Instant;
 
@@ -46,7 +46,7 @@ impl<D: Databases> Session<D> {
     }
 
     fn route(&mut self, request: SocketRequest, cost: &mut Cost) -> Result<Routed, Error> {
-        let bytes_max = self.client.http().settings.body_bytes_max as u64;
+        let bytes_max = self.http.settings.body_bytes_max as u64;
         let shared = |response| Routed::Answered(SocketResponse::Shared(response));
         Ok(match request {
             SocketRequest::OpenStream { stream_id } => {
@@ -159,7 +159,7 @@ impl<D: Databases> Session<D> {
             let message = "the stream has ended after an earlier error; nothing was done; open a new stream";
             let result = match is_refused {
                 true => Err(Error::new(Code::StreamExpired, message)),
-                false => client.run(PipelineRequest { baton, requests }, bytes).await,
+                false => client.pipeline(PipelineRequest { baton, requests }, bytes).await,
             };
             Done::Pipeline(stream_id, awaiting, result)
         }));

@@ -1,0 +1,750 @@
+//! [`NodeAdmin`] implements the admin API for the databases, groups and members of one node.
+
+mod placement;
+
+use super::history::Histories;
+use super::imports::Imports;
+use super::limits;
+use super::manifests::Manifests;
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use openraft::ServerState;
+use orion_api::admin::{
+    AppliedObject, BlobMetrics, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers,
+    CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, Group, GroupList,
+    IdempotencyMetrics, Limits, ListDatabases, Member, Metrics, Node as NodeObject, NodeList, ObjectList,
+    PlacementMetrics, RaftMetrics, RaftState, Role, StorageMetrics, TOKEN_KEYS_MAX, TokenKeys,
+};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName, LogIndex, NodeId};
+use orion_core::clock::now_ms;
+use orion_core::entry;
+use orion_core::entry::Policy;
+use orion_core::error_chain;
+use orion_engine::database::Databases;
+use orion_engine::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
+use orion_group::group;
+use orion_group::group::standby::TakeoverRecord;
+use orion_group::group::{NameLocks, place, to_its_end};
+use orion_http::http::admin::{Admin, Copy, Created, Error, HistoryAdmin, ImportAdmin, PlacementAdmin};
+use orion_placement::{Placement, drain_status};
+use orion_session::auth::{PublicKey, SharedAuth};
+use orion_storage::store::{Area, Operation};
+use serde_json::Value;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use uuid::Uuid;
+
+/// The default and maximum number of databases in one page of a list.
+const PAGE: u32 = 1000;
+
+/// LIMIT: concurrent exports. Each pins the overlay of its snapshot until its client has read everything.
+/// Tested by `exports_beyond_a_few_wait_for_a_permit`.
+const COPIES_AT_ONCE: usize = 8;
+
+/// How long an export waits for one of the others to finish.
+const COPY_WAIT: Duration = Duration::from_secs(10);
+
+/// How long the object store has to name the owner of a database that has moved away.
+const OWNER_LOOKUP: Duration = Duration::from_secs(2);
+
+pub(super) struct NodeAdmin {
+    node: Arc<Node>,
+    /// Base URL for clients.
+    url: String,
+    started_at_ms: u64,
+    /// Serializes the creates and drops of each name.
+    ///
+    /// INVARIANT: each one sees the complete effect of the one before it, even if that one's client has
+    /// disconnected. Tested by `exactly_one_of_concurrent_creates_of_a_name_creates_the_database` and
+    /// `a_create_or_drop_waits_for_the_one_whose_client_left`.
+    name_locks: NameLocks,
+    copies: Arc<Semaphore>,
+    imports: Imports,
+    histories: Histories,
+    manifests: Arc<Manifests>,
+    auth: SharedAuth,
+    placement: Arc<Placement>,
+}
+
+impl NodeAdmin {
+    pub(super) fn new(
+        node: Arc<Node>,
+        url: String,
+        manifests: Arc<Manifests>,
+        auth: SharedAuth,
+        placement: Arc<Placement>,
+    ) -> NodeAdmin {
+        NodeAdmin {
+            imports: Imports::new(Arc::clone(&node)),
+            histories: Histories::new(Arc::clone(&node)),
+            node,
+            url,
+            started_at_ms: now_ms(),
+            name_locks: NameLocks::default(),
+            copies: Arc::new(Semaphore::new(COPIES_AT_ONCE)),
+            manifests,
+            auth,
+            placement,
+        }
+    }
+
+    fn database(&self, info: DatabaseInfo) -> Database {
+        let state = info.state();
+        let url = info.moved_to_url.as_ref().unwrap_or(&self.url);
+        Database {
+            endpoint: (state != DatabaseState::Dropped).then(|| format!("{url}/{}/", info.name)),
+            operation: info.operation,
+            id: info.id,
+            name: info.name,
+            state,
+            group: info.group,
+            epoch: info.epoch,
+            version: info.version,
+            size_bytes: info.size_bytes,
+            created_at_ms: info.created_at_ms,
+            deleted_at_ms: info.dropped_at_ms,
+            purged_at_ms: info.purged_at_ms,
+            limits: limits::in_force(&info.limits, &self.node.options().database),
+            token_keys: info.token_keys.as_deref().map(keys_of).unwrap_or_default(),
+            read_policy: info.policy.reads(),
+            dropped_retention_ms: {
+                let retention = info.policy.retention();
+                let retention = retention.unwrap_or(self.node.options().drop_retention);
+                u64::try_from(retention.as_millis()).ok()
+            },
+        }
+    }
+
+    /// INVARIANT: a name is reported as missing only if every group confirms it. The home group, to which
+    /// unknown names are routed, is not enough. Tested by `a_name_is_missing_only_if_all_groups_say_so`.
+    async fn find_in_all_groups(&self, name: &DatabaseName) -> Result<(), Error> {
+        if self.node.get(name.as_str()).is_err() {
+            self.node.databases.catch_up().await?;
+        }
+        let groups = &self.node.groups;
+        match (groups.is_claiming(name.as_str()), groups.find(name.as_str())) {
+            (_, Some(_)) => Ok(()),
+            (true, None) => Err(Error::moving()),
+            (false, None) => match groups.destination(name.as_str()) {
+                Some(to) => Err(self.error(name, LifecycleError::Moved(name.clone(), to.group.clone()))),
+                None => Ok(()),
+            },
+        }
+    }
+
+    /// Names the present owner of a database that has moved away, if it has moved on since.
+    async fn follow_owner_chain(&self, info: &mut DatabaseInfo) {
+        let owner = tokio::time::timeout(OWNER_LOOKUP, self.node.home.chains.current(info.id)).await;
+        if let Ok(Ok(Some(owner))) = owner {
+            if owner.group != info.group {
+                (info.group, info.moved_to_url) = (owner.group, None);
+            }
+            info.epoch = owner.epoch;
+        }
+    }
+
+    /// The API error for a failed operation on this database.
+    fn error(&self, name: &DatabaseName, why: LifecycleError) -> Error {
+        error(&self.node.of(name.as_str()).group.name, why)
+    }
+
+    /// Like [`Self::error`], for a request that looked for its database in one group.
+    ///
+    /// INVARIANT: a database that left that group meanwhile is not reported as missing, because
+    /// `orion db export --all` would skip it. Tested by `mixed_operations_match_the_model`.
+    fn error_in_its_group(&self, name: &DatabaseName, id: Option<DatabaseId>, why: LifecycleError) -> Error {
+        let found = match why {
+            LifecycleError::NotFound(_) => self.find(name, |info| id.is_none_or(|id| id == info.id)),
+            _ => None,
+        };
+        match found.filter(|info| info.dropped_at_ms.is_none()) {
+            Some(info) if info.moved_at_ms.is_none() => Error::moving(),
+            Some(info) if self.node.groups.has_lost(info.id) => {
+                self.error(name, LifecycleError::Moved(name.clone(), info.group))
+            }
+            _ => self.error(name, why),
+        }
+    }
+
+    /// Among the databases of this name that match `meant`, returns the live one, or else the one dropped
+    /// last.
+    fn find(&self, name: &DatabaseName, meant: impl Fn(&DatabaseInfo) -> bool) -> Option<DatabaseInfo> {
+        let all = self.node.named(name.as_str()).into_iter();
+        all.map(|info| self.node.as_listed(info))
+            .filter(meant)
+            .max_by_key(|info| info.left_at_ms().unwrap_or(u64::MAX))
+    }
+
+    /// Returns the tombstone for a repeated drop. Frees the name if the first drop was interrupted before
+    /// that.
+    async fn dropped_before(
+        &self,
+        name: &DatabaseName,
+        id: Option<DatabaseId>,
+    ) -> Result<Option<DatabaseInfo>, LifecycleError> {
+        let meant = |info: &DatabaseInfo| info.dropped_at_ms.is_some() && id.is_none_or(|id| id == info.id);
+        let Some(tombstone) = self.find(name, meant) else {
+            return Ok(None);
+        };
+        match self.node.holder(name).await? {
+            Some(holder) if holder == tombstone.id => self.node.finish_drop(holder).await?,
+            // Another database has taken the name, in a group that this node has not heard from yet.
+            Some(_) if id.is_none() => return Ok(None),
+            Some(_) | None => {}
+        }
+        Ok(Some(tombstone))
+    }
+
+    fn hosted(&self, name: &GroupName) -> Result<Arc<Hosted>, Error> {
+        let hosted = self.node.hosted_named(name);
+        hosted.ok_or_else(|| error(name, LifecycleError::NoGroup(name.clone())))
+    }
+
+    fn group(&self, hosted: &Hosted) -> Group {
+        let group = &hosted.group;
+        let metrics = group.metrics();
+        let index = |id: Option<orion_raft::raft::LogId>| LogIndex(id.map_or(0, |id| id.index));
+        let membership = metrics.membership_config.membership().clone();
+        let voters: Vec<u64> = membership.voter_ids().collect();
+        let matched = |member: u64| {
+            let of_others = metrics.replication.as_ref()?.get(&member)?;
+            (member != self.node.id().0).then_some(index(*of_others))
+        };
+        let reachable = metrics.state.is_leader().then(|| group.reachable());
+        let members = membership.nodes().map(|(id, node)| Member {
+            node: NodeId(*id),
+            role: node.role,
+            votes: voters.contains(id),
+            address: (!node.address.is_empty()).then(|| node.address.clone()),
+            format_level: node.format_level,
+            matched_index: matched(*id),
+            reachable: reachable.as_ref().map(|all| all.contains(&NodeId(*id))),
+            topology: node.topology.clone(),
+        });
+        let takeovers = group.catalog.settings::<TakeoverRecord>().into_iter();
+        Group {
+            name: group.name.clone(),
+            incarnation: group.incarnation.0,
+            node: Some(self.node.id()),
+            state: match metrics.state {
+                ServerState::Leader => RaftState::Leader,
+                ServerState::Candidate => RaftState::Candidate,
+                ServerState::Learner => RaftState::Learner,
+                ServerState::Shutdown => RaftState::Stopped,
+                ServerState::Follower => RaftState::Follower,
+            },
+            term: metrics.current_term,
+            leader: metrics.current_leader.map(NodeId),
+            members: members.collect(),
+            changes_voters: membership.get_joint_config().len() > 1,
+            last_log_index: LogIndex(metrics.last_log_index.unwrap_or(0)),
+            committed_index: index(metrics.local_committed),
+            applied_index: index(metrics.last_applied),
+            snapshot_index: index(metrics.snapshot),
+            purged_index: index(metrics.purged),
+            format_level: group.catalog.format_level(),
+            databases: group.catalog.served() as u64,
+            troubles: self.node.problems(hosted),
+            token_keys: self.auth.public_keys(),
+            ended: hosted.is_empty(),
+            placement: Some(hosted.placement()),
+            drain: drain_status(&self.node, hosted),
+            following: self.placement.following(hosted),
+            takeovers: takeovers.map(|record| record.takeover).collect(),
+            remote_tenants: self.placement.remote_tenants(hosted),
+        }
+    }
+}
+
+#[async_trait]
+impl Admin for NodeAdmin {
+    async fn list_databases(&self, query: ListDatabases) -> Result<DatabaseList, Error> {
+        if self.node.groups.lacks_created() {
+            let message = "this node is still starting a group, so it cannot list all databases yet";
+            return Err(Error {
+                message: message.to_owned(),
+                ..Error::moving()
+            });
+        }
+        self.placement.await_claims().await;
+        let limit = query.limit.unwrap_or(PAGE).clamp(1, PAGE) as usize;
+        let after = match query.after {
+            // Earlier releases returned a bare name as `next`, after listing all databases of that name.
+            Some(name) if !name.contains(',') => format!("{name},~"),
+            after => after.unwrap_or_default(),
+        };
+        let page = self
+            .node
+            .after(&after, query.include_deleted, limit + 1)
+            .into_iter();
+        let mut databases: Vec<Database> = page.map(|info| self.database(info)).collect();
+        let has_more = databases.len() > limit;
+        databases.truncate(limit);
+        let next = databases
+            .last()
+            .filter(|_| has_more)
+            .map(|last| place(&last.name, last.id));
+        Ok(DatabaseList { databases, next })
+    }
+
+    async fn create_database(&self, wish: CreateDatabase) -> Result<Created, Error> {
+        let hosted = match &wish.group {
+            None => self.node.default_group(),
+            Some(group) => self.hosted(group)?,
+        };
+        let group = &hosted.group.name;
+        limits::check(&wish.limits)?;
+        let limits = limits::wished(&wish.limits);
+        let operation = wish
+            .idempotency_key
+            .as_ref()
+            .map(|key| operation(&wish.name, key));
+        let existing = || {
+            let info = self.node.get(wish.name.as_str()).ok()?;
+            let is_same = wish.group.as_ref().is_none_or(|wished| *wished == info.group)
+                && match operation {
+                    Some(operation) => info.id.as_bytes() == operation.as_bytes(),
+                    None => info.limits == limits,
+                };
+            Some(match is_same {
+                true => Ok(Created::Existing(self.database(info))),
+                false => Err(error(group, LifecycleError::Exists(wish.name.clone()))),
+            })
+        };
+        let turn = self.name_locks.begin(&wish.name).await;
+        if existing().is_some() {
+            // INVARIANT: a lagging member catches up first, because the database may have been dropped.
+            // Tested by `a_member_that_lags_takes_no_dropped_database_for_existing`.
+            Databases::catch_up_with(&self.node.of(wish.name.as_str()).group).await?;
+        }
+        if let Some(existing) = existing() {
+            return existing;
+        }
+        let (node, in_group, name) = (Arc::clone(&self.node), group.clone(), wish.name.clone());
+        let created = to_its_end(async move {
+            let _guard = turn;
+            node.create(Some(&in_group), name.as_str(), limits, operation)
+                .await
+        });
+        match created.await {
+            Ok(info) => Ok(Created::New(self.database(info))),
+            // Another node was faster.
+            Err(taken @ LifecycleError::Exists(_)) => existing().unwrap_or_else(|| Err(error(group, taken))),
+            Err(other) => Err(error(group, other)),
+        }
+    }
+
+    async fn get_database(&self, name: DatabaseName) -> Result<Database, Error> {
+        // INVARIANT: a member that reaches its leader shows every acknowledged change. Tested by
+        // `a_member_that_lags_shows_the_newest_database`.
+        if self.node.get(name.as_str()).is_ok() {
+            // A partitioned member returns its local state.
+            let _ = Databases::catch_up_with(&self.node.of(name.as_str()).group).await;
+        }
+        let caught_up = self.find_in_all_groups(&name).await;
+        if caught_up.as_ref().is_err_and(|error| error.code == Code::Fenced) {
+            return Err(Error::moving());
+        }
+        if let Some(mut info) = self.find(&name, |_| true) {
+            if info.moved_at_ms.is_some() {
+                self.follow_owner_chain(&mut info).await;
+            }
+            return Ok(self.database(info));
+        }
+        caught_up?;
+        Err(self.error(&name, LifecycleError::NotFound(name.to_string())))
+    }
+
+    async fn checksum(&self, name: DatabaseName) -> Result<DatabaseChecksum, Error> {
+        self.find_in_all_groups(&name).await?;
+        let summed = self.node.checksum(name.as_str()).await.map_err(|error| {
+            let code = if error.is_damage() {
+                Code::Corrupt
+            } else {
+                Code::Unavailable
+            };
+            Error::new(code, error_chain::text(&error))
+        })?;
+        let missing = || self.error_in_its_group(&name, None, LifecycleError::NotFound(name.to_string()));
+        let summed = summed.ok_or_else(missing)?;
+        Ok(DatabaseChecksum {
+            id: summed.snapshot.database,
+            node: self.node.id(),
+            epoch: summed.snapshot.epoch,
+            version: summed.snapshot.version,
+            page_count: summed.snapshot.extent.page_count,
+            checksum: format!("{:016x}", summed.checksum.0),
+            chain: format!("{:?}", summed.snapshot.chain),
+        })
+    }
+
+    async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error> {
+        let turn = Arc::clone(&self.copies).acquire_owned();
+        let Ok(Ok(turn)) = tokio::time::timeout(COPY_WAIT, turn).await else {
+            let message = format!(
+                "this node is already running {COPIES_AT_ONCE} exports; try again when one has finished"
+            );
+            return Err(Error::new(Code::Overloaded, message));
+        };
+        self.find_in_all_groups(&name).await?;
+        let (walk, bytes) = self
+            .node
+            .copy(name.as_str())
+            .await
+            .map_err(|why| self.error_in_its_group(&name, None, why))?;
+        let pages = stream::try_unfold((walk, turn), |(mut walk, turn)| async move {
+            let some = walk.next(|_, image| image).await.map_err(io::Error::other)?;
+            Ok::<_, io::Error>((!some.is_empty()).then(|| (Bytes::from(some.concat()), (walk, turn))))
+        });
+        // The reply has started, so the client sees only a truncated body. Log the cause here.
+        let pages = pages.inspect_err(move |error| {
+            tracing::warn!(database = %name, error = error_chain::text(error), "an export failed before it was complete");
+        });
+        Ok(Copy {
+            bytes,
+            pages: pages.boxed(),
+        })
+    }
+
+    async fn change_database(
+        &self,
+        name: DatabaseName,
+        id: Option<DatabaseId>,
+        change: ChangeDatabase,
+    ) -> Result<Database, Error> {
+        // Validate everything first, so that a partly invalid request changes nothing.
+        let keys = change.token_keys.map(requested_keys).transpose()?;
+        limits::check(&change.limits.of(&Limits::default()))?;
+        self.find_in_all_groups(&name).await?;
+        let meant = Meant::new(name.as_str(), id);
+        let failed = |why| self.error_in_its_group(&name, id, why);
+        // The policy comes first, because it needs the newest format level.
+        let policy = |policy: Policy| {
+            let policy = match change.dropped_retention_ms {
+                Some(retention) => policy.with_retention(retention.map(Duration::from_millis)),
+                None => policy,
+            };
+            change
+                .read_policy
+                .map_or(policy, |reads| policy.with_reads(reads))
+        };
+        let changed = self.node.change_policy(meant, policy).await;
+        changed.map_err(failed)?;
+        if let Some(keys) = keys {
+            let set = self.node.set_token_keys(meant, keys).await;
+            set.map_err(failed)?;
+        }
+        let change = |before: &entry::Limits| limits::wished(&change.limits.of(&limits::own(before)));
+        let info = self.node.change_limits(meant, change).await;
+        Ok(self.database(info.map_err(failed)?))
+    }
+
+    async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error> {
+        let turn = self.name_locks.begin(&name).await;
+        self.find_in_all_groups(&name).await?;
+        let (node, meant) = (Arc::clone(&self.node), name.clone());
+        let dropped = to_its_end(async move {
+            let _guard = turn;
+            node.drop_database(Meant::new(meant.as_str(), id)).await
+        });
+        let dropped = match dropped.await {
+            Err(unknown @ LifecycleError::NotFound(_)) => {
+                let before = self.dropped_before(&name, id).await;
+                before.and_then(|tombstone| tombstone.ok_or(unknown))
+            }
+            dropped => dropped,
+        };
+        Ok(self.database(dropped.map_err(|why| self.error_in_its_group(&name, id, why))?))
+    }
+
+    async fn list_groups(&self) -> Result<GroupList, Error> {
+        Ok(GroupList {
+            groups: self
+                .node
+                .all_hosted()
+                .iter()
+                .inspect(|hosted| self.node.probe_store(hosted))
+                .map(|hosted| self.group(hosted))
+                .collect(),
+        })
+    }
+
+    async fn get_group(&self, name: GroupName) -> Result<Group, Error> {
+        let hosted = self.hosted(&name)?;
+        self.node.probe_store(&hosted);
+        Ok(self.group(&hosted))
+    }
+
+    async fn end_group(&self, name: GroupName) -> Result<Group, Error> {
+        let hosted = self.hosted(&name)?;
+        let ended = self.node.end_group(&hosted).await;
+        ended.map_err(|(group, why)| error(&group, why))?;
+        Ok(self.group(&hosted))
+    }
+
+    async fn change_members(&self, name: GroupName, change: ChangeMembers) -> Result<Group, Error> {
+        let hosted = self.hosted(&name)?;
+        let group = &hosted.group;
+        // A leader that is to lose its vote hands over to a member that keeps voting, and the new leader
+        // makes the change. If there is no such member, it makes the change itself: another departing voter
+        // would only hand over again.
+        let roles = change.roles.clone();
+        let leaves = move |node| roles.get(&node).is_some_and(|role| *role != Role::Voter);
+        if leaves(self.node.id()) {
+            // INVARIANT: a request that will be refused does not move the leadership. Tested by
+            // `an_invalid_request_moves_no_leader_and_a_dead_one_is_not_reported_as_leader`.
+            let checked = group.check_roles(&change.roles).await;
+            checked.map_err(|why| membership(&name, why))?;
+            if group.hand_over_to(move |node| !leaves(node)).await {
+                return Err(error(&name, group::Error::NotLeader.into()));
+            }
+        }
+        let changed = group.set_roles(&change.roles).await;
+        changed.map_err(|why| membership(&name, why))?;
+        Ok(self.group(&hosted))
+    }
+
+    async fn remove_member(&self, name: GroupName, member: NodeId) -> Result<Group, Error> {
+        let hosted = self.hosted(&name)?;
+        let group = &hosted.group;
+        let without_vote = [(member, Role::Learner)].into();
+        if member == self.node.id()
+            && group.check_roles(&without_vote).await.is_ok()
+            && group.hand_over().await
+        {
+            return Err(error(&name, group::Error::NotLeader.into()));
+        }
+        let removed = group.remove_member(member).await;
+        removed.map_err(|why| membership(&name, why))?;
+        Ok(self.group(&hosted))
+    }
+
+    async fn change_leader(&self, name: GroupName, change: ChangeLeader) -> Result<Group, Error> {
+        let hosted = self.hosted(&name)?;
+        let group = &hosted.group;
+        if group.leader() == Some(change.node) {
+            // A member reports the last leader that it knew, even if that leader is gone.
+            Databases::catch_up_with(group).await?;
+        }
+        if group.leader() == Some(change.node) {
+            return Ok(self.group(&hosted));
+        }
+        group.check_leads().map_err(|why| membership(&name, why))?;
+        if !group.is_voter(change.node) {
+            let message = format!(
+                "node {} does not vote in this group, so it cannot be the leader",
+                change.node
+            );
+            return Err(Error::new(Code::MembershipConflict, message));
+        }
+        // Another member may have been elected instead.
+        let handed = group.hand_over_to(move |node| node == change.node).await;
+        match handed && group.leader() == Some(change.node) {
+            true => Ok(self.group(&hosted)),
+            false => Err(Error::new(
+                Code::Unavailable,
+                format!(
+                    "node {} did not take over as leader; it must be reachable and caught up",
+                    change.node
+                ),
+            )),
+        }
+    }
+
+    async fn change_format_level(&self, name: GroupName, change: ChangeFormatLevel) -> Result<Group, Error> {
+        let hosted = self.hosted(&name)?;
+        let group = &hosted.group;
+        let raised = group.raise_format(change.level).await;
+        raised.map_err(|why| membership(&name, why))?;
+        Ok(self.group(&hosted))
+    }
+
+    async fn list_objects(&self, kind: &str) -> Result<ObjectList, Error> {
+        self.manifests.list(kind).await
+    }
+
+    async fn get_object(&self, kind: &str, name: &str) -> Result<Value, Error> {
+        self.manifests.get(kind, name).await
+    }
+
+    async fn apply_object(&self, kind: &str, name: &str, object: Value) -> Result<AppliedObject, Error> {
+        self.manifests.apply(kind, name, object).await
+    }
+
+    async fn delete_object(&self, kind: &str, name: &str) -> Result<Value, Error> {
+        self.manifests.delete(kind, name).await
+    }
+
+    async fn list_nodes(&self) -> Result<NodeList, Error> {
+        let node = NodeObject {
+            id: self.node.id(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            url: self.url.clone(),
+            started_at_ms: self.started_at_ms,
+            topology: self.node.options().topology.clone(),
+            groups: self
+                .node
+                .groups
+                .all()
+                .iter()
+                .map(|group| group.name.clone())
+                .collect(),
+        };
+        Ok(NodeList { nodes: vec![node] })
+    }
+
+    async fn metrics(&self) -> Result<Metrics, Error> {
+        let node = &self.node;
+        let hosted = node.hosted();
+        let raft = hosted.iter().map(|hosted| {
+            let group = self.group(hosted);
+            RaftMetrics {
+                is_leader: hosted.group.serves(),
+                term: group.term,
+                applied_index: group.applied_index,
+                apply_lag: group.committed_index.0.saturating_sub(group.applied_index.0),
+                group: group.name,
+                // These are totals over all groups, because the node has one log and one set of counters.
+                entries_total: node.disk().counters().entries.load(Ordering::Relaxed),
+                transactions_total: node.databases.counters().units.load(Ordering::Relaxed),
+            }
+        });
+        let raft: Vec<RaftMetrics> = raft.collect();
+        let dirty = node.groups.dirty();
+        let snapshots: Vec<_> = dirty
+            .iter()
+            .map(|database| database.published.load_full())
+            .collect();
+        let oldest = snapshots
+            .iter()
+            .filter_map(|snapshot| snapshot.changed_since)
+            .min();
+        let storage = StorageMetrics {
+            databases: node.served() as u64,
+            open_databases: node.databases.open_count() as u64,
+            overlay_pages: snapshots
+                .iter()
+                .map(|snapshot| snapshot.slots().len() as u64)
+                .sum(),
+            overlay_bytes: snapshots.iter().map(|snapshot| snapshot.overlay_bytes).sum(),
+            unmaterialized_age_ms: oldest.map_or(0, |since| since.elapsed().as_millis() as u64),
+            page_cache_bytes: node.pages().cache.bytes(),
+            log_bytes: node.disk().disk_bytes(),
+        };
+        Ok(Metrics {
+            raft,
+            storage,
+            blob: blob(node),
+            placement: moves_by_phase(node),
+            idempotency: idempotency(node),
+        })
+    }
+
+    fn imports(&self) -> Option<&dyn ImportAdmin> {
+        Some(&self.imports)
+    }
+
+    fn history(&self) -> Option<&dyn HistoryAdmin> {
+        Some(&self.histories)
+    }
+
+    fn placement(&self) -> Option<&dyn PlacementAdmin> {
+        Some(self)
+    }
+}
+
+fn moves_by_phase(node: &Node) -> PlacementMetrics {
+    let mut metrics = PlacementMetrics::default();
+    for operation in node.operations() {
+        *metrics
+            .operations
+            .entry(operation.phase.as_str().to_owned())
+            .or_default() += 1;
+    }
+    metrics
+}
+
+fn idempotency(node: &Node) -> IdempotencyMetrics {
+    let (now, counters) = (now_ms(), node.databases.counters());
+    let groups = node.groups.all();
+    let databases = groups.iter().flat_map(|group| group.catalog.all());
+    let served = databases.filter(|database| database.is_owned());
+    IdempotencyMetrics {
+        records: served
+            .map(|database| database.published.load_full().expiries.live(now))
+            .sum(),
+        reused_total: counters.keys_reused.load(Ordering::Relaxed),
+        conflicts_total: counters.keys_conflicts.load(Ordering::Relaxed),
+    }
+}
+
+fn blob(node: &Node) -> BlobMetrics {
+    let mut blob = BlobMetrics::default();
+    for operation in Operation::ALL {
+        for area in Area::ALL {
+            let count = node.store().metrics().count(operation, area);
+            *blob
+                .requests_total
+                .entry(operation.name().to_owned())
+                .or_default() += count.requests;
+            *blob.errors_total.entry(operation.name().to_owned()).or_default() += count.errors;
+            match operation {
+                Operation::Put => blob.written_bytes_total += count.bytes,
+                Operation::Get => blob.read_bytes_total += count.bytes,
+                _ => {}
+            }
+        }
+    }
+    blob
+}
+
+/// The operation id for an idempotency key. The same key and name always give the same id.
+fn operation(name: &DatabaseName, key: &str) -> Uuid {
+    Uuid::from_bytes(*DatabaseId::of_key(name, key).as_bytes())
+}
+
+fn requested_keys(keys: TokenKeys) -> Result<entry::TokenKeys, Error> {
+    let refuse = |why: String| Error::new(Code::InvalidRequest, format!("token_keys: {why}"));
+    if keys.own.len() > TOKEN_KEYS_MAX {
+        return Err(refuse(format!(
+            "a database has at most {TOKEN_KEYS_MAX} keys of its own"
+        )));
+    }
+    let parse = |text: &String| {
+        let key = PublicKey::parse(text).map_err(|error| refuse(error.to_string()))?;
+        Ok(Bytes::copy_from_slice(key.as_bytes()))
+    };
+    Ok(entry::TokenKeys {
+        own: keys.own.iter().map(parse).collect::<Result<_, Error>>()?,
+        with_group: keys.with_group,
+        revoked: None,
+    })
+}
+
+fn keys_of(keys: &entry::TokenKeys) -> TokenKeys {
+    let own = keys.own.iter().filter_map(|key| PublicKey::from_bytes(key).ok());
+    TokenKeys {
+        own: own.map(|key| key.to_base64()).collect(),
+        with_group: keys.with_group && !keys.own.is_empty(),
+    }
+}
+
+/// The API error for a failed membership change.
+fn membership(group: &GroupName, why: group::Error) -> Error {
+    match why {
+        group::Error::Membership(detail) => Error::new(Code::MembershipConflict, detail),
+        other => error(group, other.into()),
+    }
+}
+
+/// The API error for a failed operation in this group.
+pub(super) fn error(group: &GroupName, error: LifecycleError) -> Error {
+    Error::in_group(group, error)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,120 @@
+//! Observes and runs a Database's [`SqlTask`]s: its change feed and its migrations.
+//!
+//! A task runs in the background, so that the reconciles of other objects do not wait for it.
+
+use super::{Manifests, Reconciler};
+use futures::future::BoxFuture;
+use orion_api::admin::Database as DatabaseInfo;
+use orion_api::client;
+use orion_api::hrana::{Batch, BatchResult, Outcome, PipelineRequest, Request, Response, Statement};
+use orion_crds::Database;
+use orion_migrate::{Executor, Runner};
+use orion_plan::{SqlChange, SqlOutcome, SqlSeen, SqlTask, migrations_config_map, read_migrations};
+use orion_session::Sessions;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// LIMIT: the number of tasks that a node runs at a time.
+pub(super) const RUNNING_MAX: usize = 8;
+
+impl Reconciler {
+    pub(super) fn see_sql(&self, database: &Database) -> SqlSeen {
+        SqlSeen {
+            migrations: migrations_config_map(database).map(|name| self.manifests.migration_summary(name)),
+            attempt: self.manifests.sql_attempts.seen(database, Instant::now()),
+        }
+    }
+
+    /// Starts the task if there is a free slot. The end of any task wakes the Databases that wait for one.
+    pub(super) fn start_sql(&self, database: &Database, actual: &DatabaseInfo, task: SqlTask) {
+        let Ok(slot) = Arc::clone(&self.manifests.sql_slots).try_acquire_owned() else {
+            return;
+        };
+        if !self.manifests.sql_attempts.begin(database, &task, Instant::now()) {
+            return;
+        }
+        let (manifests, scripts) = (Arc::clone(&self.manifests), Arc::clone(&self.scripts));
+        let (database, actual, sessions) = (database.clone(), actual.clone(), Arc::clone(&self.sessions));
+        tokio::spawn(self.scripts.stop.clone().run_until_cancelled_owned(async move {
+            let result = manifests
+                .make_change(&sessions, &database, &actual, &task.change)
+                .await;
+            manifests.sql_attempts.end(
+                &database,
+                result.err().unwrap_or(SqlOutcome::Done),
+                Instant::now(),
+            );
+            drop(slot);
+            scripts.ended.notify_waiters();
+        }));
+    }
+}
+
+impl Manifests {
+    async fn make_change(
+        &self,
+        sessions: &Sessions,
+        database: &Database,
+        actual: &DatabaseInfo,
+        change: &SqlChange,
+    ) -> Result<(), SqlOutcome> {
+        let target = self
+            .node
+            .databases
+            .find(actual.name.as_str())
+            .map_err(SqlOutcome::interrupted)?;
+        if target.id() != actual.id {
+            return Err(SqlOutcome::interrupted(
+                "the name now belongs to another database",
+            ));
+        }
+        let local = Local { sessions, target };
+        match change {
+            SqlChange::Feed(feed) => Ok(local
+                .run(Request::Execute(Statement::new(feed.pragma())))
+                .await
+                .map(drop)?),
+            SqlChange::Migrations(checksum) => {
+                let config_map = self
+                    .config_map(migrations_config_map(database).unwrap_or_default())
+                    .await;
+                let migrations = read_migrations(config_map.map_err(SqlOutcome::interrupted)?, checksum)?;
+                Ok(Runner::new(&local, &migrations).run().await?)
+            }
+        }
+    }
+}
+
+/// A database of this node, on which the server runs statements itself. It has no key to sign a token with.
+struct Local<'a> {
+    sessions: &'a Sessions,
+    target: Arc<orion_engine::database::Database>,
+}
+
+impl Local<'_> {
+    async fn run(&self, request: Request) -> Result<Response, client::Error> {
+        let (baton, requests) = (None, vec![request, Request::Close]);
+        let outcomes = (self.sessions).run_as_server(&self.target, PipelineRequest { baton, requests });
+        let outcomes = outcomes.await.map_err(|error| client::Error::Refused {
+            status: orion_http::http::status(error.code.kind()),
+            code: Some(error.code.as_str().to_owned()),
+            message: error.message,
+        })?;
+        match outcomes.into_iter().next() {
+            Some(Outcome::Ok(response)) => Ok(response),
+            Some(Outcome::Error(error)) => Err(error.into()),
+            None => Err(client::Error::Protocol("an empty reply".into())),
+        }
+    }
+}
+
+impl Executor for Local<'_> {
+    fn batch(&self, batch: Batch) -> BoxFuture<'_, Result<BatchResult, client::Error>> {
+        Box::pin(async move {
+            match self.run(Request::Batch(batch)).await? {
+                Response::Batch(result) => Ok(result),
+                _ => Err(client::Error::Protocol("a batch has no batch result".into())),
+            }
+        })
+    }
+}

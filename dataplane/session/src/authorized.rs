@@ -1,0 +1,104 @@
+//! A request whose token was accepted for a database on this node.
+
+use crate::hrana::token;
+use crate::{Admitted, Called, Caller, Error, Procedure, Sessions, call, cohort};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use orion_core::memory_pool::Reservation;
+use orion_engine::database::{Access, Database, IdempotencyKey, Position, RequestOptions};
+use std::pin::pin;
+use std::sync::Arc;
+
+/// The right to run one request.
+pub struct Authorized {
+    pub(crate) sessions: Arc<Sessions>,
+    pub(crate) caller: Arc<Caller>,
+    pub(crate) admitted: Admitted<Arc<Database>>,
+    pub(crate) key: Option<IdempotencyKey>,
+}
+
+impl Authorized {
+    /// Wraps what `sessions` has admitted for `caller`. `key` applies to the first procedure that writes.
+    pub fn new(
+        sessions: Arc<Sessions>,
+        caller: Caller,
+        admitted: Admitted<Arc<Database>>,
+        key: Option<IdempotencyKey>,
+    ) -> Authorized {
+        let caller = Arc::new(caller);
+        Authorized {
+            sessions,
+            caller,
+            admitted,
+            key,
+        }
+    }
+
+    /// The request's database.
+    pub fn database(&self) -> &Arc<Database> {
+        &self.admitted.database
+    }
+
+    /// The request's client, for calls to other members on its behalf.
+    pub fn caller(&self) -> &Caller {
+        &self.caller
+    }
+
+    /// The token's access and the request's read policy.
+    pub fn options(&mut self) -> &mut RequestOptions {
+        &mut self.admitted.options
+    }
+
+    /// Runs a procedure on this node.
+    pub async fn call<P: Procedure>(&mut self, procedure: P) -> Result<Called<P::Output>, Error> {
+        let Admitted {
+            database, options, ..
+        } = &mut self.admitted;
+        options.idempotency = self.key.take_if(|_| procedure.access() == Access::Write);
+        let _permit = self.sessions.permit(database, None)?;
+        let reservation = self.sessions.service.new_reservation(database);
+        let called = cohort::stage(pin!(call(database, procedure, options, reservation))).await;
+        // The body is charged once.
+        options.body_bytes = 0;
+        called
+    }
+
+    /// A token that lets a later request see at least the state `seen`.
+    pub fn session_token(&self, seen: Position) -> String {
+        token::encode(seen, self.admitted.database.secret())
+    }
+}
+
+/// The calls that a protocol accepts from its front ends on other nodes. A call carries its client's token,
+/// and gets no more access than that.
+///
+/// Nodes of different releases call each other, so an incompatible body needs a new route.
+pub trait Endpoints: Send + Sync + 'static {
+    /// The names of the calls, as paths below `/_orion/`.
+    fn routes(&self) -> &'static [&'static str];
+
+    /// Answers a call to one of those routes.
+    fn answer<'a>(
+        &'a self,
+        route: &'static str,
+        request: &'a mut Authorized,
+        body: Bytes,
+    ) -> BoxFuture<'a, Result<Output, Error>>;
+}
+
+/// The answer to a call.
+pub enum Output {
+    /// The result of a procedure.
+    Called(Called<Vec<u8>>),
+    /// A short answer that has read nothing.
+    Bytes(Bytes),
+}
+
+impl Output {
+    pub(crate) fn into_parts(self, sessions: &Sessions) -> (Bytes, Option<Position>, Reservation) {
+        match self {
+            Output::Called(called) => (called.output.into(), Some(called.seen), called.reservation),
+            Output::Bytes(bytes) => (bytes, None, Reservation::of(sessions.service.replies())),
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Lets a client cancel the running statement of one of its connections.
+//!
+//! A cancel request comes on a new connection, which a load balancer may send to another node. So the process
+//! id that a client gets contains a few bits of its node's id, and that node is asked.
+
+use crate::{Call, Members};
+use bytes::Bytes;
+use futures::future::join_all;
+use orion_api::NodeId;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio::sync::Notify;
+
+/// The bits of a process id that come from the node's id. The others are random, like the secret.
+const NODE_BITS: i32 = 0x3ff;
+
+/// The route on which a member cancels one of its own connections. The key follows as two segments.
+pub const ROUTE: &str = "/_orion/postgres/cancel";
+
+/// A process id and its secret.
+pub type Key = (i32, i32);
+
+/// The connections of this node, by their keys.
+pub struct Registry {
+    members: Members,
+    connections: Mutex<HashMap<Key, Arc<Notify>>>,
+}
+
+/// A connection's entry in the [`Registry`].
+pub struct Registration {
+    registry: Arc<Registry>,
+    /// What the client must present.
+    pub key: Key,
+    /// Wakes the statement that is running. A request between two statements has no effect.
+    pub cancelled: Arc<Notify>,
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.registry.connections.lock().remove(&self.key);
+    }
+}
+
+impl Registry {
+    /// Creates an empty registry.
+    pub fn new(members: Members) -> Arc<Registry> {
+        let connections = Mutex::default();
+        Arc::new(Registry { members, connections })
+    }
+
+    /// Gives a connection its key.
+    pub fn register(self: &Arc<Self>) -> Registration {
+        let pid = rand::random::<i32>() & i32::MAX & !NODE_BITS | tag(self.members.own_id());
+        let (key, cancelled) = ((pid, rand::random()), Arc::<Notify>::default());
+        self.connections.lock().insert(key, Arc::clone(&cancelled));
+        Registration {
+            registry: Arc::clone(self),
+            key,
+            cancelled,
+        }
+    }
+
+    /// Cancels the running statement of a connection to any member of this node's groups.
+    pub async fn cancel(&self, (pid, secret): Key) {
+        if self.cancel_here((pid, secret)) {
+            return;
+        }
+        let call = Call {
+            route: &format!("{ROUTE}/{pid}/{secret}"),
+            caller: None,
+            body: Some(Bytes::new()),
+            reply_bytes_max: 0,
+        };
+        let members = self.members.others().into_iter();
+        let owners = members.filter(|member| tag(*member) == pid & NODE_BITS);
+        // A cancel request has no reply, so a failure cannot be reported.
+        join_all(owners.map(|member| self.members.ask(member, &call))).await;
+    }
+
+    /// Cancels the running statement of a connection to this node. Returns false if it has no such one.
+    pub fn cancel_here(&self, key: Key) -> bool {
+        self.connections
+            .lock()
+            .get(&key)
+            .inspect(|it| it.notify_waiters())
+            .is_some()
+    }
+}
+
+fn tag(node: NodeId) -> i32 {
+    node.0 as i32 & NODE_BITS
+}

@@ -1,0 +1,373 @@
+//! Fair scheduling of databases on an event loop, regardless of how many connections each has (deficit round
+//! robin: Shreedhar and Varghese, 1996).
+//!
+//! An event loop runs its tasks in the order in which they became ready. So a database with a hundred
+//! connections would run a hundred short requests before each step of another database's request. The
+//! [`Scheduler`] divides time into *rounds*, from one poll of the sockets to the next. In each round, a
+//! database runs as many requests as fit into [`QUANTUM`], estimated from the cost of its recent requests.
+//! The others wait for the next round, which begins at once if the loop is otherwise idle. Longer requests
+//! are charged to the database's CPU quota instead (`database/throttle.rs` in `orion-engine`).
+//!
+//! Charging short requests to the CPU quota would throttle every busy database and leave cores idle. A
+//! separate task wakes the waiters, because a lock that they handed to each other could stay with a
+//! connection that hyper does not poll.
+//!
+//! LIMIT: there is one [`Flow`] for each recently active database, and each connection queues at most one
+//! request. A forwarded request is not queued, because the forwarding node has queued it.
+
+use orion_api::DatabaseId;
+use orion_core::contention;
+use parking_lot::Mutex;
+use std::cell::Cell;
+use std::collections::{HashMap, VecDeque};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+
+/// The time that one database gets in one round. Each round costs a system call.
+const QUANTUM: Duration = Duration::from_micros(250);
+
+/// The initial estimate of a request's cost: about that of a point query.
+const COST_FIRST: Duration = Duration::from_micros(25);
+
+/// A database that was idle for this long starts with a full quantum.
+const PAUSE: Duration = Duration::from_millis(1);
+
+/// Queueing stops once a database has been alone on the loop for this long, because it costs an extra poll
+/// for each queued request.
+const SHARED_FOR: Duration = Duration::from_secs(10);
+
+/// The flow of a database that was idle for this long is removed.
+const KEPT_FOR: Duration = Duration::from_secs(1);
+
+tokio::task_local! {
+    static CONNECTION: Connection;
+}
+
+/// The flows of one loop.
+#[derive(Clone, Debug, Default)]
+pub struct Scheduler(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    flows: HashMap<DatabaseId, Flow, foldhash::fast::RandomState>,
+    /// The database of the last request, and the time until which the loop counts as shared.
+    last: Option<(DatabaseId, Instant)>,
+    swept_at: Option<Instant>,
+}
+
+/// The requests of one database.
+#[derive(Debug)]
+struct Flow {
+    /// The moving average of a request's cost.
+    cost: Duration,
+    /// The time used in this round, including the excess from the previous round.
+    used: Duration,
+    asked_at: Instant,
+    /// The queued requests. [`Scheduler::usher`] runs while there are any.
+    waiting: VecDeque<oneshot::Sender<()>>,
+}
+
+/// Measures the cost of requests: all the time that the connection's task runs until its next request,
+/// including socket I/O.
+struct Connection {
+    scheduler: Scheduler,
+    /// The last request, if the loop was shared when it arrived.
+    request: Cell<Option<Request>>,
+}
+
+#[derive(Clone, Copy)]
+struct Request {
+    database: DatabaseId,
+    took: Duration,
+    /// The start of the task's current poll.
+    since: Instant,
+}
+
+/// The scheduler's decision for a request.
+enum Admission {
+    /// Proceed: the database has the loop to itself.
+    Uncontended,
+    GoOn,
+    Wait(oneshot::Receiver<()>),
+}
+
+/// Waits until the current connection's request may proceed.
+pub async fn line_up(database: DatabaseId) {
+    if let Ok(Admission::Wait(call)) = CONNECTION.try_with(|connection| connection.begin(database)) {
+        // The sender is dropped only when the loop stops.
+        let _ = call.await;
+    }
+}
+
+impl Scheduler {
+    /// Runs a connection whose requests this scheduler admits.
+    pub async fn serve(self, mut serving: Pin<&mut impl Future<Output = ()>>) {
+        let timed = poll_fn(|context| {
+            CONNECTION.with(|connection| {
+                connection.note(|request| request.since = Instant::now());
+                let ended = serving.as_mut().poll(context);
+                connection.note(|request| request.took += request.since.elapsed());
+                ended
+            })
+        });
+        let connection = Connection {
+            scheduler: self,
+            request: Cell::new(None),
+        };
+        CONNECTION.scope(connection, timed).await;
+    }
+
+    fn admit(&self, database: DatabaseId, now: Instant) -> Admission {
+        let state = &mut *self.0.lock();
+        if !state.is_shared(database, now) {
+            return Admission::Uncontended;
+        }
+        state.sweep(now);
+        let flow = state.flows.entry(database).or_insert_with(|| Flow::new(now));
+        if now > std::mem::replace(&mut flow.asked_at, now) + PAUSE {
+            flow.used = Duration::ZERO;
+        }
+        if flow.waiting.is_empty() {
+            if flow.used < QUANTUM {
+                flow.used += flow.cost;
+                return Admission::GoOn;
+            }
+            tokio::spawn(self.clone().usher(database));
+        }
+        let (calls, call) = oneshot::channel();
+        flow.waiting.push_back(calls);
+        Admission::Wait(call)
+    }
+
+    /// Wakes the queued requests of a database, round by round.
+    ///
+    /// INVARIANT: it never waits for a woken request, because a connection whose client does not read may not
+    /// be polled for a long time. Tested by `a_woken_request_that_does_not_run_blocks_no_other`.
+    async fn usher(self, database: DatabaseId) {
+        loop {
+            // Goes on after the runtime has polled for events.
+            tokio::task::yield_now().await;
+            if !self
+                .0
+                .lock()
+                .flows
+                .get_mut(&database)
+                .is_some_and(Flow::begin_round)
+            {
+                return;
+            }
+        }
+    }
+
+    fn note_cost(&self, database: DatabaseId, took: Duration) {
+        if let Some(flow) = self.0.lock().flows.get_mut(&database) {
+            // Cap the sample, because preemption of the thread makes any request look long.
+            flow.cost = (flow.cost * 7 + took.min(QUANTUM * 2)) / 8;
+        }
+    }
+}
+
+impl State {
+    /// Records a request of this database, and returns whether the loop is shared.
+    fn is_shared(&mut self, database: DatabaseId, now: Instant) -> bool {
+        let (last, shared_until) = self.last.get_or_insert((database, now));
+        if *last != database {
+            (*last, *shared_until) = (database, now + SHARED_FOR);
+        }
+        now < *shared_until
+    }
+
+    fn sweep(&mut self, now: Instant) {
+        if self.swept_at.is_none_or(|at| now > at + KEPT_FOR) {
+            self.swept_at = Some(now);
+            self.flows
+                .retain(|_, flow| !flow.waiting.is_empty() || now < flow.asked_at + KEPT_FOR);
+        }
+    }
+}
+
+impl Flow {
+    fn new(now: Instant) -> Flow {
+        Flow {
+            cost: COST_FIRST,
+            used: Duration::ZERO,
+            asked_at: now,
+            waiting: VecDeque::new(),
+        }
+    }
+
+    /// Wakes as many requests as fit into a new round. Returns whether others are still waiting.
+    fn begin_round(&mut self) -> bool {
+        self.used = self.used.saturating_sub(QUANTUM);
+        while self.used < QUANTUM
+            && let Some(calls) = self.waiting.pop_front()
+        {
+            // A cancelled request costs nothing.
+            if calls.send(()).is_ok() {
+                self.used += self.cost;
+            }
+        }
+        !self.waiting.is_empty()
+    }
+}
+
+impl Connection {
+    fn begin(&self, database: DatabaseId) -> Admission {
+        let now = Instant::now();
+        if let Some(last) = self.request.take() {
+            self.scheduler
+                .note_cost(last.database, last.took + (now - last.since));
+        }
+        let admission = match contention::is_uncontended() {
+            true => Admission::Uncontended,
+            false => self.scheduler.admit(database, now),
+        };
+        if !matches!(admission, Admission::Uncontended) {
+            self.request.set(Some(Request {
+                database,
+                took: Duration::ZERO,
+                since: now,
+            }));
+        }
+        admission
+    }
+
+    fn note(&self, change: impl FnOnce(&mut Request)) {
+        if let Some(mut request) = self.request.get() {
+            change(&mut request);
+            self.request.set(Some(request));
+        }
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        if let Some(last) = self.request.take() {
+            self.scheduler.note_cost(last.database, last.took);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::pin::pin;
+
+    /// A database on a shared loop, whose requests have this cost.
+    fn sharing(cost: Duration, now: Instant) -> (Scheduler, DatabaseId) {
+        let (scheduler, database) = (Scheduler::default(), DatabaseId::random());
+        let mut state = scheduler.0.lock();
+        (state.last, state.swept_at) = (Some((database, now + SHARED_FOR)), Some(now));
+        state.flows.insert(
+            database,
+            Flow {
+                cost,
+                ..Flow::new(now)
+            },
+        );
+        drop(state);
+        (scheduler, database)
+    }
+
+    /// Admits `count` simultaneous requests of this cost, and returns the queued ones.
+    fn arrive(count: usize, cost: Duration) -> Vec<oneshot::Receiver<()>> {
+        let now = Instant::now();
+        let (scheduler, database) = sharing(cost, now);
+        let waits = |_| match scheduler.admit(database, now) {
+            Admission::Wait(call) => Some(call),
+            Admission::Uncontended | Admission::GoOn => None,
+        };
+        (0..count).filter_map(waits).collect()
+    }
+
+    #[tokio::test]
+    async fn each_round_has_a_quantum_of_requests_in_their_order() {
+        for (cost, of_round) in [(QUANTUM / 10, 10), (QUANTUM / 2, 2), (QUANTUM * 2, 1)] {
+            let mut waiting = arrive(of_round * 5, cost);
+            assert_eq!(waiting.len(), of_round * 4, "{cost:?}");
+            while !waiting.is_empty() {
+                waiting.remove(0).await.expect("it is called");
+                for mut call in waiting.drain(..of_round - 1) {
+                    assert_eq!(call.try_recv(), Ok(()), "{cost:?}");
+                }
+                assert!(waiting.iter().all(|call| call.is_empty()), "{cost:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_rounds_excess_is_deducted_from_the_next_rounds() {
+        let mut flow = Flow::new(Instant::now());
+        flow.cost = QUANTUM * 3 / 4;
+        let (calls, _waiting): (VecDeque<_>, Vec<_>) = (0..100).map(|_| oneshot::channel()).unzip();
+        flow.waiting = calls;
+        assert!((0..30).all(|_| flow.begin_round()));
+        assert_eq!(flow.waiting.len(), 60);
+    }
+
+    #[tokio::test]
+    async fn a_woken_request_that_does_not_run_blocks_no_other() {
+        let mut waiting = arrive(100, QUANTUM);
+        let last = waiting.pop().expect("it waits");
+        assert_eq!(last.await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn a_cancelled_request_uses_nothing_of_a_round() {
+        let mut waiting = arrive(100, QUANTUM / 2);
+        let mut last = waiting.pop().expect("it waits");
+        waiting.truncate(1);
+        waiting.remove(0).await.expect("it is called");
+        assert_eq!(last.try_recv(), Ok(()));
+    }
+
+    #[test]
+    fn a_database_that_asks_now_and_then_never_waits() {
+        let mut now = Instant::now();
+        let (scheduler, database) = sharing(QUANTUM * 2, now);
+        for _ in 0..100 {
+            now += PAUSE * 2;
+            assert!(matches!(scheduler.admit(database, now), Admission::GoOn));
+        }
+    }
+
+    #[test]
+    fn flows_exist_only_on_a_shared_loop_and_for_recently_active_databases() {
+        let (scheduler, now) = (Scheduler::default(), Instant::now());
+        let (one, other) = (DatabaseId::random(), DatabaseId::random());
+        let is_uncontended =
+            |database, after| matches!(scheduler.admit(database, now + after), Admission::Uncontended);
+        assert!(is_uncontended(one, Duration::ZERO));
+        assert!(!is_uncontended(other, Duration::ZERO));
+        assert!(!is_uncontended(one, Duration::ZERO));
+        assert!(!is_uncontended(one, SHARED_FOR / 2));
+        assert_eq!(scheduler.0.lock().flows.keys().collect::<Vec<_>>(), [&one]);
+        assert!(is_uncontended(one, SHARED_FOR));
+    }
+
+    #[tokio::test]
+    async fn a_request_costs_all_runs_of_its_task_up_to_a_bound() {
+        // Cases: a connection's last request or an earlier one, with a cost below the cap or far above it.
+        for (requests, work) in [(1, QUANTUM), (2, QUANTUM), (1, QUANTUM * 100)] {
+            let (scheduler, database) = sharing(Duration::ZERO, Instant::now());
+            let serving = async {
+                line_up(database).await;
+                tokio::task::yield_now().await;
+                let until = Instant::now() + work;
+                while Instant::now() < until {}
+                for _ in 1..requests {
+                    line_up(database).await;
+                }
+            };
+            scheduler.clone().serve(pin!(serving)).await;
+            let cost = scheduler.0.lock().flows[&database].cost;
+            assert!(
+                (QUANTUM / 10..=QUANTUM / 2).contains(&cost),
+                "{requests}, {work:?}: {cost:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Requests for a database that is moving or has moved to another group.
+//!
+//! During the hand-over a request is held and then tried again, so the client sees only a pause. After a
+//! move to other servers the request is forwarded to the target's client port. A redirect would not do,
+//! because clients drop `Authorization` when the host changes. The target checks the client's token.
+//!
+//! INVARIANT: a forwarded request carries the id of its database, so it never reaches another database of the
+//! same name. Tested by `a_forwarded_request_reaches_no_other_database_of_its_name`.
+//!
+//! The source forwards requests only after it has seen the target's claim. Until then a cancellation can
+//! still win, and the target would respond "not found".
+//!
+//! INVARIANT: as between members, a request is repeated only if it was not applied, or if it has an idempotency
+//! key.
+
+use super::{Attempts, ForwardOutcome, Forwarder, Verdict, after_loss};
+use crate::Error;
+use axum::body::Body;
+use futures::future::BoxFuture;
+use http::{Request, Response};
+use orion_api::Code;
+use orion_api::client::{self, Relay, Trust};
+use orion_raft::peer::{ForwardTo, Redirect};
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+/// How long a request is held. A source gives a stalled move up well before that.
+const HOLD: Duration = Duration::from_secs(30);
+
+/// How long a request keeps trying a target that does not take connections.
+const UNREACHABLE: Duration = Duration::from_secs(3);
+
+/// The shortest and the longest pause before a held request is tried again without news of the move.
+const RETRY: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(250)];
+
+/// LIMIT: a database that has moved back can make two lagging nodes forward to each other.
+const HOPS_MAX: u8 = 8;
+
+/// LIMIT: targets to which connections are kept.
+const RELAYS_MAX: usize = 64;
+
+/// The URL of a group, and its CA.
+type Destination = (String, Option<String>);
+
+/// Connection pools to the groups that databases have moved to.
+#[derive(Default)]
+pub struct Relays(Mutex<HashMap<Destination, Relay<Body>>>);
+
+impl Relays {
+    /// Sends a request once to a database's new group.
+    pub fn send<'a>(
+        &'a self,
+        to: &'a Redirect,
+        request: Request<Body>,
+    ) -> BoxFuture<'a, Result<Response<Body>, client::Error>> {
+        Box::pin(async move { Ok(self.to(to)?.send(request).await?.map(Body::new)) })
+    }
+
+    fn to(&self, redirect: &Redirect) -> Result<Relay<Body>, client::Error> {
+        let key = (redirect.url.clone(), redirect.ca.clone());
+        if let Some(relay) = self.0.lock().get(&key) {
+            return Ok(relay.clone());
+        }
+        let trust = redirect.ca.as_ref().map(|pem| Trust::with_pem(pem.as_bytes()));
+        let relay = Relay::new(&redirect.url, &trust.transpose()?.unwrap_or_default())?;
+        let mut relays = self.0.lock();
+        if relays.len() >= RELAYS_MAX {
+            relays.clear();
+        }
+        relays.insert(key, relay.clone());
+        Ok(relay)
+    }
+}
+
+impl Verdict {
+    /// Whether this node or the group's leader says that the database is moving or has moved.
+    pub(super) fn is_relocated(&self) -> bool {
+        matches!(self.elsewhere, Some(ForwardTo::Moving | ForwardTo::Moved(_)))
+            || (self.is_not_done && self.code == Some(Code::Fenced))
+    }
+}
+
+impl Forwarder {
+    /// Takes the last reply. Breaks with the final one, or continues with that of a new attempt on this node.
+    pub(super) async fn follow_move<A: Attempts>(
+        &self,
+        request: &A,
+        reply: A::Reply,
+        since: Instant,
+        outcome: &mut ForwardOutcome,
+    ) -> ControlFlow<A::Reply, A::Reply> {
+        let verdict = A::verdict(&reply);
+        if !verdict.is_relocated() {
+            return ControlFlow::Break(reply);
+        }
+        let (last, timeout) = match &verdict.elsewhere {
+            Some(ForwardTo::Moved(redirect)) => relay(request, redirect, outcome).await?,
+            _ => (reply, HOLD),
+        };
+        let waited = since.elapsed();
+        if waited >= timeout {
+            return ControlFlow::Break(last);
+        }
+        let pause = (waited / 8).clamp(RETRY[0], RETRY[1]);
+        let _ = tokio::time::timeout(pause, (self.placement_changed)()).await;
+        ControlFlow::Continue(request.run_here().await)
+    }
+}
+
+/// Continues with a refusal, and with how long the request may be tried again after it.
+async fn relay<A: Attempts>(
+    request: &A,
+    redirect: &Redirect,
+    outcome: &mut ForwardOutcome,
+) -> ControlFlow<A::Reply, (A::Reply, Duration)> {
+    let hops = request.hops();
+    if hops >= HOPS_MAX {
+        return ControlFlow::Break(A::refusal(Error::moving()));
+    }
+    let error = match request.relay(redirect, hops + 1).await {
+        // Only the first group repeats the request, or the attempts would multiply.
+        Ok(reply) if hops == 0 && A::verdict(&reply).code == Some(Code::Fenced) => {
+            return ControlFlow::Continue((reply, HOLD));
+        }
+        Ok(reply) => return ControlFlow::Break(reply),
+        Err(error) => error,
+    };
+    tracing::debug!(database = redirect.name, %error, "a request was not forwarded to the new owner");
+    let moved = format!("the database has moved to group \"{}\"", redirect.group);
+    if matches!(error, client::Error::Lost { .. }) {
+        match after_loss(request).await {
+            ForwardOutcome::Unknown => {
+                let message =
+                    format!("{moved}, which did not respond; the request may or may not have been applied");
+                return ControlFlow::Break(A::refusal(Error::new(Code::CommitUnknown, message)));
+            }
+            ForwardOutcome::Repeatable => *outcome = ForwardOutcome::Repeatable,
+            ForwardOutcome::NotDone => {}
+        }
+    }
+    let message = format!("{moved}, which this server cannot reach; nothing was done");
+    ControlFlow::Continue((A::refusal(Error::new(Code::Unavailable, message)), UNREACHABLE))
+}

@@ -1,0 +1,221 @@
+//! A [`Procedure`] is Rust code that runs its statements as one transaction on a shared connection.
+//!
+//! It can read a value, compute and write the result without a stream. So it holds the write lock only while
+//! it runs, and concurrent procedures share a log entry like any other writes.
+
+use crate::hrana::pool_exhausted;
+use bytes::Bytes;
+use orion_api::{Code, Value};
+use orion_core::memory_pool::Reservation;
+use orion_engine::database::{Access, Database, Error, Position, Progress, Recorded, RequestOptions, Work};
+use orion_sqlite::sql::{self, Args, Budget, Connection, StatementResult};
+
+/// Code that runs as one transaction.
+pub trait Procedure: Send + Sync + 'static {
+    /// Its result.
+    type Output: Send + 'static;
+
+    /// The idempotent statements that create its tables. They run when a procedure that writes finds a
+    /// table missing. In a procedure that only reads, a query of a missing table returns no rows.
+    const SCHEMA: &'static [&'static str];
+
+    /// Names the kind of work. The database remembers by this name whether it is short enough to run inline.
+    fn name(&self) -> &str;
+
+    /// Whether the procedure writes. If so, it runs on the leader and needs a token that may write.
+    fn access(&self) -> Access;
+
+    /// Runs the statements. An error rolls all of them back. The database may undo a run and start another,
+    /// so this must have no effect outside the transaction, and must pass on every [`Abort`].
+    fn run(&self, transaction: &mut Transaction<'_>) -> Result<Self::Output, Abort>;
+
+    /// Encodes the result that is stored under an idempotency key.
+    fn record(_output: &Self::Output) -> Option<Bytes> {
+        None
+    }
+
+    /// Decodes what [`Procedure::record`] returned.
+    fn replay(_record: Bytes) -> Option<Self::Output> {
+        None
+    }
+}
+
+/// Why a procedure's transaction is rolled back.
+#[derive(Debug)]
+pub struct Abort(Error);
+
+impl Abort {
+    /// Ends the procedure with this error for its caller.
+    pub fn new(code: Code, message: impl Into<String>) -> Abort {
+        Abort(Error::new(code, message))
+    }
+}
+
+/// The transaction of a procedure. Its statements share the time limit and the result limit of one request.
+pub struct Transaction<'a> {
+    connection: &'a mut Connection,
+    budget: Budget,
+    schema: &'static [&'static str],
+    access: Access,
+}
+
+impl Transaction<'_> {
+    /// Runs a statement, and returns its rows.
+    pub fn query(&mut self, sql: &str, args: impl Into<Vec<Value>>) -> Result<Vec<Vec<Value>>, Abort> {
+        Ok(self.run(sql, args.into())?.rows)
+    }
+
+    /// Runs a statement, and returns the number of rows that it changed.
+    pub fn execute(&mut self, sql: &str, args: impl Into<Vec<Value>>) -> Result<u64, Abort> {
+        Ok(self.run(sql, args.into())?.affected_row_count)
+    }
+
+    /// Counts result bytes that come from no statement. Call this before allocating them.
+    pub fn charge(&mut self, bytes: u64) -> Result<(), Abort> {
+        if self.budget.take(bytes) {
+            return Ok(());
+        }
+        let limit = self.connection.options().limits.result_bytes;
+        let message = format!("the result would be larger than {limit} bytes, the limit for one request");
+        Err(Abort::new(Code::ResponseTooLarge, message))
+    }
+
+    fn run(&mut self, sql: &str, args: Vec<Value>) -> Result<StatementResult, Abort> {
+        let args = Args::positional(args);
+        let mut execute = |sql, args| self.connection.execute(sql, args, true, &mut self.budget);
+        let no_args = Args::NONE;
+        let result = match execute(sql, &args) {
+            Err(error) if error.is_missing_table() => match self.access {
+                Access::Read => Ok(StatementResult::default()),
+                Access::Write => (self.schema.iter())
+                    .try_for_each(|create| execute(create, &no_args).map(drop))
+                    .and_then(|()| execute(sql, &args)),
+            },
+            result => result,
+        };
+        result.map_err(|error| abort(&error))
+    }
+
+    fn complete<P: Procedure>(&mut self, procedure: &P) -> Result<P::Output, Abort> {
+        self.execute(begin(self.access), [])?;
+        let output = procedure.run(self)?;
+        self.execute("COMMIT", [])?;
+        Ok(output)
+    }
+}
+
+fn begin(access: Access) -> &'static str {
+    match access {
+        Access::Read => "BEGIN",
+        Access::Write => "BEGIN IMMEDIATE",
+    }
+}
+
+fn abort(error: &sql::Error) -> Abort {
+    let code = Code::from_name(error.code().name()).unwrap_or(Code::Internal);
+    Abort::new(code, error.message())
+}
+
+/// The result of a procedure whose transaction is durable.
+#[derive(Debug)]
+pub struct Called<T> {
+    /// What the procedure returned.
+    pub output: T,
+    /// The newest state that it read or wrote.
+    pub seen: Position,
+    /// Covers the rows that it read. Keep this until the reply is sent.
+    pub reservation: Reservation,
+}
+
+/// Runs a procedure on this node, without checking a token. Its rows are charged like `reservation`.
+pub async fn call<P: Procedure>(
+    database: &Database,
+    procedure: P,
+    options: &RequestOptions,
+    reservation: Reservation,
+) -> Result<Called<P::Output>, Error> {
+    database.pay_for(options.body_bytes).await;
+    let unit = Box::new(Unit {
+        procedure,
+        reservation,
+        result: None,
+        result_bytes: 0,
+    });
+    let finished = database.run(unit, options).await?;
+    let unit = *finished.work;
+    database.pay_for(unit.result_bytes).await;
+    let output = match finished.idempotency {
+        Some(Recorded::Replayed(record)) => P::replay(record).ok_or_else(not_stored),
+        Some(Recorded::ReplayedWithoutReply) => Err(not_stored()),
+        _ => (unit.result).unwrap_or_else(|| Err(Error::new(Code::Internal, "the request did not run"))),
+    };
+    Ok(Called {
+        output: output?,
+        seen: finished.seen,
+        reservation: unit.reservation,
+    })
+}
+
+fn not_stored() -> Error {
+    let message =
+        "this request was already committed with the same idempotency key; its reply was not stored";
+    Error::new(Code::ResponseTooLarge, message)
+}
+
+struct Unit<P: Procedure> {
+    procedure: P,
+    reservation: Reservation,
+    result: Option<Result<P::Output, Error>>,
+    result_bytes: u64,
+}
+
+impl<P: Procedure> Work for Unit<P> {
+    fn statements(&self, visit: &mut dyn FnMut(&str)) {
+        visit(begin(self.procedure.access()));
+        visit(self.procedure.name());
+    }
+
+    fn resume(&mut self, connection: &mut Connection) -> Progress {
+        let limits = &connection.options().limits;
+        let budget = Budget::lasting(limits.statement_time, limits.result_bytes);
+        let mut transaction = Transaction {
+            connection,
+            budget: budget.out_of(self.reservation.another()),
+            schema: P::SCHEMA,
+            access: self.procedure.access(),
+        };
+        let mut result = transaction.complete(&self.procedure).map_err(|abort| abort.0);
+        let mut budget = transaction.budget;
+        if result.is_err() {
+            let needs = (
+                connection.take_needs_blocking(),
+                connection.take_needs_write_lock(),
+            );
+            connection.rollback();
+            match needs {
+                (true, _) => return Progress::MustBlock,
+                (_, true) => return Progress::NeedsWriteLock,
+                _ if budget.take_pool_exhausted() => {
+                    result = Err(Error::new(
+                        Code::Overloaded,
+                        pool_exhausted(self.reservation.pool()),
+                    ));
+                }
+                _ => {}
+            }
+        }
+        (self.result, self.result_bytes) = (Some(result), budget.taken());
+        if let Some(reservation) = budget.into_reservation() {
+            self.reservation = reservation;
+        }
+        Progress::Done
+    }
+
+    fn restart(&mut self) {
+        (self.result, self.reservation) = (None, self.reservation.another());
+    }
+
+    fn record(&self) -> Option<Bytes> {
+        P::record(self.result.as_ref()?.as_ref().ok()?)
+    }
+}
