@@ -1,4 +1,5 @@
-# A server with an object-store root of its own. docs/other-roots.md copies a database to it from us.yaml.
+# A server with an object-store root of its own. docs/operate/other-roots.md copies a database to it from
+# us.yaml.
 data_dir: /tmp/orion-placement/dr
 listen: 127.0.0.1:8097
 group: dr
