@@ -20,7 +20,7 @@ CLIENT_TESTS = $(TEST_BINARY) tests/clients/run
 # the tests that tests/stores/run starts with their emulators.
 NOT_LONG := sql::tests::speed:: cost_of_statement_statistics fifty_groups_and_5000 heap_limit_in_a_child_process clouds::
 
-.PHONY: run tools test-build test test-long e2e-short e2e check fix generate manifests lint deny images push package bench clean-data
+.PHONY: run tools test-build test test-long e2e-short e2e check fix generate manifests lint deny images push package chart bench clean-data
 
 run: ## Build and start a server; data in $(DATA)
 	$(CARGO) run --release --package orion -- server --data-dir $(DATA)
@@ -86,11 +86,14 @@ package: ## An archive of the server for this platform in target/package, which 
 	$(CARGO) build --locked --release --package orion
 	dataplane/package $${CARGO_TARGET_DIR:-target}/release/orion target/package
 
+chart: ## The Helm chart in target/package; it takes its images from $(REGISTRY)
+	charts/package target/package $(REGISTRY)
+
 fix: generate ## Format, generate, and mend what clippy can
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --features orion/failpoints --fix --allow-dirty --allow-staged
 
-bench: tools ## The table of docs/benchmarks.md, measured anew
+bench: tools ## The table of docs/operate/benchmarks.md, measured anew
 	dataplane/dist
 	$(CARGO) build --release --example s3-server
 	$${CARGO_TARGET_DIR:-target}/dist/orion bench suite --s3-server $${CARGO_TARGET_DIR:-target}/release/examples/s3-server

@@ -30,7 +30,7 @@ spec:
       containers:
       - name: operator
         args: [run]
-        image: "orion-operator:0.1.0"
+        image: "orion-operator:0.2.0"
         imagePullPolicy: IfNotPresent
         resources:
           limits:
@@ -45,7 +45,7 @@ spec:
             drop: [ALL]
         env:
         - name: ORION_IMAGE
-          value: "orion:0.1.0"
+          value: "orion:0.2.0"
         - name: RUST_LOG
           value: "info"
         - name: ORION_LEASE_NAME

@@ -9,7 +9,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Prometheus cannot scrape the node {{ $labels.instance }}.
-      runbook_url: docs/alert-runbook.md#orionnodedown
+      runbook_url: docs/operate/alert-runbook.md#orionnodedown
 
   - alert: OrionAllNodesDown
     expr: |-
@@ -19,7 +19,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: Prometheus cannot scrape any node of {{ $labels.job }}.
-      runbook_url: docs/alert-runbook.md#orionallnodesdown
+      runbook_url: docs/operate/alert-runbook.md#orionallnodesdown
 
   - alert: OrionNodeNotReady
     expr: orion_node_ready == 0
@@ -27,7 +27,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: The node {{ $labels.instance }} is not ready.
-      runbook_url: docs/alert-runbook.md#orionnodenotready
+      runbook_url: docs/operate/alert-runbook.md#orionnodenotready
 
   - alert: OrionNoLeader
     expr: max by (namespace, job, group) (orion_group_leader) == 0
@@ -35,7 +35,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: The group {{ $labels.group }} has no leader, so its writes fail.
-      runbook_url: docs/alert-runbook.md#orionnoleader
+      runbook_url: docs/operate/alert-runbook.md#orionnoleader
 
   - alert: OrionReplicationLag
     expr: orion_group_member_lacks_entries > 10000
@@ -43,7 +43,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: The member {{ $labels.member }} of the group {{ $labels.group }} is far behind its leader.
-      runbook_url: docs/alert-runbook.md#orionreplicationlag
+      runbook_url: docs/operate/alert-runbook.md#orionreplicationlag
 
   - alert: OrionRequestsFailing
     expr: |-
@@ -54,7 +54,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Requests to {{ $labels.job }} fail with {{ $labels.code }}.
-      runbook_url: docs/alert-runbook.md#orionrequestsfailing
+      runbook_url: docs/operate/alert-runbook.md#orionrequestsfailing
 
   - alert: OrionSlowCommits
     expr: histogram_quantile(0.99, rate(orion_commit_seconds_bucket[5m])) > 0.5
@@ -62,7 +62,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: The 99th percentile of commit latency on {{ $labels.instance }} is above 500 ms.
-      runbook_url: docs/alert-runbook.md#orionslowcommits
+      runbook_url: docs/operate/alert-runbook.md#orionslowcommits
 
   - alert: OrionStuckStatements
     expr: orion_sql_threads_stuck > 0
@@ -70,7 +70,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: A statement on {{ $labels.instance }} cannot be stopped.
-      runbook_url: docs/alert-runbook.md#orionstuckstatements
+      runbook_url: docs/operate/alert-runbook.md#orionstuckstatements
 
   - alert: OrionDiskFull
     expr: orion_log_writable == 0
@@ -78,7 +78,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: The node {{ $labels.instance }} has no space for its log.
-      runbook_url: docs/alert-runbook.md#oriondiskfull
+      runbook_url: docs/operate/alert-runbook.md#oriondiskfull
 
   - alert: OrionDiskHangs
     expr: orion_log_hangs > 0
@@ -86,7 +86,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: A write to the log of {{ $labels.instance }} does not finish.
-      runbook_url: docs/alert-runbook.md#oriondiskhangs
+      runbook_url: docs/operate/alert-runbook.md#oriondiskhangs
 
   - alert: OrionDiskCacheErrors
     expr: increase(orion_disk_cache_errors_total[15m]) > 0
@@ -94,7 +94,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Reads or writes of the disk cache on {{ $labels.instance }} keep failing.
-      runbook_url: docs/alert-runbook.md#oriondiskcacheerrors
+      runbook_url: docs/operate/alert-runbook.md#oriondiskcacheerrors
 
   - alert: OrionObjectStoreErrors
     expr: |-
@@ -104,7 +104,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: More than a quarter of the object store requests of {{ $labels.instance }} fail.
-      runbook_url: docs/alert-runbook.md#orionobjectstoreerrors
+      runbook_url: docs/operate/alert-runbook.md#orionobjectstoreerrors
 
   - alert: OrionOverlayAlmostFull
     expr: orion_overlay_bytes / orion_overlay_limit_bytes > 0.9
@@ -112,7 +112,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: The overlay of {{ $labels.instance }} is almost full, and writes will soon be rejected.
-      runbook_url: docs/alert-runbook.md#orionoverlayalmostfull
+      runbook_url: docs/operate/alert-runbook.md#orionoverlayalmostfull
 
   - alert: OrionArchiveBehind
     expr: orion_archive_loss_window_milliseconds > 60000
@@ -120,14 +120,14 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: The log archive of {{ $labels.instance }} is more than a minute behind.
-      runbook_url: docs/alert-runbook.md#orionarchivebehind
+      runbook_url: docs/operate/alert-runbook.md#orionarchivebehind
 
   - alert: OrionArchiveGap
     expr: increase(orion_archive_gaps_total[1h]) > 0
     labels: {severity: warning}
     annotations:
       summary: The log archive of {{ $labels.instance }} has a new gap.
-      runbook_url: docs/alert-runbook.md#orionarchivegap
+      runbook_url: docs/operate/alert-runbook.md#orionarchivegap
 
   - alert: OrionDatabaseCorrupt
     expr: orion_databases_corrupt > 0
@@ -135,7 +135,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: A database on {{ $labels.instance }} has damaged or missing objects, and rejects writes.
-      runbook_url: docs/alert-runbook.md#oriondatabasecorrupt
+      runbook_url: docs/operate/alert-runbook.md#oriondatabasecorrupt
 
   - alert: OrionCompactionFailing
     expr: orion_databases_unmergeable > 0
@@ -143,7 +143,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: A database on {{ $labels.instance }} cannot be compacted, which may indicate damage.
-      runbook_url: docs/alert-runbook.md#orioncompactionfailing
+      runbook_url: docs/operate/alert-runbook.md#orioncompactionfailing
 
   - alert: OrionStandbyUnfit
     expr: orion_standby_unfit_databases > 0
@@ -151,7 +151,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Standbys on {{ $labels.instance }} are seeding, stale or failed.
-      runbook_url: docs/alert-runbook.md#orionstandbyunfit
+      runbook_url: docs/operate/alert-runbook.md#orionstandbyunfit
 
   - alert: OrionStandbyCheckOverdue
     expr: orion_standby_check_age_seconds > 2 * 86400
@@ -159,7 +159,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: A standby on {{ $labels.instance }} has not been checked for two days.
-      runbook_url: docs/alert-runbook.md#orionstandbycheckoverdue
+      runbook_url: docs/operate/alert-runbook.md#orionstandbycheckoverdue
 
   - alert: OrionFailoverLeaseLost
     expr: orion_failover_lease_held == 0
@@ -167,14 +167,14 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: A group that {{ $labels.instance }} leads has lost its failover lease, and refuses writes.
-      runbook_url: docs/alert-runbook.md#orionfailoverleaselost
+      runbook_url: docs/operate/alert-runbook.md#orionfailoverleaselost
 
   - alert: OrionTakeover
     expr: time() - orion_takeover_timestamp_seconds < 3600
     labels: {severity: warning}
     annotations:
       summary: A group on {{ $labels.instance }} has taken over the databases of another group.
-      runbook_url: docs/alert-runbook.md#oriontakeover
+      runbook_url: docs/operate/alert-runbook.md#oriontakeover
 
   - alert: OrionCertificateExpiring
     expr: orion_peer_certificate_expires_seconds < 7 * 86400
@@ -182,14 +182,14 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: The peer certificate of {{ $labels.instance }} expires within a week.
-      runbook_url: docs/alert-runbook.md#orioncertificateexpiring
+      runbook_url: docs/operate/alert-runbook.md#orioncertificateexpiring
 
   - alert: OrionAuditEventsLost
     expr: increase(orion_audit_lost_events_total[15m]) > 0
     labels: {severity: warning}
     annotations:
       summary: The node {{ $labels.instance }} could not write events to its audit log.
-      runbook_url: docs/alert-runbook.md#orionauditeventslost
+      runbook_url: docs/operate/alert-runbook.md#orionauditeventslost
 
 - name: orion-operator
   rules:
@@ -201,7 +201,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: No replica of the operator in {{ $labels.namespace }} is the leader.
-      runbook_url: docs/alert-runbook.md#orionoperatordown
+      runbook_url: docs/operate/alert-runbook.md#orionoperatordown
 
   - alert: OrionReconcilesFailing
     expr: |-
@@ -211,7 +211,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Most reconciles of {{ $labels.kind }} objects fail.
-      runbook_url: docs/alert-runbook.md#orionreconcilesfailing
+      runbook_url: docs/operate/alert-runbook.md#orionreconcilesfailing
 
   - alert: OrionObjectsUnhealthy
     expr: |-
@@ -222,4 +222,4 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: '{{ $value }} {{ $labels.kind }} objects are {{ $labels.phase }}.'
-      runbook_url: docs/alert-runbook.md#orionobjectsunhealthy
+      runbook_url: docs/operate/alert-runbook.md#orionobjectsunhealthy
