@@ -783,6 +783,12 @@ spec:
                       Whether to serve the PostgreSQL protocol on port 5432, and add `DATABASE_URL` to the Secrets of
                       Databases.
                     type: boolean
+                  postgresDialect:
+                    description: A dialect of SQL.
+                    enum:
+                    - sqlite
+                    - postgres
+                    type: string
                   redis:
                     default: false
                     description: "Whether to serve the Redis protocol on port 6379, and add `REDIS_URL` to the Secrets of Databases."

@@ -15,3 +15,5 @@ spec:
     url: s3://bucket/orion
     credentialsSecret:
       name: bucket
+  # Also serve PostgreSQL's drivers, in PostgreSQL's SQL:
+  # protocols: {postgres: true, postgresDialect: postgres}

@@ -56,14 +56,29 @@ pub struct Audit {
 
 /// The client protocols that the nodes serve besides HTTP.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Protocols {
     /// Whether to serve the PostgreSQL protocol on port 5432, and add `DATABASE_URL` to the Secrets of
     /// Databases.
     #[serde(default)]
     pub postgres: bool,
+    /// What the SQL on the PostgreSQL port means. Without this field it is `sqlite`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub postgres_dialect: Option<Dialect>,
     /// Whether to serve the Redis protocol on port 6379, and add `REDIS_URL` to the Secrets of Databases.
     #[serde(default)]
     pub redis: bool,
+}
+
+/// A dialect of SQL.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Dialect {
+    /// SQLite's SQL.
+    #[default]
+    Sqlite,
+    /// PostgreSQL's SQL.
+    Postgres,
 }
 
 /// Settings for the CRDT buckets in the group's databases.

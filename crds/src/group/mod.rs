@@ -6,7 +6,7 @@ mod settings;
 mod status;
 mod store;
 
-pub use features::{Audit, Buckets, Insights, Mcp, Protocols, Traces};
+pub use features::{Audit, Buckets, Dialect, Insights, Mcp, Protocols, Traces};
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
 pub use settings::{
     AllowedNamespaces, Auth, AuthMode, Automation, Bootstrap, BootstrapPolicy, Cache, Failover, From,

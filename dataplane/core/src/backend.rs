@@ -42,7 +42,12 @@ pub trait Backend: Send + Sync {
 
     /// Whether every node that may become the database's leader records the change feed.
     fn allows_change_feed(&self) -> bool {
-        true
+        self.format_level() >= crate::entry::CHANGE_FEED_FORMAT
+    }
+
+    /// The format level that all members of the group can read.
+    fn format_level(&self) -> u32 {
+        crate::entry::FORMAT_LEVEL
     }
 }
 

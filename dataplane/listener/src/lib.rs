@@ -1,8 +1,8 @@
 //! Accepts the connections of clients for all protocols.
 //!
 //! [`connections`] limits their number, times them out, and runs them on event loops. It serves HTTP/1.1
-//! itself, for any [`Routes`](connections::Routes). Another [`Protocol`] gets a [`Port`], and a [`Socket`] for
-//! each client. Both kinds use TLS if the node has a [`Certificate`].
+//! itself, for any [`Routes`](connections::Routes). Another [`Protocol`] gets a [`Port`], and a [`Socket`]
+//! for each client. Both kinds use TLS if the node has a [`Certificate`].
 
 pub mod connections;
 mod https;

@@ -1,7 +1,7 @@
 //! The list of tools with their arguments, and the dispatch of a call.
 //!
-//! INVARIANT: every schema has `properties`, and every value in it has exactly one type. Some hosts reject all
-//! tools of a server otherwise. Tested by `mcp_schemas_suit_strict_hosts_and_null_is_no_argument`.
+//! INVARIANT: every schema has `properties`, and every value in it has exactly one type. Some hosts reject
+//! all tools of a server otherwise. Tested by `mcp_schemas_suit_strict_hosts_and_null_is_no_argument`.
 
 use crate::database::{Database, Error, ROWS_DEFAULT};
 use orion_api::hrana::Statement;

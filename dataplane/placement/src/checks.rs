@@ -38,7 +38,7 @@ impl Placement {
                 let message = format!("the target server has no group \"{target}\"");
                 return Ok(ArrivalCheck {
                     refusals: vec![Refusal::new(NoSuchGroup, message)],
-                    copies: false,
+                    ..ArrivalCheck::default()
                 });
             };
             let mut check = self.check_root(&hosted, arrival).await?;
@@ -74,7 +74,7 @@ impl Placement {
     ) -> Result<MovePlan, Error> {
         let (group, target) = (&source.group, &request.target_group);
         let arrival = self.arrival_of(source, database, request.timeout_ms);
-        let mut refusals = check_source(group, database, target);
+        let (mut refusals, mut check) = (check_source(group, database, target), None);
         let notes = match (
             self.node.groups.get(target).filter(|_| !request.copies),
             &request.target_url,
@@ -83,7 +83,7 @@ impl Placement {
             (Some(target), url) => {
                 // While a move runs, the owner chain and the target's capacity are about to change.
                 if !refusals.iter().any(|refusal| refusal.reason == MoveRunning) {
-                    refusals.extend(self.check_arrival(&target.name, &arrival).await?.refusals);
+                    check = Some(self.check_arrival(&target.name, &arrival).await?);
                 }
                 notes_on_members(group, &target)
                     .filter(|_| url.is_none())
@@ -100,7 +100,7 @@ impl Placement {
             }
         };
         let snapshot = database.published.load();
-        Ok(MovePlan {
+        let mut plan = MovePlan {
             arrival,
             target_group: target.clone(),
             size_bytes: snapshot.extent.bytes(),
@@ -108,7 +108,12 @@ impl Placement {
             flush_bytes: snapshot.overlay_bytes,
             refusals,
             notes,
-        })
+            format_level: group.catalog.format_level(),
+        };
+        if let Some(check) = check {
+            plan.add_check(check);
+        }
+        Ok(plan)
     }
 
     /// The groups share a root if the target finds the database's owner chain in its own object store. URLs are
@@ -152,7 +157,11 @@ impl Placement {
             }
         };
         let refusals = refusal.into_iter().collect();
-        Ok(ArrivalCheck { refusals, copies })
+        Ok(ArrivalCheck {
+            refusals,
+            copies,
+            format_level: target.group.catalog.format_level(),
+        })
     }
 
     /// The checks of the target that need no request to the object store.

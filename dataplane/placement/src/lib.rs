@@ -198,7 +198,9 @@ impl Placement {
         if let Some(operation) = recorded() {
             return Ok(operation);
         }
-        let ArrivalCheck { mut refusals, copies } = self.check_root(&hosted, arrival).await?;
+        let ArrivalCheck {
+            mut refusals, copies, ..
+        } = self.check_root(&hosted, arrival).await?;
         let mut mirror = None;
         if copies && refusals.is_empty() {
             match self.mirror_for(&hosted, (id, arrival)).await {

@@ -5,8 +5,9 @@
 //! 2. Seal the archive, unless it has grown. Up to here, a source that shows up again is left alone.
 //! 3. End the source's incarnation with the `taken` record. Of several takers, only the first goes on.
 //! 4. Wait until any lease of the source has expired.
-//! 5. Inherit the dropped databases. Store each other database in its next epoch, write its offer, and record a
-//!    move that only has to claim the epoch and attach it (`target.rs`). The database is served from then on.
+//! 5. Inherit the dropped databases. Store each other database in its next epoch, write its offer, and record
+//!    a move that only has to claim the epoch and attach it (`target.rs`). The database is served from then
+//!    on.
 //! 6. Prepare the source's next, empty incarnation.
 //!
 //! [`orion_group::archive::Takeover`] has the steps that it shares with a recovery.

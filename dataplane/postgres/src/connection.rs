@@ -3,9 +3,9 @@
 use crate::error::{Error, state};
 use crate::executor::Executor;
 use crate::prepared::{Memory, Portal, Prepared, Reply};
-use crate::rows;
-use crate::sql::{self, Command};
+use crate::sql::{Command, Script};
 use crate::wire::Wire;
+use crate::{copy, rows};
 use pgwire::messages::PgWireFrontendMessage as Received;
 use pgwire::messages::data::ParameterDescription;
 use pgwire::messages::extendedquery::{
@@ -118,14 +118,18 @@ impl Connection<'_> {
     }
 
     async fn query(&mut self, text: &str) -> Result<(), Error> {
-        let mut commands = sql::parse_all(text).peekable();
-        if commands.peek().is_none() {
+        let mut script = Script::new(text);
+        if script.is_done(self.executor.settings.dialect()) {
             self.wire.put(&EmptyQueryResponse::new())?;
             return self.executor.end_implicit().await;
         }
-        while let Some(command) = commands.next() {
-            let (command, is_last) = (command?, commands.peek().is_none());
+        let mut is_last = false;
+        while !is_last {
+            let dialect = self.executor.settings.dialect();
+            let command = script.next(dialect, &[])?;
+            is_last = script.is_done(dialect);
             let mut output = self.executor.run(&command, Vec::new(), is_last).await?;
+            copy::exchange(self.wire, &mut self.executor, &mut output).await?;
             self.deallocate(&command)?;
             let columns = self.executor.columns_of(&command, &output).await?;
             // A client takes the last CommandComplete for the acknowledgement of the whole query.
@@ -165,8 +169,14 @@ impl Connection<'_> {
         }
         // If this one is invalid, a Bind must not find the previous unnamed statement.
         self.statements.remove(&name);
-        self.statements
-            .insert(name, Arc::new(Prepared::new(message, &self.memory)?));
+        self.statements.insert(
+            name,
+            Arc::new(Prepared::new(
+                message,
+                self.executor.settings.dialect(),
+                &self.memory,
+            )?),
+        );
         self.wire.put(&ParseComplete::new())
     }
 
@@ -210,6 +220,11 @@ impl Connection<'_> {
                 self.reply = Reply::DescribedRows;
                 Ok(())
             }
+            PORTAL
+                if let Some(Ok(columns)) = name.as_ref().map(|name| self.executor.cursors.columns(name)) =>
+            {
+                rows::describe(self.wire, &columns, &[])
+            }
             PORTAL => {
                 let portal = self.portals.get(name).ok_or_else(|| no_portal(name))?;
                 let columns = portal.statement.columns(&mut self.executor).await?;
@@ -232,6 +247,9 @@ impl Connection<'_> {
         let is_last = matches!(self.wire.peek().await?, Received::Sync(_));
         portal.run(&mut self.executor, reply, is_last).await?;
         self.deallocate(&portal.statement.command)?;
+        if let Some(output) = &mut portal.output {
+            copy::exchange(self.wire, &mut self.executor, output).await?;
+        }
         let columns = portal.statement.columns(&mut self.executor).await?;
         if reply == Reply::DescribedRows {
             rows::describe(self.wire, &columns, &portal.formats)?;

@@ -2,71 +2,18 @@
 
 use orion_api::{Code, Kind, hrana};
 use orion_listener::Ended;
+use orion_translate::Schema;
 use pgwire::error::PgWireError;
 
-/// The SQLSTATE codes in use, by their condition names in PostgreSQL's manual (appendix A).
-pub(crate) mod state {
-    pub const CONNECTION_FAILURE: &str = "08006";
-    pub const TRANSACTION_RESOLUTION_UNKNOWN: &str = "08007";
-    pub const PROTOCOL_VIOLATION: &str = "08P01";
-    pub const FEATURE_NOT_SUPPORTED: &str = "0A000";
-    pub const DATA_EXCEPTION: &str = "22000";
-    pub const NUMERIC_VALUE_OUT_OF_RANGE: &str = "22003";
-    pub const CHARACTER_NOT_IN_REPERTOIRE: &str = "22021";
-    pub const INVALID_PARAMETER_VALUE: &str = "22023";
-    pub const INVALID_TEXT_REPRESENTATION: &str = "22P02";
-    pub const INVALID_BINARY_REPRESENTATION: &str = "22P03";
-    pub const INTEGRITY_CONSTRAINT_VIOLATION: &str = "23000";
-    pub const NOT_NULL_VIOLATION: &str = "23502";
-    pub const FOREIGN_KEY_VIOLATION: &str = "23503";
-    pub const UNIQUE_VIOLATION: &str = "23505";
-    pub const CHECK_VIOLATION: &str = "23514";
-    pub const ACTIVE_SQL_TRANSACTION: &str = "25001";
-    pub const READ_ONLY_SQL_TRANSACTION: &str = "25006";
-    pub const NO_ACTIVE_SQL_TRANSACTION: &str = "25P01";
-    pub const IN_FAILED_SQL_TRANSACTION: &str = "25P02";
-    pub const TRANSACTION_TIMEOUT: &str = "25P04";
-    pub const INVALID_SQL_STATEMENT_NAME: &str = "26000";
-    pub const INVALID_AUTHORIZATION_SPECIFICATION: &str = "28000";
-    pub const INVALID_PASSWORD: &str = "28P01";
-    pub const INVALID_CURSOR_NAME: &str = "34000";
-    pub const INVALID_SAVEPOINT_SPECIFICATION: &str = "3B001";
-    pub const INVALID_CATALOG_NAME: &str = "3D000";
-    pub const SERIALIZATION_FAILURE: &str = "40001";
-    pub const INSUFFICIENT_PRIVILEGE: &str = "42501";
-    pub const SYNTAX_ERROR: &str = "42601";
-    pub const DUPLICATE_COLUMN: &str = "42701";
-    pub const AMBIGUOUS_COLUMN: &str = "42702";
-    pub const UNDEFINED_COLUMN: &str = "42703";
-    pub const UNDEFINED_OBJECT: &str = "42704";
-    pub const DATATYPE_MISMATCH: &str = "42804";
-    pub const UNDEFINED_FUNCTION: &str = "42883";
-    pub const UNDEFINED_TABLE: &str = "42P01";
-    pub const UNDEFINED_PARAMETER: &str = "42P02";
-    pub const DUPLICATE_CURSOR: &str = "42P03";
-    pub const DUPLICATE_PREPARED_STATEMENT: &str = "42P05";
-    pub const DUPLICATE_TABLE: &str = "42P07";
-    pub const INSUFFICIENT_RESOURCES: &str = "53000";
-    pub const DISK_FULL: &str = "53100";
-    pub const OUT_OF_MEMORY: &str = "53200";
-    pub const TOO_MANY_CONNECTIONS: &str = "53300";
-    pub const PROGRAM_LIMIT_EXCEEDED: &str = "54000";
-    pub const STATEMENT_TOO_COMPLEX: &str = "54001";
-    pub const CANT_CHANGE_RUNTIME_PARAM: &str = "55P02";
-    pub const LOCK_NOT_AVAILABLE: &str = "55P03";
-    pub const QUERY_CANCELED: &str = "57014";
-    pub const ADMIN_SHUTDOWN: &str = "57P01";
-    pub const CANNOT_CONNECT_NOW: &str = "57P03";
-    pub const RAISE_EXCEPTION: &str = "P0001";
-    pub const INTERNAL_ERROR: &str = "XX000";
-    pub const DATA_CORRUPTED: &str = "XX001";
-}
+pub(crate) use orion_pgtypes::state;
 
 /// Messages can quote a whole statement, so they are cut at this length.
 const MESSAGE_BYTES_MAX: usize = 4 << 10;
 
 /// Drivers prepare a statement again after this message, or after an error from this routine.
 const STALE_PLAN: (&str, &str) = ("cached plan must not change result type", "RevalidateCachedQuery");
+
+const OUTDATED: &str = "the schema kept changing while the statement began; run it again";
 
 /// An error for the client.
 #[derive(Debug)]
@@ -75,6 +22,12 @@ pub(crate) struct Error {
     pub message: String,
     /// Whether the connection ends with it.
     pub is_fatal: bool,
+    /// Whether it came before any effect, and another schema might not cause it.
+    pub depends_on_schema: bool,
+    /// Which of several statements has failed.
+    pub step: usize,
+    /// More fields of the ErrorResponse.
+    pub details: Vec<(u8, String)>,
 }
 
 impl Error {
@@ -83,6 +36,9 @@ impl Error {
             state,
             message: message.into(),
             is_fatal: false,
+            depends_on_schema: false,
+            step: 0,
+            details: Vec::new(),
         }
     }
 
@@ -109,6 +65,58 @@ impl Error {
         Error::unsupported(STALE_PLAN.0)
     }
 
+    pub fn by_schema(self) -> Error {
+        Error {
+            depends_on_schema: true,
+            ..self
+        }
+    }
+
+    /// The error for a translation that was made for another schema.
+    pub fn outdated() -> Error {
+        Error::new(state::SERIALIZATION_FAILURE, OUTDATED).by_schema()
+    }
+
+    pub fn is_outdated(&self) -> bool {
+        self.message == OUTDATED
+    }
+
+    /// Words a violated constraint as PostgreSQL does, because applications look for its name.
+    pub fn in_postgres_words(mut self, schema: Option<&Schema>) -> Error {
+        let subject = self
+            .message
+            .split_once(" constraint failed: ")
+            .map(|(_, subject)| subject.to_owned());
+        let Some(subject) = subject else {
+            if self.message.starts_with("FOREIGN KEY constraint failed") {
+                // SQLite does not say which.
+                self.message = "the change violates a foreign key constraint".to_owned();
+            }
+            return self;
+        };
+        match (self.state, subject.rsplit_once('.')) {
+            (state::UNIQUE_VIOLATION, _)
+                if let Some((table, key)) = schema.and_then(|it| it.violated_key(&subject)) =>
+            {
+                self.message = format!("duplicate key value violates unique constraint \"{key}\"");
+                self.details.extend([(b't', table), (b'n', key)]);
+            }
+            (state::NOT_NULL_VIOLATION, Some((table, column))) if !subject.contains(';') => {
+                self.message = format!(
+                    "null value in column \"{column}\" of relation \"{table}\" violates not-null constraint"
+                );
+                self.details
+                    .extend([(b't', table.to_owned()), (b'c', column.to_owned())]);
+            }
+            (state::CHECK_VIOLATION, _) if !subject.contains(';') => {
+                self.message = format!("new row violates check constraint \"{subject}\"");
+                self.details.push((b'n', subject));
+            }
+            _ => {}
+        }
+        self
+    }
+
     /// Returns the fields of an ErrorResponse or a NoticeResponse.
     pub fn fields(&self, severity: &str) -> Vec<(u8, String)> {
         let message = &self.message[..self.message.floor_char_boundary(MESSAGE_BYTES_MAX)];
@@ -120,11 +128,18 @@ impl Error {
         ];
         let fields = fields
             .into_iter()
+            .chain(self.details.iter().map(|(field, text)| (*field, text.as_str())))
             .chain((message == STALE_PLAN.0).then_some((b'R', STALE_PLAN.1)));
         // A zero byte would end the field.
         fields
             .map(|(field, text)| (field, text.replace('\0', "\\0")))
             .collect()
+    }
+}
+
+impl From<orion_pgtypes::Error> for Error {
+    fn from(error: orion_pgtypes::Error) -> Error {
+        Error::new(error.state, error.message)
     }
 }
 
@@ -150,7 +165,16 @@ impl From<PgWireError> for Error {
 }
 
 impl From<hrana::Error> for Error {
-    fn from(error: hrana::Error) -> Error {
+    fn from(mut error: hrana::Error) -> Error {
+        let advice = "connect with the database's name, and with its token as the password";
+        orion_session::replace_http_advice(&mut error, advice);
+        match &*error.code {
+            "SQLITE_SCHEMA" => return Error::outdated(),
+            "SQLITE_ERROR" if let Some(error) = orion_pgtypes::Error::from_sqlite(&error.message) => {
+                return error.into();
+            }
+            _ => {}
+        }
         let by_name = error
             .extended_code
             .iter()
@@ -158,12 +182,13 @@ impl From<hrana::Error> for Error {
             .find_map(|name| state_of_code(name));
         let state = by_name.unwrap_or_else(|| state_of_kind(&error));
         Error {
-            state,
-            message: error.message,
             is_fatal: matches!(
                 state,
                 state::ADMIN_SHUTDOWN | state::INVALID_PASSWORD | state::INVALID_CATALOG_NAME
             ),
+            // SQLite could not prepare the statement.
+            depends_on_schema: error.code.starts_with("SQL_"),
+            ..Error::new(state, error.message)
         }
     }
 }

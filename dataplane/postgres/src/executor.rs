@@ -9,21 +9,40 @@
 //! a lost transaction never runs outside it. Tested by `a_transaction_does_not_outlive_its_leader`.
 
 use crate::error::{Error, state};
-use crate::rows::{self, Column, Output};
+use crate::rows::{self, Basis, Column, Output};
 use crate::settings::Settings;
-use crate::sql::{self, Command, Effect, Lock, Modes, Query};
+use crate::sql::{self, Command, Effect, Lock, Modes, Query, SetDuration, Source};
 use crate::stream::{Options, Stream};
+use crate::typed::{Belief, Call, Cursors, now_micros};
 use crate::values::Kind;
 use orion_api::Value;
 use orion_api::hrana::Statement;
 use pgwire::messages::response::TransactionStatus;
+use std::sync::Arc;
+use std::time::Duration;
 
 /// LIMIT: the size of the names of early savepoints. One more savepoint begins SQLite's transaction.
 const EARLY_SAVEPOINT_BYTES_MAX: usize = 1 << 10;
 
+/// How long NOWAIT waits for the write lock. Every write takes it for a moment, whichever rows it changes.
+const NOWAIT: Duration = Duration::from_millis(500);
+
+/// Statements for SQLite that make up one command.
+pub(crate) struct Work {
+    pub statements: Vec<Statement>,
+    pub tag: &'static str,
+    pub effect: Effect,
+    pub pins: bool,
+    pub is_impatient: bool,
+}
+
 pub(crate) struct Executor {
     pub stream: Stream,
     pub settings: Settings,
+    pub belief: Belief,
+    pub cursors: Cursors,
+    /// The time of `now()`, in microseconds.
+    pub began_at: Option<i64>,
     transaction: Option<Transaction>,
     last_insert_rowid: i64,
 }
@@ -40,10 +59,13 @@ struct Transaction {
 }
 
 impl Executor {
-    pub fn new(stream: Stream, settings: Settings) -> Executor {
+    pub fn new(stream: Stream, settings: Settings, belief: Belief) -> Executor {
         Executor {
             stream,
             settings,
+            belief,
+            cursors: Cursors::default(),
+            began_at: None,
             transaction: None,
             last_insert_rowid: 0,
         }
@@ -78,8 +100,47 @@ impl Executor {
         self.check_allowed(command)?;
         match command {
             Command::Query(query) => self.query(query, args, is_last).await,
+            Command::Typed(source) => self.run_source(source, Call::of(&source.text), is_last).await,
             _ => Box::pin(self.control(command)).await,
         }
+    }
+
+    /// Runs a statement in PostgreSQL's dialect, perhaps for a cursor.
+    pub async fn run_source(
+        &mut self,
+        source: &Source,
+        call: Call<'_>,
+        is_last: bool,
+    ) -> Result<Output, Error> {
+        let Some((name, holds)) = &source.cursor else {
+            return self.run_typed(call, is_last).await;
+        };
+        self.cursors.check_free(name)?;
+        if !holds && is_last && self.status() == TransactionStatus::Idle {
+            return Err(Error::new(
+                state::NO_ACTIVE_SQL_TRANSACTION,
+                "DECLARE CURSOR can only be used in transaction blocks",
+            ));
+        }
+        let plan = &Box::pin(self.translate_now(call.text, call.declared)).await?.plan;
+        if plan.tag != "SELECT" || plan.effect == orion_translate::Effect::Writes {
+            return Err(Error::syntax("a cursor needs a SELECT or VALUES"));
+        }
+        let output = Box::pin(self.run_typed(
+            Call {
+                columns: None,
+                ..call
+            },
+            is_last,
+        ))
+        .await?;
+        self.cursors.declare(name, *holds, output);
+        Ok(Output::done("DECLARE CURSOR"))
+    }
+
+    pub fn set(&mut self, name: &str, value: Option<&str>, duration: SetDuration) -> Result<(), Error> {
+        self.settings.remember();
+        self.settings.set(name, value, duration)
     }
 
     async fn control(&mut self, command: &Command) -> Result<Output, Error> {
@@ -123,17 +184,21 @@ impl Executor {
                 name,
                 value,
                 duration,
-            } => self.settings.set(name, value.as_deref(), *duration)?,
+            } => self.set(name, value.as_deref(), *duration)?,
             Command::Reset(name) => self.settings.reset(name.as_deref())?,
             Command::Show(name) => output.result = self.settings.show(name.as_deref())?,
             Command::DiscardAll if self.transaction.is_some() => return Err(in_transaction()),
             Command::DiscardAll => {
                 self.settings.reset(None)?;
+                self.cursors.close(None)?;
                 self.stream.close().await;
             }
+            Command::Fetch(tag, name, count) => output = self.cursors.fetch(name, *count, tag)?,
+            Command::Close(name) => self.cursors.close(Some(name))?,
+            Command::CloseAll => self.cursors.close(None)?,
             Command::Empty
             | Command::Deallocate(_)
-            | Command::CloseAll
+            | Command::Typed(_)
             | Command::Unlisten
             | Command::Query(_) => {}
         }
@@ -148,41 +213,100 @@ impl Executor {
                 sql::with_typed_literals(text, query.parameters, &schema)?
             }
         };
-        let is_explicit = self.status() != TransactionStatus::Idle;
-        let is_read_only = self.settings.is_read_only();
-        let needs_transaction = match query.effect {
-            Effect::Reads => is_explicit && self.settings.is_serializable(),
-            // Some of these fail or do nothing in a transaction.
-            Effect::Maintains => is_explicit || is_read_only,
-            Effect::Locks | Effect::Writes => is_explicit || is_read_only || !is_last,
-        };
-        let begin = match query.effect {
-            _ if !needs_transaction => Vec::new(),
-            Effect::Reads | Effect::Maintains => self.begin_statements(Lock::Deferred),
-            Effect::Locks | Effect::Writes => self.begin_statements(Lock::Immediate),
-        };
         if query.needs_settings {
             args.push(Value::Text(self.settings.to_json(self.last_insert_rowid)));
         }
+        let statements = vec![Statement::new(sql).with_args(args)];
+        self.perform(
+            Work {
+                statements,
+                tag: query.tag,
+                effect: query.effect,
+                pins: query.pins,
+                is_impatient: false,
+            },
+            is_last,
+        )
+        .await
+    }
+
+    pub async fn perform(&mut self, work: Work, is_last: bool) -> Result<Output, Error> {
+        let is_explicit = self.status() != TransactionStatus::Idle;
+        let is_read_only = self.settings.is_read_only();
+        let is_alone = is_last && work.statements.len() == 1 && !work.is_impatient;
+        let needs_transaction = match work.effect {
+            Effect::Reads => is_explicit && self.settings.is_serializable(),
+            // Some of these fail or do nothing in a transaction.
+            Effect::Maintains => is_explicit || is_read_only,
+            Effect::Locks | Effect::Writes => is_explicit || is_read_only || !is_alone,
+        };
+        let begin = match work.effect {
+            _ if !needs_transaction => Vec::new(),
+            Effect::Reads | Effect::Maintains => self.begin_statements(Lock::Deferred),
+            _ if let Some(patience) = work
+                .is_impatient
+                .then_some(NOWAIT)
+                .or_else(|| self.lock_timeout()) =>
+            {
+                Box::pin(self.lock_within(patience)).await.map(|()| Vec::new())?
+            }
+            Effect::Locks | Effect::Writes => self.begin_statements(Lock::Immediate),
+        };
+        let size = |statement: &Statement| {
+            statement.sql.as_ref().map_or(0, |sql| sql.len())
+                + statement.args.iter().map(crate::values::size).sum::<usize>()
+        };
         let options = Options {
             stays_open: self.has_begun(),
-            pins: query.pins,
-            may_commit: !self.has_begun() && query.effect != Effect::Reads,
+            pins: work.pins,
+            may_commit: !self.has_begun() && work.effect != Effect::Reads,
             timeout: self.settings.statement_timeout(),
-            bytes: query.sql.len() + args.iter().map(crate::values::size).sum::<usize>(),
+            awaits_lock: false,
+            bytes: work.statements.iter().map(size).sum(),
         };
-        let statement = Statement::new(sql).with_args(args);
-        let (result, reservation) = self.stream.execute(begin, statement, options).await?;
+        let (result, reservation) = self.stream.execute_all(begin, work.statements, options).await?;
         self.last_insert_rowid = result
             .last_insert_rowid
             .filter(|id| *id != 0)
             .unwrap_or(self.last_insert_rowid);
         Ok(Output::of_query(
-            query.tag,
+            work.tag,
             result,
             reservation,
             options.may_commit,
         ))
+    }
+
+    /// A timeout ends the stream, so it would cost a connection its temporary tables.
+    fn lock_timeout(&self) -> Option<Duration> {
+        self.settings
+            .lock_timeout()
+            .filter(|_| self.settings.dialect() == crate::Dialect::Postgres && !self.stream.is_pinned())
+    }
+
+    /// Begins SQLite's transaction with the write lock, unless it has begun. After a timeout it has not, so a
+    /// rollback to a savepoint still works.
+    async fn lock_within(&mut self, patience: Duration) -> Result<(), Error> {
+        let savepoints = self.transaction.get_or_insert_default().early_savepoints.clone();
+        let mut begin = self.begin_statements(Lock::Immediate);
+        let Some(last) = begin.pop() else {
+            return Ok(());
+        };
+        let options = Options {
+            stays_open: true,
+            timeout: Some(patience),
+            awaits_lock: true,
+            ..Options::default()
+        };
+        let locked = self.stream.execute(begin, Statement::new(last), options).await;
+        if let Some(transaction) = self
+            .transaction
+            .as_mut()
+            .filter(|_| locked.is_err() && !self.stream.is_open())
+        {
+            (transaction.has_begun, transaction.early_savepoints) = (false, savepoints);
+        }
+        locked.map(drop)
     }
 
     /// Returns the columns of a query with the types that the schema gives them, and fills in the types of
@@ -199,11 +323,62 @@ impl Executor {
             let typed = sql::with_typed_literals(untyped, query.parameters, &schema)?;
             sources = self.stream.describe(&typed, Vec::new()).await?.0;
         }
-        Ok(rows::columns(sources, &sql::infer(text, &schema, parameters)?))
+        let mut columns = rows::columns(sources, &sql::infer(text, &schema, parameters)?);
+        let lacks_types =
+            columns.iter().any(|column| column.basis == Basis::Unknown) || parameters.contains(&None);
+        if lacks_types && matches!(query.tag, "SELECT" | "INSERT" | "UPDATE" | "DELETE") {
+            Box::pin(self.add_types(text, &mut columns, parameters)).await?;
+        }
+        Ok(columns)
+    }
+
+    /// Fills in the types that patterns do not show, if the statement is valid in PostgreSQL's dialect too.
+    async fn add_types(
+        &mut self,
+        text: &str,
+        columns: &mut [Column],
+        parameters: &mut [Option<Kind>],
+    ) -> Result<(), Error> {
+        match self.belief.refresh(&mut self.stream).await {
+            Err(error) if error.is_outdated() || error.state == state::FEATURE_NOT_SUPPORTED => return Ok(()),
+            refreshed => refreshed?,
+        };
+        let declared: Vec<_> = parameters
+            .iter()
+            .map(|kind| orion_pgtypes::Type::of_oid(kind.as_ref()?.info().oid))
+            .collect();
+        let translation = self
+            .belief
+            .translate(text, &orion_pgtypes::Zone::default(), &declared);
+        let Some(plan) = translation
+            .as_ref()
+            .ok()
+            .map(|it| &it.plan)
+            .filter(|plan| plan.columns.len() == columns.len())
+        else {
+            return Ok(());
+        };
+        for (column, typed) in columns
+            .iter_mut()
+            .zip(&plan.columns)
+            .filter(|(column, _)| column.basis == Basis::Unknown)
+        {
+            if let Some(kind) = Kind::of_inferred(typed.ty) {
+                (column.kind, column.basis) = (kind, Basis::Statement);
+            }
+        }
+        parameters
+            .iter_mut()
+            .zip(&plan.parameters)
+            .for_each(|(kind, ty)| *kind = kind.or(Kind::of_inferred(*ty)));
+        Ok(())
     }
 
     /// Returns the columns of a simple query's result.
-    pub async fn columns_of(&mut self, command: &Command, output: &Output) -> Result<Vec<Column>, Error> {
+    pub async fn columns_of(&mut self, command: &Command, output: &Output) -> Result<Arc<[Column]>, Error> {
+        if let Some(columns) = output.typed_columns() {
+            return Ok(columns);
+        }
         let mut columns = output.columns(command.hints());
         if rows::need_schema(command, &columns)
             && let Some(query) = command.query()
@@ -216,7 +391,7 @@ impl Executor {
             }
         }
         output.fit(&mut columns);
-        Ok(columns)
+        Ok(columns.into())
     }
 
     fn has_begun(&self) -> bool {
@@ -245,6 +420,7 @@ impl Executor {
 
     async fn begin(&mut self, modes: Modes, lock: Lock) -> Result<(), Error> {
         self.set_modes(modes)?;
+        self.began_at.get_or_insert_with(now_micros);
         self.transaction.get_or_insert_default().is_explicit = true;
         if lock == Lock::Immediate
             && let Some(sql) = self.begin_statements(lock).pop()
@@ -311,15 +487,17 @@ impl Executor {
     }
 
     /// Forgets the transaction. Returns whether SQLite's had begun.
-    fn end(&mut self) -> bool {
-        self.settings.end_transaction();
+    fn end(&mut self, commits: bool) -> bool {
+        self.settings.end_transaction(commits);
+        self.cursors.end_transaction(commits);
+        self.began_at = None;
         self.transaction
             .take()
             .is_some_and(|transaction| transaction.has_begun)
     }
 
     async fn commit(&mut self) -> Result<(), Error> {
-        if !self.end() {
+        if !self.end(true) {
             return Ok(());
         }
         let options = Options {
@@ -335,7 +513,7 @@ impl Executor {
     }
 
     async fn roll_back(&mut self) -> Result<(), Error> {
-        match self.end() {
+        match self.end(false) {
             true => self.stream.roll_back().await,
             false => Ok(()),
         }

@@ -1,11 +1,13 @@
-//! PostgreSQL's wire protocol for Orion's databases. The SQL is SQLite's.
+//! PostgreSQL's wire protocol for Orion's databases. The SQL is in one of two [`Dialect`]s.
 //!
 //! - `wire` reads and writes messages, and `startup` negotiates TLS and logs the client in.
 //! - `connection` handles simple and extended queries. `prepared` holds their statements and portals.
-//! - `sql` classifies a statement, translates the PostgreSQL syntax that drivers generate, and infers types.
+//! - `sql` classifies a statement. In SQLite's dialect it also translates the PostgreSQL syntax that drivers
+//!   generate, and infers types. `typed` runs PostgreSQL's dialect, and `copy` its COPY.
 //! - `executor` keeps the transaction state and the `settings`. It runs statements as Hrana pipelines on a
 //!   `stream`, so they are authorized, limited and forwarded like those of any other client.
-//! - `values` converts values, `rows` describes and encodes results, and `catalog` emulates `pg_catalog`.
+//! - `values` converts values, `rows` describes and encodes results, and `catalog` emulates `pg_catalog` in
+//!   SQLite's dialect.
 //!
 //! The crate uses pgwire's messages and value formats, but not its server loop. That loop owns the socket, so
 //! the node's limits could not apply. It also cannot look ahead for a Sync, which is how a single statement
@@ -13,14 +15,18 @@
 
 mod catalog;
 mod connection;
+mod copy;
 mod error;
 mod executor;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
 mod prepared;
 mod rows;
 mod settings;
 mod sql;
 mod startup;
 mod stream;
+mod typed;
 mod values;
 mod wire;
 
@@ -32,16 +38,36 @@ use orion_session::cancel::Registry;
 use std::sync::Arc;
 use wire::Wire;
 
+/// What the SQL of a connection means.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Dialect {
+    /// SQLite's, with the little of PostgreSQL's syntax that drivers generate.
+    #[default]
+    Sqlite,
+    /// PostgreSQL's. A statement gives PostgreSQL's answer or an error.
+    Postgres,
+}
+
 /// The PostgreSQL front end of a node.
 pub struct Server {
     gateway: Gateway,
     registry: Arc<Registry>,
+    /// The dialect in which a connection starts.
+    dialect: Dialect,
+    caches: Arc<typed::Caches>,
 }
 
 impl Server {
     /// Creates the front end.
-    pub fn new(gateway: Gateway, registry: Arc<Registry>) -> Arc<Server> {
-        Arc::new(Server { gateway, registry })
+    pub fn new(gateway: Gateway, registry: Arc<Registry>, dialect: Dialect) -> Arc<Server> {
+        let caches = Arc::default();
+        Arc::new(Server {
+            gateway,
+            registry,
+            dialect,
+            caches,
+        })
     }
 
     async fn run(&self, wire: &mut Wire) -> Result<(), Error> {

@@ -8,16 +8,20 @@
 //! an earlier Parse, so it gets the types that a Describe would give. Tested by
 //! `a_described_type_never_changes`.
 
+use crate::Dialect;
 use crate::error::{Error, state};
 use crate::executor::Executor;
 use crate::rows::{self, Basis, Column, Output};
-use crate::sql::{self, Command, Effect, Hints};
+use crate::sql::{self, Command, Effect, Hints, Source};
+use crate::typed::{Call, Translation};
 use crate::values::{self, Format, Kind, ParameterType};
+use bytes::Bytes;
 use orion_api::Value;
 use orion_core::memory_pool::Reservation;
 use parking_lot::Mutex;
 use pgwire::messages::extendedquery::{Bind, Parse};
 use postgres_types::Type;
+use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
 /// The approximate size of a statement without its text, and of a portal without its values.
@@ -62,6 +66,8 @@ pub(crate) struct Prepared {
     text: String,
     /// For each parameter, the type that the client gave it.
     declared: Vec<Option<Type>>,
+    /// In PostgreSQL's dialect, the types of all parameters, once the client may have seen them.
+    settled: OnceLock<Vec<Option<orion_pgtypes::Type>>>,
     description: OnceLock<Description>,
     /// Set once the client relies on the described types of the parameters.
     announced: OnceLock<()>,
@@ -77,10 +83,10 @@ struct Description {
 }
 
 impl Prepared {
-    pub fn new(message: Parse, memory: &Memory) -> Result<Prepared, Error> {
+    pub fn new(message: Parse, dialect: Dialect, memory: &Memory) -> Result<Prepared, Error> {
         let of_oid = |oid: &u32| Type::from_oid(*oid).filter(|known| *known != Type::UNKNOWN);
         let mut declared: Vec<_> = message.type_oids.iter().map(of_oid).collect();
-        let command = sql::parse_one(&message.query, &kinds(&declared))?;
+        let command = sql::parse_one(&message.query, dialect, &kinds(&declared))?;
         declared.resize(declared.len().max(command.parameters()), None);
         let texts = message.name.map_or(0, |name| name.len()) + message.query.len() + command.size();
         Ok(Prepared {
@@ -88,6 +94,7 @@ impl Prepared {
             command,
             text: message.query,
             declared,
+            settled: OnceLock::new(),
             description: OnceLock::new(),
             announced: OnceLock::new(),
             fixed: Mutex::default(),
@@ -96,6 +103,17 @@ impl Prepared {
 
     /// Returns the types of the parameters, and the columns. Later executions keep to them.
     pub async fn announce(&self, executor: &mut Executor) -> Result<(Vec<u32>, Arc<[Column]>), Error> {
+        if let Command::Typed(source) = &self.command {
+            let columns = self.columns(executor).await?;
+            let types = self.settled.get().into_iter().flatten().flatten();
+            return Ok((
+                types
+                    .take(self.declared.len().max(source.parameters))
+                    .map(|ty| ty.oid())
+                    .collect(),
+                columns,
+            ));
+        }
         let description = self.description(executor).await?;
         self.settle(None)?;
         self.keep_to_described_parameters();
@@ -117,10 +135,45 @@ impl Prepared {
 
     /// Returns the columns. Later executions keep to them.
     pub async fn columns(&self, executor: &mut Executor) -> Result<Arc<[Column]>, Error> {
-        match self.fixed() {
-            Some(columns) => Ok(columns),
-            None => self.fix(self.description(executor).await?.columns.clone()),
+        match (self.fixed(), &self.command) {
+            (_, Command::Fetch("FETCH", name, _)) => executor.cursors.columns(name),
+            (Some(columns), _) => Ok(columns),
+            (None, Command::Typed(source)) => {
+                executor.check_allowed(&self.command)?;
+                let translation =
+                    Box::pin(executor.translate_now(&source.text, &self.typed_parameters()?)).await?;
+                self.fix_typed(source, &translation)
+            }
+            (None, _) => self.fix(self.description(executor).await?.columns.clone()),
         }
+    }
+
+    /// The types that the client has declared or has been told, in PostgreSQL's dialect.
+    fn typed_parameters(&self) -> Result<Cow<'_, [Option<orion_pgtypes::Type>]>, Error> {
+        let typed = |declared: &Type| {
+            let unsupported =
+                || Error::unsupported(format!("a parameter of type {declared} is not supported"));
+            orion_pgtypes::Type::of_oid(declared.oid()).ok_or_else(unsupported)
+        };
+        match self.settled.get() {
+            Some(settled) => Ok(settled.into()),
+            None => self
+                .declared
+                .iter()
+                .map(|declared| declared.as_ref().map(typed).transpose())
+                .collect(),
+        }
+    }
+
+    fn fix_typed(&self, source: &Source, translation: &Translation) -> Result<Arc<[Column]>, Error> {
+        self.settled
+            .get_or_init(|| translation.plan.parameters.iter().copied().map(Some).collect());
+        let has_rows = source.cursor.is_none() && translation.plan.copy.is_none();
+        self.fix(if has_rows {
+            translation.columns.to_vec()
+        } else {
+            Vec::new()
+        })
     }
 
     fn fixed(&self) -> Option<Arc<[Column]>> {
@@ -223,7 +276,7 @@ impl Prepared {
         })
     }
 
-    pub async fn bind(self: Arc<Self>, message: Bind, executor: &mut Executor) -> Result<Portal, Error> {
+    pub async fn bind(self: Arc<Self>, mut message: Bind, executor: &mut Executor) -> Result<Portal, Error> {
         let (given, needed) = (message.parameters.len(), self.declared.len());
         if given != needed {
             let message =
@@ -233,7 +286,14 @@ impl Prepared {
         Format::check(&message.parameter_format_codes, Some(given))?;
         Format::check(&message.result_column_format_codes, None)?;
         let is_announced = self.announced.get().is_some();
-        let mut args = Vec::with_capacity(given);
+        // Their types may still change with the schema, so they are decoded when the statement runs.
+        let is_typed = matches!(self.command, Command::Typed(_));
+        let encoded = if is_typed {
+            std::mem::take(&mut message.parameters)
+        } else {
+            Vec::new()
+        };
+        let mut args = Vec::with_capacity(message.parameters.len());
         for (index, bytes) in message
             .parameters
             .into_iter()
@@ -264,7 +324,11 @@ impl Prepared {
             })?);
         }
         let formats = message.result_column_format_codes;
-        let bytes = args.iter().map(values::size).sum::<usize>() + (given + formats.len()) * ITEM_BYTES;
+        let sizes = args
+            .iter()
+            .map(values::size)
+            .chain(encoded.iter().flatten().map(Bytes::len));
+        let bytes = sizes.sum::<usize>() + (given + formats.len()) * ITEM_BYTES;
         // A portal can also keep the part of a result that the pool for replies does not count.
         let named = message
             .portal_name
@@ -273,6 +337,7 @@ impl Prepared {
             _charge: self.charge.0.charge(OVERHEAD_BYTES + bytes + named)?,
             statement: self,
             args,
+            encoded: (encoded, message.parameter_format_codes),
             formats,
             output: None,
         })
@@ -306,6 +371,8 @@ pub(crate) enum Reply {
 pub(crate) struct Portal {
     pub statement: Arc<Prepared>,
     args: Vec<Value>,
+    /// In PostgreSQL's dialect, the parameters as they came, and their formats.
+    encoded: (Vec<Option<Bytes>>, Vec<i16>),
     pub formats: Vec<i16>,
     pub output: Option<Output>,
     _charge: Charge,
@@ -321,6 +388,31 @@ impl Portal {
         }
         let fixed = statement.fixed();
         let fixed = fixed.as_deref();
+        if let Command::Typed(source) = command {
+            executor.check_allowed(command)?;
+            let (declared, (row, formats)) =
+                (statement.typed_parameters()?, std::mem::take(&mut self.encoded));
+            let call = Call {
+                text: &source.text,
+                declared: &declared,
+                rows: &[row],
+                formats: &formats,
+                columns: fixed,
+            };
+            let output = self
+                .output
+                .insert(executor.run_source(source, call, is_last).await?);
+            if let (None, Some((translation, _))) = (fixed, &output.typed) {
+                statement
+                    .fix_typed(source, translation)
+                    .map_err(|error| output.cannot_send(error))?;
+            }
+            return Ok(());
+        }
+        if matches!(command, Command::Fetch(..)) {
+            self.output = Some(executor.run(command, Vec::new(), is_last).await?);
+            return Ok(());
+        }
         // A write must not commit rows that cannot be sent, and `RETURNING *` changes with its table.
         if let (Some(fixed), Some(query)) = (fixed, command.query())
             && query.effect == Effect::Writes

@@ -7,15 +7,18 @@
 
 use crate::error::{Error, state};
 use crate::sql::{Command, Hints};
+use crate::typed::Translation;
 use crate::values::{self, Format, Kind};
 use crate::wire::Wire;
 use bytes::{BufMut, BytesMut};
 use orion_api::Value;
 use orion_api::hrana::{self, StatementResult};
 use orion_core::memory_pool::Reservation;
+use orion_pgtypes::{Type, Zone, binary, raw, text};
 use pgwire::messages::data::{DataRow, FieldDescription, NoData, RowDescription};
 use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, NoticeResponse};
+use std::sync::Arc;
 
 /// A column as the client sees it.
 #[derive(Clone)]
@@ -25,6 +28,32 @@ pub(crate) struct Column {
     pub basis: Basis,
     /// The column as SQLite described it.
     pub source: hrana::Column,
+    /// Its type in PostgreSQL's dialect, in place of the three above.
+    pub ty: Option<Type>,
+}
+
+impl Column {
+    pub fn typed(column: &orion_translate::Column) -> Column {
+        let source = hrana::Column {
+            name: None,
+            decltype: None,
+        };
+        Column {
+            name: column.name.clone(),
+            kind: Kind::Text,
+            basis: Basis::Statement,
+            source,
+            ty: Some(column.ty),
+        }
+    }
+
+    /// Whether a client can read the rows of one result by the description of the other.
+    pub fn are_alike(first: &[Column], second: &[Column]) -> bool {
+        first
+            .iter()
+            .map(|it| (&it.name, it.ty))
+            .eq(second.iter().map(|it| (&it.name, it.ty)))
+    }
 }
 
 /// Where the type of a column comes from.
@@ -58,6 +87,7 @@ pub(crate) fn columns(sources: Vec<hrana::Column>, hints: &Hints) -> Vec<Column>
             kind: kind.unwrap_or(Kind::Text),
             basis: kind.map_or(Basis::Unknown, |_| Basis::Statement),
             source,
+            ty: None,
         }
     };
     sources.into_iter().enumerate().map(column).collect()
@@ -76,7 +106,10 @@ pub(crate) fn describe(wire: &mut Wire, columns: &[Column], formats: &[i16]) -> 
     }
     let field = |(index, column): (usize, &Column)| {
         let (info, format) = (column.kind.info(), Format::at(formats, index) as i16);
-        FieldDescription::new(column.name.clone(), 0, 0, info.oid, info.length, -1, format)
+        let (oid, size, modifier) = column.ty.map_or((info.oid, info.length, -1), |ty| {
+            (ty.oid(), ty.size(), ty.modifier)
+        });
+        FieldDescription::new(column.name.clone(), 0, 0, oid, size, modifier, format)
     };
     wire.put(&RowDescription::new(
         columns.iter().enumerate().map(field).collect(),
@@ -90,6 +123,9 @@ pub(crate) struct Output {
     pub tag: &'static str,
     pub result: StatementResult,
     pub warning: Option<Error>,
+    pub notices: Vec<Error>,
+    /// In PostgreSQL's dialect, the translation that has run and the time zone that it ran in.
+    pub typed: Option<(Arc<Translation>, Arc<Zone>)>,
     /// Whether the command has committed a change, which a later error cannot undo.
     has_committed: bool,
     sent: usize,
@@ -117,6 +153,12 @@ impl Output {
             _reservation: Some(reservation),
             ..Output::default()
         }
+    }
+
+    pub fn typed_columns(&self) -> Option<Arc<[Column]>> {
+        self.typed
+            .as_ref()
+            .map(|(translation, _)| Arc::clone(&translation.columns))
     }
 
     /// Returns the columns with the types that need no schema.
@@ -185,10 +227,19 @@ impl Output {
         if let Some(warning) = self.warning.take() {
             wire.put(&NoticeResponse::new(warning.fields("WARNING")))?;
         }
+        for notice in self.notices.drain(..) {
+            wire.put(&NoticeResponse::new(notice.fields("NOTICE")))?;
+        }
         let count = limit.min(self.result.rows.len() - self.sent);
         let mut message = DataRow::new(BytesMut::new(), columns.len() as i16);
         for row in &self.result.rows[self.sent..][..count] {
-            encode(row, columns, formats, &mut message.data).map_err(|error| self.cannot_send(error))?;
+            let encoded = match &self.typed {
+                Some((translation, zone)) => {
+                    encode_typed(row, &translation.plan.columns, formats, zone, &mut message.data)
+                }
+                None => encode(row, columns, formats, &mut message.data),
+            };
+            encoded.map_err(|error| self.cannot_send(error))?;
             wire.put(&message)?;
             wire.flush_if_full().await?;
         }
@@ -199,13 +250,46 @@ impl Output {
         let done = std::mem::replace(self, Output::done(self.tag));
         let tag = match done.tag {
             "" => return wire.put(&EmptyQueryResponse::new()),
-            "SELECT" => format!("SELECT {count}"),
+            // CREATE TABLE AS has the tag of a query.
+            "SELECT" if columns.is_empty() => format!("SELECT {}", done.result.affected_row_count),
+            "SELECT" | "FETCH" => format!("{} {count}", done.tag),
             "INSERT" => format!("INSERT 0 {}", done.result.affected_row_count),
-            "UPDATE" | "DELETE" => format!("{} {}", done.tag, done.result.affected_row_count),
+            "UPDATE" | "DELETE" | "COPY" | "MOVE" => {
+                format!("{} {}", done.tag, done.result.affected_row_count)
+            }
             tag => tag.to_owned(),
         };
         wire.put(&CommandComplete::new(tag))
     }
+}
+
+fn encode_typed(
+    row: &[Value],
+    columns: &[orion_translate::Column],
+    formats: &[i16],
+    zone: &Zone,
+    out: &mut BytesMut,
+) -> Result<(), Error> {
+    out.clear();
+    let mut bytes = Vec::new();
+    for (index, (value, column)) in row.iter().zip(columns).enumerate() {
+        let named = |error: orion_pgtypes::Error| {
+            Error::new(
+                error.state,
+                format!("column \"{}\": {}", column.name, error.message),
+            )
+        };
+        if *value == Value::Null || Format::at(formats, index) == Format::Binary {
+            bytes.clear();
+            binary::output_with_length(raw(value), column.ty, &mut bytes).map_err(named)?;
+            out.put_slice(&bytes);
+        } else {
+            let text = text::output(raw(value), column.ty, zone).map_err(named)?;
+            out.put_u32(text.len() as u32);
+            out.put_slice(text.as_bytes());
+        }
+    }
+    Ok(())
 }
 
 fn encode(row: &[Value], columns: &[Column], formats: &[i16], out: &mut BytesMut) -> Result<(), Error> {

@@ -3,11 +3,14 @@
 //! Drivers set many things that mean nothing to SQLite, so an unknown setting is stored and has no effect. A
 //! setting is refused if ignoring it would change what text means or what the client may do.
 
+use crate::Dialect;
 use crate::error::{Error, state};
 use crate::sql::{Modes, SetDuration};
 use orion_api::Value;
 use orion_api::hrana::{Column, StatementResult};
+use orion_pgtypes::Zone;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The version whose catalog is emulated. Clients choose their catalog queries by it.
@@ -15,6 +18,9 @@ const SERVER_VERSION: &str = concat!("14.0 (Orion ", env!("CARGO_PKG_VERSION"), 
 
 const ISOLATION: &str = "default_transaction_isolation";
 const READ_ONLY: &str = "default_transaction_read_only";
+const DIALECT: &str = "orion.dialect";
+const TIME_ZONE: &str = "timezone";
+const LOCK_TIMEOUT: &str = "lock_timeout";
 const STATEMENT_TIMEOUT: &str = "statement_timeout";
 
 /// Settings that SET can only give the value that they have.
@@ -30,8 +36,22 @@ const FIXED: [(&str, &str); 9] = [
     ("standard_conforming_strings", "on"),
 ];
 
-const DEFAULTS: [(&str, &str); 10] = [
+/// Settings whose other values would change what PostgreSQL's dialect means.
+const FIXED_IN_POSTGRES: [(&str, &str); 3] = [
+    ("array_nulls", "on"),
+    ("bytea_output", "hex"),
+    ("transform_null_equals", "off"),
+];
+
+const DEFAULTS: [(&str, &str); 17] = [
     ("application_name", ""),
+    ("default_table_access_method", "heap"),
+    ("default_tablespace", ""),
+    ("lc_collate", "C"),
+    ("lc_ctype", "C"),
+    ("jit", "off"),
+    (LOCK_TIMEOUT, "0"),
+    ("max_index_keys", "32"),
     ("client_encoding", "UTF8"),
     ("datestyle", "ISO, MDY"),
     (ISOLATION, "read committed"),
@@ -40,7 +60,7 @@ const DEFAULTS: [(&str, &str); 10] = [
     ("intervalstyle", "postgres"),
     ("search_path", "public"),
     (STATEMENT_TIMEOUT, "0"),
-    ("timezone", "UTC"),
+    (TIME_ZONE, "UTC"),
 ];
 
 /// The settings that the server announces, spelled as clients expect them.
@@ -73,6 +93,11 @@ pub(crate) struct Settings {
     session: Values,
     /// The values of SET LOCAL.
     local: Values,
+    /// The values to which a rollback returns.
+    undo: Option<Values>,
+    /// What the values say, kept for each statement. A zone that is not known stays a name.
+    dialect: Dialect,
+    zone: Option<Arc<Zone>>,
     /// The modes that the current transaction has asked for.
     modes: Modes,
     reported: [Option<String>; REPORTED.len()],
@@ -80,18 +105,28 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    pub fn new(user: String, database: String, pid: i32, mut startup: Values) -> Result<Settings, Error> {
-        let known = FIXED.iter().chain(&DEFAULTS);
+    pub fn new(
+        user: String,
+        database: String,
+        pid: i32,
+        dialect: Dialect,
+        mut startup: Values,
+    ) -> Result<Settings, Error> {
+        let known = FIXED.iter().chain(&DEFAULTS).chain(&FIXED_IN_POSTGRES);
         let mut initial: Values = known
             .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
             .collect();
         initial.insert("session_authorization".to_owned(), user);
+        initial.insert(DIALECT.to_owned(), format!("{dialect:?}").to_lowercase());
         let mut settings = Settings {
             database,
             pid,
             session: initial.clone(),
             initial,
             local: Values::new(),
+            undo: None,
+            dialect,
+            zone: None,
             modes: Modes::default(),
             reported: Default::default(),
             has_changed: true,
@@ -114,6 +149,7 @@ impl Settings {
     /// Changes a setting. Without a value, it returns to its initial one.
     pub fn set(&mut self, name: &str, value: Option<&str>, duration: SetDuration) -> Result<(), Error> {
         let value = match value {
+            Some(value) if self.dialect == Dialect::Postgres => normalized_in_postgres(name, value)?,
             Some(value) => normalized(name, value)?,
             None => self.initial.get(name).cloned().unwrap_or_default(),
         };
@@ -137,8 +173,49 @@ impl Settings {
             SetDuration::Session => self.session.insert(name.to_owned(), value),
             SetDuration::Transaction => self.local.insert(name.to_owned(), value),
         };
-        self.has_changed = true;
+        self.note_change();
         Ok(())
+    }
+
+    fn note_change(&mut self) {
+        self.dialect = if self.get(DIALECT) == Some("postgres") {
+            Dialect::Postgres
+        } else {
+            Dialect::Sqlite
+        };
+        (self.zone, self.has_changed) = (None, true);
+    }
+
+    pub fn dialect(&self) -> Dialect {
+        self.dialect
+    }
+
+    pub fn zone(&mut self) -> Result<Arc<Zone>, Error> {
+        let zone = match self.zone.take() {
+            Some(zone) => zone,
+            None => Arc::new(Zone::of_setting(self.get(TIME_ZONE).unwrap_or_default())?),
+        };
+        Ok(Arc::clone(self.zone.insert(zone)))
+    }
+
+    /// Some drivers set another style when they connect, and most never read an interval.
+    pub fn check_interval_style(&self) -> Result<(), Error> {
+        match self
+            .get("intervalstyle")
+            .filter(|style| !style.eq_ignore_ascii_case("postgres"))
+        {
+            Some(style) => Err(Error::unsupported(format!(
+                "the IntervalStyle {style} is not supported"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Lets a rollback undo the changes from now on, as it does in PostgreSQL's dialect.
+    pub fn remember(&mut self) {
+        if self.dialect == Dialect::Postgres && self.undo.is_none() {
+            self.undo = Some(self.session.clone());
+        }
     }
 
     /// Resets one setting, or all.
@@ -146,7 +223,8 @@ impl Settings {
         if let Some(name) = name {
             return self.set(name, None, SetDuration::Session);
         }
-        (self.session, self.local, self.has_changed) = (self.initial.clone(), Values::new(), true);
+        (self.session, self.local) = (self.initial.clone(), Values::new());
+        self.note_change();
         Ok(())
     }
 
@@ -164,9 +242,14 @@ impl Settings {
         given.try_for_each(|(name, value)| self.set(name, value, SetDuration::Session))
     }
 
-    pub fn end_transaction(&mut self) {
-        self.has_changed |= !self.local.is_empty();
-        (self.local, self.modes) = (Values::new(), Modes::default());
+    pub fn end_transaction(&mut self, commits: bool) {
+        let undo = self.undo.take().filter(|_| !commits);
+        self.modes = Modes::default();
+        if undo.is_some() || !self.local.is_empty() {
+            self.local.clear();
+            self.session = undo.unwrap_or_else(|| std::mem::take(&mut self.session));
+            self.note_change();
+        }
     }
 
     pub fn is_serializable(&self) -> bool {
@@ -183,6 +266,10 @@ impl Settings {
 
     pub fn statement_timeout(&self) -> Option<Duration> {
         parse_duration(self.get(STATEMENT_TIMEOUT)?).filter(|time| !time.is_zero())
+    }
+
+    pub fn lock_timeout(&self) -> Option<Duration> {
+        parse_duration(self.get(LOCK_TIMEOUT)?).filter(|time| !time.is_zero())
     }
 
     /// Returns the announced settings that have changed since the last call.
@@ -267,6 +354,21 @@ fn switch(is_on: bool) -> &'static str {
     if is_on { "on" } else { "off" }
 }
 
+fn normalized_in_postgres(name: &str, value: &str) -> Result<String, Error> {
+    let is_other = |(fixed, only): &(&str, &str)| *fixed == name && !only.eq_ignore_ascii_case(value);
+    match name {
+        TIME_ZONE => Ok(Zone::of_setting(value)?.name().to_owned()),
+        _ if FIXED_IN_POSTGRES.iter().any(is_other)
+            || (name == "extra_float_digits" && value.starts_with(['-', '0'])) =>
+        {
+            Err(Error::unsupported(format!(
+                "the value \"{value}\" for {name} is not supported"
+            )))
+        }
+        _ => normalized(name, value),
+    }
+}
+
 /// Checks a new value, and returns it as SHOW prints it.
 fn normalized(name: &str, value: &str) -> Result<String, Error> {
     let invalid = |expected: &str| {
@@ -289,6 +391,8 @@ fn normalized(name: &str, value: &str) -> Result<String, Error> {
             "sqlascii" => "SQL_ASCII",
             _ => return Err(invalid("UTF8")),
         },
+        DIALECT if matches!(&*lower, "postgres" | "sqlite") => &lower,
+        DIALECT => return Err(invalid("postgres or sqlite")),
         "datestyle" if lower.contains("iso") => "ISO, MDY",
         "datestyle" => return Err(invalid("ISO")),
         // An application with a schema for each tenant must not have them share their tables.
@@ -296,7 +400,11 @@ fn normalized(name: &str, value: &str) -> Result<String, Error> {
             let mut schemas = lower.split(',').map(|schema| schema.trim_matches([' ', '"']));
             match schemas.find(|schema| !matches!(*schema, "" | "$user" | "pg_catalog")) {
                 None | Some("public" | "main") => value,
-                Some(_) => return Err(invalid("public, the only schema")),
+                Some(_) => {
+                    return Err(invalid(
+                        "public, and write the name of any other schema before each table",
+                    ));
+                }
             }
         }
         ISOLATION => match lower.as_str() {

@@ -8,6 +8,7 @@ use crate::error::{Error, state};
 use crate::executor::Executor;
 use crate::settings::Settings;
 use crate::stream::Stream;
+use crate::typed::Belief;
 use crate::wire::Wire;
 use orion_session::cancel::Registry;
 use orion_session::{Gateway, Login, Session};
@@ -16,6 +17,7 @@ use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, SecretKey, Startup,
 };
 use pgwire::messages::{PgWireFrontendMessage as Received, SslNegotiationMetaMessage as Encryption};
+use std::sync::Arc;
 
 const ALPN: Option<&[u8]> = Some(b"postgresql");
 
@@ -82,9 +84,14 @@ pub(crate) async fn log_in(wire: &mut Wire, startup: Startup, server: &Server) -
 
     let registration = server.registry.register();
     let (pid, secret) = registration.key;
-    let settings = Settings::new(user, database, pid, parameters)?;
+    let belief = Belief::new(Arc::clone(&server.caches), &database);
+    let settings = Settings::new(user, database, pid, server.dialect, parameters)?;
     wire.put(&BackendKeyData::new(pid, SecretKey::I32(secret)))?;
-    Ok(Executor::new(Stream::new(session, registration), settings))
+    Ok(Executor::new(
+        Stream::new(session, registration),
+        settings,
+        belief,
+    ))
 }
 
 async fn authenticate(wire: &mut Wire, gateway: &Gateway, database: &str) -> Result<Session, Error> {

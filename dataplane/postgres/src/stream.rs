@@ -37,6 +37,8 @@ pub(crate) struct Options {
     /// Whether it may commit a change.
     pub may_commit: bool,
     pub timeout: Option<Duration>,
+    /// Whether the timeout is that for the write lock.
+    pub awaits_lock: bool,
     /// The size of the request, for the CPU quota.
     pub bytes: usize,
 }
@@ -62,6 +64,10 @@ impl Stream {
         self.baton.is_some()
     }
 
+    pub fn is_pinned(&self) -> bool {
+        self.is_pinned
+    }
+
     /// How often an idle connection must call [`Stream::keep_alive`], if at all.
     pub fn keep_alive_interval(&self) -> Option<Duration> {
         self.is_pinned.then(|| self.session.stream_idle_timeout() / 8)
@@ -80,15 +86,25 @@ impl Stream {
         statement: Statement,
         options: Options,
     ) -> Result<(StatementResult, Reservation), Error> {
-        let mut requests = Vec::with_capacity(2);
-        if begin.is_empty() {
-            requests.push(Request::Execute(statement));
+        self.execute_all(begin, vec![statement], options).await
+    }
+
+    /// Runs statements until one fails, and returns the result of the last.
+    pub async fn execute_all(
+        &mut self,
+        begin: Vec<String>,
+        mut statements: Vec<Statement>,
+        options: Options,
+    ) -> Result<(StatementResult, Reservation), Error> {
+        let (mut requests, first) = (Vec::with_capacity(2), begin.len());
+        if begin.is_empty() && statements.len() == 1 {
+            requests.extend(statements.pop().map(Request::Execute));
         } else {
             let step = |(index, stmt): (u32, _)| Step {
                 condition: index.checked_sub(1).map(Condition::Ok),
                 stmt,
             };
-            let statements = begin.into_iter().map(Statement::new).chain([statement]);
+            let statements = begin.into_iter().map(Statement::new).chain(statements);
             let steps = (0..).zip(statements).map(step).collect();
             requests.push(Request::Batch(Batch { steps }));
         }
@@ -97,8 +113,20 @@ impl Stream {
             Some(Outcome::Error(error)) => return Err(error.into()),
             Some(Outcome::Ok(Response::Execute(result))) => Some(result),
             Some(Outcome::Ok(Response::Batch(mut batch))) => {
-                match batch.step_errors.into_iter().flatten().next() {
-                    Some(error) => return Err(error.into()),
+                match batch
+                    .step_errors
+                    .into_iter()
+                    .enumerate()
+                    .find_map(|(index, error)| Some((index, Error::from(error?))))
+                {
+                    Some((index, error)) => {
+                        let depends_on_schema = error.depends_on_schema && index == first;
+                        return Err(Error {
+                            depends_on_schema,
+                            step: index.saturating_sub(first),
+                            ..error
+                        });
+                    }
                     None => batch.step_results.pop().flatten(),
                 }
             }
@@ -199,7 +227,10 @@ impl Stream {
             biased;
             reply = &mut running => return reply.map_err(of_pipeline),
             () = self.registration.cancelled.notified() => "user request",
-            () = expired, if options.timeout.is_some() => "statement timeout",
+            () = expired, if options.timeout.is_some() => match options.awaits_lock {
+                true => return Err(Error::new(state::LOCK_NOT_AVAILABLE, "could not obtain the database's write lock")),
+                false => "statement timeout",
+            },
         };
         let message = format!("canceling statement due to {cause}");
         if !options.may_commit {

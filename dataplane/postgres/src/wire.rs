@@ -89,7 +89,7 @@ impl Wire {
 
 /// Checks what pgwire does not: the node's size limit, and that SQL is terminated and is valid UTF-8. pgwire
 /// would replace invalid bytes, and the client's text would be stored damaged.
-fn check(input: &[u8], bytes_max: usize) -> Result<(), Error> {
+pub(crate) fn check(input: &[u8], bytes_max: usize) -> Result<(), Error> {
     let Some(&[kind, ref length @ ..]) = input.first_chunk::<HEADER_BYTES>() else {
         return Ok(());
     };

@@ -1,10 +1,12 @@
 //! A [`Batch`] is data commands that run as one transaction, and so share a commit.
 //!
 //! Between nodes it travels as RESP: the request `mode version expected key…`, and then its commands. Its
-//! output starts with the fingerprints of the watched keys. The replies follow, each after its length.
+//! output starts with the fingerprints of the watched keys. The replies follow, each after its length. The
+//! messages that its scripts have published come last, in the same form.
 
 use crate::commands::{Action, Command};
 use crate::error::{Error, Failure};
+use crate::pubsub::{Hub, Message};
 use crate::resp::{Parser, Version, put_request};
 use crate::store::{SCHEMA, Store};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -25,6 +27,8 @@ pub(crate) struct Batch {
     pub(crate) watched: Vec<Bytes>,
     /// For `EXEC`: no command runs unless the watched keys have these fingerprints.
     pub(crate) expected: Option<Bytes>,
+    /// The subscriptions of the node that runs the batch.
+    hub: Option<Arc<Hub>>,
 }
 
 impl Batch {
@@ -34,7 +38,18 @@ impl Batch {
             version,
             watched: Vec::new(),
             expected: None,
+            hub: None,
         }
+    }
+
+    /// Prepares the batch to run on the node that has this hub.
+    pub(crate) fn at(mut self, hub: &Arc<Hub>) -> Batch {
+        self.hub = self.uses_lua().then(|| Arc::clone(hub));
+        self
+    }
+
+    fn uses_lua(&self) -> bool {
+        self.commands.iter().any(|command| command.spec.uses_lua())
     }
 
     pub(crate) fn encode(&self) -> Bytes {
@@ -77,6 +92,7 @@ impl Batch {
             version,
             watched: watched.to_vec(),
             expected,
+            hub: None,
         })
     }
 
@@ -84,6 +100,18 @@ impl Batch {
     pub(crate) fn split(&self, mut output: Bytes) -> (Bytes, Replies) {
         let length = self.watched.len() * size_of::<u64>();
         (output.split_to(length.min(output.len())), Replies(output))
+    }
+
+    /// Removes the messages from the end of this batch's replies.
+    pub(crate) fn take_messages(&self, replies: &mut Replies) -> Vec<Message> {
+        if !self.uses_lua() {
+            return Vec::new();
+        }
+        let mut rest = Replies(replies.0.clone());
+        rest.by_ref().take(self.commands.len()).for_each(drop);
+        replies.0.truncate(replies.0.len() - rest.0.len());
+        rest.filter_map(|encoded| Message::decode(&encoded).ok())
+            .collect()
     }
 }
 
@@ -107,11 +135,16 @@ impl Procedure for Batch {
         }
     }
 
+    fn may_run_inline(&self) -> bool {
+        !self.uses_lua()
+    }
+
     fn run(&self, transaction: &mut Transaction<'_>) -> Result<BytesMut, Abort> {
         let (mut store, mut output) = (
             Store::new(transaction, self.access()),
             BytesMut::with_capacity(64),
         );
+        store.hub = self.hub.clone();
         for key in &self.watched {
             output.put_u64(store.fingerprint(key)?);
         }
@@ -120,7 +153,7 @@ impl Procedure for Batch {
         }
         for command in self.commands.iter() {
             let outcome = match command.spec.action {
-                Action::Data(_, handler) | Action::Blocking(_, handler) => {
+                Action::Data(_, handler) | Action::Blocking(_, _, handler) => {
                     handler(&mut store, command.args())
                 }
                 Action::Control(_) => Err(Error::new("this command needs a connection").into()),
@@ -135,6 +168,10 @@ impl Procedure for Batch {
             reply.encode(self.version, &mut output);
             let length = output.len() - start - size_of::<u64>();
             (&mut output[start..]).put_u64(length as u64);
+        }
+        for message in store.messages.iter().map(Message::encode) {
+            output.put_u64(message.len() as u64);
+            output.put_slice(&message);
         }
         Ok(output)
     }

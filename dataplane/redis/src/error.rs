@@ -85,7 +85,9 @@ pub(crate) fn quote(word: &[u8]) -> impl Display {
 }
 
 impl From<hrana::Error> for Error {
-    fn from(error: hrana::Error) -> Error {
+    fn from(mut error: hrana::Error) -> Error {
+        let advice = "name a database and its token with AUTH <database> <token>";
+        orion_session::replace_http_advice(&mut error, advice);
         Error::Orion(error)
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! A `connection` parses requests (`resp`), and collects the data commands that have arrived into a `batch`.
 //! A batch is one SQL transaction, in which the `commands` work on ordinary tables (`store`). If it must run
-//! on another node, it is sent to that node's `routes`. Messages (`pubsub`) are not stored.
+//! on another node, it is sent to that node's `routes`. Scripts (`lua`) run inside a batch. Messages
+//! (`pubsub`) are not stored.
 
 mod batch;
 mod commands;
@@ -10,11 +11,16 @@ mod connection;
 mod error;
 mod expiry;
 mod glob;
+mod hyperloglog;
+mod lua;
 mod number;
 mod pubsub;
 mod resp;
 mod routes;
 mod store;
+mod waiters;
+
+pub use resp::{Malformed, Parser, Request};
 
 use connection::Connection;
 use error::Error;
@@ -28,6 +34,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 use std::time::Instant;
 use tokio_util::sync::CancellationToken;
+use waiters::Waiters;
 
 /// A node's Redis front end.
 pub struct Server {
@@ -35,6 +42,7 @@ pub struct Server {
     hub: Arc<Hub>,
     members: Arc<Members>,
     sweeper: Arc<Sweeper>,
+    waiters: Arc<Waiters>,
     next_client_id: AtomicI64,
     started: Instant,
 }
@@ -47,6 +55,7 @@ impl Server {
             hub: Arc::default(),
             sweeper: Sweeper::new(Arc::clone(&node.databases), stop.clone()),
             members: Members::new(&node, stop),
+            waiters: Arc::default(),
             next_client_id: AtomicI64::new(1),
             started: Instant::now(),
         })

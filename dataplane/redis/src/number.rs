@@ -25,7 +25,7 @@ pub(crate) fn format_score(score: f64) -> String {
     }
     let scientific = format!("{score:e}");
     let Some((mantissa, exponent)) = scientific.split_once('e') else {
-        return scientific;
+        return scientific.to_lowercase();
     };
     let exponent: i32 = exponent.parse().unwrap_or_default();
     let last_place = exponent + 1 - mantissa.bytes().filter(u8::is_ascii_digit).count() as i32;

@@ -54,7 +54,7 @@ impl Server {
         body: &Bytes,
     ) -> Result<Output, orion_session::Error> {
         let batch = block_in_place_if(body.len() > LARGE_BYTES, || Batch::decode(body)).map_err(invalid)?;
-        let called = request.call(batch).await;
+        let called = request.call(batch.at(&self.hub)).await;
         self.sweeper.note_use(request.database().name());
         let Called {
             output,

@@ -7,9 +7,9 @@
 //! 4. It runs as a pipeline of statements, possibly on a stream ([`hrana`]), or as a [`Procedure`].
 //! 5. If it belongs on another node, it is [forwarded](forward) there.
 //!
-//! A protocol with long-lived connections gets a [`Session`] from [`Gateway::log_in`], which takes these steps
-//! for each request. [`Members`] calls the other members of a group, and [`observe`] reports requests to
-//! traces and the audit log.
+//! A protocol with long-lived connections gets a [`Session`] from [`Gateway::log_in`], which takes these
+//! steps for each request. [`Members`] calls the other members of a group, and [`observe`] reports requests
+//! to traces and the audit log.
 //!
 //! Nodes send each other HTTP requests, which `wire` builds. A protocol needs no HTTP types. Only the HTTP
 //! transport, which forwards requests as they arrived, uses [`forward`] directly.
@@ -34,7 +34,7 @@ pub use admission::{Admitted, Errors, Sessions};
 pub use authorized::{Authorized, Endpoints, Output};
 pub use caller::{Caller, Preferences, TraceContext, fields};
 pub use members::{Call, Members};
-pub use names::is_host_of;
+pub use names::{is_host_of, replace_http_advice};
 pub use orion_engine::database::Error;
 pub use procedure::{Abort, Called, Procedure, Transaction, call};
 pub use session::{Gateway, Login, Reply, Session};

@@ -111,6 +111,22 @@ pub(crate) fn unnamed() -> Error {
     )
 }
 
+/// Replaces an error's advice about URLs and headers with that of another protocol. The error may come from
+/// a node of an earlier release.
+pub fn replace_http_advice(error: &mut orion_api::hrana::Error, advice: &str) {
+    let cause = match error.known_code() {
+        Some(Code::AuthMissing) => "a token is needed",
+        Some(Code::NamespaceNotFound) => "found no database to use",
+        Some(Code::AuthForbidden)
+            if let Some((cause, _)) = error.message.split_once("; a request names its database") =>
+        {
+            cause
+        }
+        _ => return,
+    };
+    error.message = format!("{cause}; {advice}");
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,7 +5,7 @@
 
 use crate::hrana::pool_exhausted;
 use bytes::Bytes;
-use orion_api::{Code, Value};
+use orion_api::{Code, DatabaseId, Value};
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::{Access, Database, Error, Position, Progress, Recorded, RequestOptions, Work};
 use orion_sqlite::sql::{self, Args, Budget, Connection, StatementResult};
@@ -24,6 +24,12 @@ pub trait Procedure: Send + Sync + 'static {
 
     /// Whether the procedure writes. If so, it runs on the leader and needs a token that may write.
     fn access(&self) -> Access;
+
+    /// Whether the procedure may start on an event loop. One that computes for long between its statements,
+    /// or needs a deep stack, must not.
+    fn may_run_inline(&self) -> bool {
+        true
+    }
 
     /// Runs the statements. An error rolls all of them back. The database may undo a run and start another,
     /// so this must have no effect outside the transaction, and must pass on every [`Abort`].
@@ -57,6 +63,10 @@ pub struct Transaction<'a> {
     budget: Budget,
     schema: &'static [&'static str],
     access: Access,
+    /// The database that it runs in.
+    pub database: DatabaseId,
+    /// The format level of that database's group. A procedure must store nothing that needs a higher one.
+    pub format_level: u32,
 }
 
 impl Transaction<'_> {
@@ -78,6 +88,24 @@ impl Transaction<'_> {
         let limit = self.connection.options().limits.result_bytes;
         let message = format!("the result would be larger than {limit} bytes, the limit for one request");
         Err(Abort::new(Code::ResponseTooLarge, message))
+    }
+
+    /// The result bytes that were counted so far.
+    pub fn charged(&self) -> u64 {
+        self.budget.taken()
+    }
+
+    /// Stops counting what was added since [`Transaction::charged`] returned `charged`. The caller has freed
+    /// those results.
+    pub fn release_to(&mut self, charged: u64) {
+        self.budget.give_back(self.budget.taken().saturating_sub(charged));
+    }
+
+    /// Fails if the time is over or the request was cancelled. Call this often during a long computation.
+    pub fn check_progress(&mut self) -> Result<(), Abort> {
+        self.connection
+            .check_progress(&self.budget)
+            .map_err(|error| abort(&error))
     }
 
     fn run(&mut self, sql: &str, args: Vec<Value>) -> Result<StatementResult, Abort> {
@@ -137,6 +165,8 @@ pub async fn call<P: Procedure>(
     database.pay_for(options.body_bytes).await;
     let unit = Box::new(Unit {
         procedure,
+        database: database.id(),
+        format_level: database.format_level(),
         reservation,
         result: None,
         result_bytes: 0,
@@ -164,6 +194,8 @@ fn not_stored() -> Error {
 
 struct Unit<P: Procedure> {
     procedure: P,
+    database: DatabaseId,
+    format_level: u32,
     reservation: Reservation,
     result: Option<Result<P::Output, Error>>,
     result_bytes: u64,
@@ -176,6 +208,9 @@ impl<P: Procedure> Work for Unit<P> {
     }
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {
+        if !self.procedure.may_run_inline() && connection.is_inline() {
+            return Progress::MustBlock;
+        }
         let limits = &connection.options().limits;
         let budget = Budget::lasting(limits.statement_time, limits.result_bytes);
         let mut transaction = Transaction {
@@ -183,6 +218,8 @@ impl<P: Procedure> Work for Unit<P> {
             budget: budget.out_of(self.reservation.another()),
             schema: P::SCHEMA,
             access: self.procedure.access(),
+            database: self.database,
+            format_level: self.format_level,
         };
         let mut result = transaction.complete(&self.procedure).map_err(|abort| abort.0);
         let mut budget = transaction.budget;

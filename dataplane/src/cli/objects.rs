@@ -275,8 +275,8 @@ pub(super) fn delete(options: &Delete, out: &mut impl Write) -> anyhow::Result<(
     }))
 }
 
-/// What became of a database whose object was deleted. The policy alone does not say: Delete spares a database
-/// that belongs to another object.
+/// What became of a database whose object was deleted. The policy alone does not say: Delete spares a
+/// database that belongs to another object.
 async fn outcome_for_database(client: &Client, name: &str) -> String {
     let Ok(name) = name.parse::<DatabaseName>() else {
         return "deleted".to_owned();

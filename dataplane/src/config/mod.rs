@@ -48,6 +48,8 @@ pub struct Config {
     pub listen: SocketAddr,
     /// Where the PostgreSQL protocol is served. `None` disables it.
     pub postgres_listen: Option<SocketAddr>,
+    /// The dialect in which a connection to that port starts.
+    pub postgres_dialect: orion_postgres::Dialect,
     /// Where the Redis protocol is served. `None` disables it.
     pub redis_listen: Option<SocketAddr>,
     /// The URL that is advertised to clients, if it differs from the listen address.

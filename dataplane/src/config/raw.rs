@@ -55,7 +55,7 @@ pub(super) struct Config {
     upgrade: RawUpgrade,
     insights: RawInsights,
     mcp: RawMcp,
-    postgres: RawPort,
+    postgres: RawPostgres,
     redis: RawPort,
     buckets: RawBuckets,
     log: RawLog,
@@ -181,6 +181,13 @@ struct RawPort {
     listen: Option<String>,
 }
 
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct RawPostgres {
+    listen: Option<String>,
+    dialect: orion_postgres::Dialect,
+}
+
 impl RawPort {
     fn check(&self, key: &'static str) -> Result<Option<SocketAddr>, Error> {
         self.listen.as_deref().map(|text| address(key, text)).transpose()
@@ -274,7 +281,13 @@ impl Config {
         let http = self.http.check(node_wide, limits.result_bytes)?;
         Ok(super::Config {
             listen,
-            postgres_listen: self.postgres.check("postgres.listen")?,
+            postgres_listen: self
+                .postgres
+                .listen
+                .as_deref()
+                .map(|text| address("postgres.listen", text))
+                .transpose()?,
+            postgres_dialect: self.postgres.dialect,
             redis_listen: self.redis.check("redis.listen")?,
             public_url,
             certificate,

@@ -296,10 +296,12 @@ insights:
   # The fraction of statements that query insights record, from 0 to 1. Use 0 to disable them.
   sample_rate: 0
 
-# PostgreSQL's wire protocol, for its drivers and tools. The SQL is still SQLite's.
+# PostgreSQL's wire protocol, for its drivers and tools.
 postgres:
   # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
   # listen: 127.0.0.1:5432
+  # What the SQL on this port means: postgres or sqlite. Without this key it is sqlite.
+  dialect: postgres
 
 # Redis's protocol. Its data is stored in tables of the selected database.
 redis:

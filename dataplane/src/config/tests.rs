@@ -5,7 +5,10 @@ use super::*;
 #[test]
 fn the_template_is_the_defaults() {
     let printed = Config::parse(&template()).expect("valid");
-    let default = Config::load(None, Overrides::default()).expect("valid");
+    let mut default = Config::load(None, Overrides::default()).expect("valid");
+    // A new configuration gets PostgreSQL's dialect, and one without the key keeps SQLite's.
+    assert_eq!(default.postgres_dialect, orion_postgres::Dialect::Sqlite);
+    default.postgres_dialect = orion_postgres::Dialect::Postgres;
     assert_eq!(format!("{printed:?}"), format!("{default:?}"));
 }
 

@@ -1,4 +1,5 @@
-//! The items of the crates below that `orion` has exported in a release. Programs may use them, so each stays.
+//! The items of the crates below that `orion` has exported in a release. Programs may use them, so each
+//! stays.
 //!
 //! They are listed one by one, so that a new item of those crates does not join that promise by accident.
 

@@ -53,7 +53,8 @@ impl FrontEnds {
         stop: &CancellationToken,
     ) -> FrontEnds {
         let cancellable = Registry::new(Members::of(node));
-        let postgres = orion_postgres::Server::new(gateway.clone(), Arc::clone(&cancellable));
+        let postgres =
+            orion_postgres::Server::new(gateway.clone(), Arc::clone(&cancellable), config.postgres_dialect);
         let redis = orion_redis::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
 
         let peer_urls = config.bucket_peer_urls.clone();

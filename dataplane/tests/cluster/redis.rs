@@ -71,3 +71,34 @@ async fn messages_cross_nodes_and_pass_a_frozen_member() {
     cluster.nodes[frozen].wake();
     publisher.until("PUBLISH c 5", ":3").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_and_consumer_groups_outlast_their_leader() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (mut cluster, [leader, ..], ports) = Cluster::start_with_port(dir.path(), "redis").await;
+    let [mut redis, mut worker, mut subscriber] = [
+        Redis::connect(ports[1]).await,
+        Redis::connect(ports[2]).await,
+        Redis::connect(ports[2]).await,
+    ];
+    redis.until("XGROUP CREATE x g $ MKSTREAM", "+OK").await;
+    let script = "redis.call('publish','c',ARGV[1])return(redis.call('xadd','x',ARGV[1],'f','v'))";
+    let sha = Redis::connect(ports[0])
+        .await
+        .run(&format!("SCRIPT LOAD {script}"))
+        .await;
+    subscriber.run("SUBSCRIBE c").await;
+    for id in 1..=2 {
+        worker.send("XREADGROUP GROUP g c BLOCK 0 STREAMS x >").await;
+        redis
+            .check(&format!("EVALSHA {sha} 0 {id}"), &format!("{id}-0"))
+            .await;
+        assert_eq!(worker.replies(1).await, format!("*[*[x *[*[{id}-0 *[f v]]]]]"));
+        assert_eq!(subscriber.replies(1).await, format!("*[message c {id}]"));
+        if id == 1 {
+            cluster.nodes[leader].kill();
+            tokio::join!(redis.until("SET a 1", "+OK"), worker.until("SET b 1", "+OK"));
+        }
+    }
+    redis.check("XPENDING x g", "*[:2 1-0 2-0 *[*[c 2]]]").await;
+}

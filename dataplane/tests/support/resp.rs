@@ -47,11 +47,13 @@ impl Redis {
     }
 
     pub async fn read(&mut self) -> Frame {
-        let mut line = String::new();
-        let read = tokio::time::timeout(TIMEOUT, self.0.read_line(&mut line)).await;
+        let mut line = Vec::new();
+        let read = tokio::time::timeout(TIMEOUT, self.0.read_until(b'\n', &mut line)).await;
         if !matches!(read.expect("a reply"), Ok(1..)) {
             return Frame::Closed;
         }
+        // An error of Redis may quote a key that is not UTF-8.
+        let line = String::from_utf8_lossy(&line);
         let line = line.strip_suffix("\r\n").expect("a whole line");
         match (char::from(line.as_bytes()[0]), line[1..].parse::<usize>()) {
             ('$', Ok(length)) => {
@@ -87,6 +89,13 @@ impl Redis {
 
     pub async fn check(&mut self, commands: &str, expected: &str) {
         assert_eq!(self.run(commands).await, expected, "{commands:.300}");
+    }
+
+    /// Runs a script, which may have spaces and semicolons.
+    pub async fn eval(&mut self, script: &str, arguments: &str) -> String {
+        let words = ["EVAL", script].into_iter().chain(arguments.split(' '));
+        self.write(&encode(&Vec::from_iter(words))).await;
+        self.replies(1).await
     }
 
     /// Repeats commands until they have the expected replies.

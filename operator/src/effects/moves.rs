@@ -101,13 +101,19 @@ pub(super) fn check_protocols(shared: &Shared, source: &GroupRef, target: &Group
         .filter(|needed| !Protocol::enabled(to.spec.protocols).any(|served| served == *needed))
         .map(Protocol::name)
         .collect();
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let (source, target, missing) = (&source.name, &target.name, missing.join(" and "));
-    let message = format!(
-        "{target} does not serve all protocols of {source}; turn on {missing} in spec.protocols of {target}"
-    );
+    let [own, other] = [&from, &to].map(|group| group.spec.protocols.unwrap_or_default());
+    let is_alike = !own.postgres
+        || own.postgres_dialect.unwrap_or_default() == other.postgres_dialect.unwrap_or_default();
+    let (source, target) = (&source.name, &target.name);
+    let message = match missing.join(" and ").as_str() {
+        "" if is_alike => return Ok(()),
+        "" => format!(
+            "the SQL of applications would change its meaning; give {target} the spec.protocols.postgresDialect of {source}"
+        ),
+        missing => format!(
+            "{target} does not serve all protocols of {source}; turn on {missing} in spec.protocols of {target}"
+        ),
+    };
     Err(Obstacle::passing(reason::PROTOCOL_MISSING, message))
 }
 

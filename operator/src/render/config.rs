@@ -196,6 +196,13 @@ fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
     for protocol in Protocol::enabled(spec.protocols) {
         config[protocol.name()] = json!({ "listen": format!("0.0.0.0:{}", protocol.port()) });
     }
+    if let Some(dialect) = spec
+        .protocols
+        .filter(|it| it.postgres)
+        .and_then(|it| it.postgres_dialect)
+    {
+        config["postgres"]["dialect"] = json!(dialect);
+    }
     if let Some(buckets) = spec.buckets.as_ref().filter(|it| !it.peer_urls.is_empty()) {
         config["buckets"] = json!({ "peer_urls": buckets.peer_urls });
     }

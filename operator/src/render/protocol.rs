@@ -27,7 +27,7 @@ pub(super) struct Login<'a> {
 impl Protocol {
     /// The protocols that are on.
     pub(crate) fn enabled(protocols: Option<Protocols>) -> impl Iterator<Item = Protocol> {
-        let Protocols { postgres, redis } = protocols.unwrap_or_default();
+        let Protocols { postgres, redis, .. } = protocols.unwrap_or_default();
         [
             postgres.then_some(Protocol::Postgres),
             redis.then_some(Protocol::Redis),

@@ -156,6 +156,7 @@ pub fn planned(id: OperationId, arrival: Arrival, target: &str) -> Operation {
 
 async fn plan(State(node): Own, Path(name): Path<String>, Json(request): Json<StartMove>) -> Answer {
     ok(&MovePlan {
+        format_level: 0,
         arrival: arrival(&node.cluster.lock().expect("no panic").databases[&name]),
         target_group: request.target_group,
         size_bytes: 0,
@@ -171,6 +172,7 @@ async fn check(State(node): Own) -> Answer {
     ok(&ArrivalCheck {
         refusals: cluster.moves().refusals.clone(),
         copies: cluster.moves().copies,
+        ..ArrivalCheck::default()
     })
 }
 

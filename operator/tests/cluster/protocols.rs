@@ -80,7 +80,23 @@ async fn ports_and_urls_follow_the_protocols_and_a_move() {
         .database_has("app", placed, Status::False, PROTOCOL_MISSING)
         .await;
     assert!(message.contains("turn on postgres and redis"), "{message}");
-    set_protocols_of_target(&two, both).await;
+    set_protocols_of_target(
+        &two,
+        json!({"postgres": true, "redis": true, "postgresDialect": "postgres"}),
+    )
+    .await;
+    until("the move waits for the same dialect", || async {
+        let message = stage
+            .database_has("app", placed, Status::False, PROTOCOL_MISSING)
+            .await;
+        if message.contains("postgresDialect") {
+            Ok(())
+        } else {
+            Err(message)
+        }
+    })
+    .await;
+    set_protocols_of_target(&two, json!({"postgresDialect": null})).await;
     attach(&two.eu, two.release(&stage.cluster).await);
     two.app_is_in("eu").await;
     assert_eq!(two.served_by().await, "eu");

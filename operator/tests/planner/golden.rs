@@ -414,6 +414,7 @@ fn a_secret_has_a_url_for_each_protocol() {
             own_service: Some("app"),
             protocols: Some(Protocols {
                 postgres: true,
+                postgres_dialect: None,
                 redis: true,
             }),
         };

@@ -97,6 +97,26 @@ pub struct MovePlan {
     /// What the owner of the application should know before the move.
     #[serde(default)]
     pub notes: Vec<String>,
+    /// The format level of the source. Releases before level 6 send none.
+    #[serde(default)]
+    pub format_level: u32,
+}
+
+impl MovePlan {
+    /// Adds the target's answer. A target of a lower format level is refused, because its members might
+    /// misread the database.
+    pub fn add_check(&mut self, check: ArrivalCheck) {
+        let (target, level) = (&self.target_group, self.format_level);
+        if check.refusals.is_empty() && check.format_level.max(MOVE_FORMAT) < level {
+            let message = format!(
+                "the database is at format level {level}, and group \"{target}\" is below that (upgrade all of \
+                 its members; with `upgrade.finalize: manual`, also run `orion db groups set-format-level`)"
+            );
+            self.refusals
+                .push(Refusal::new(RefusalReason::FormatPending, message));
+        }
+        self.refusals.extend(check.refusals);
+    }
 }
 
 /// Announces a database to its target group. Body of `POST /groups/{name}/arrivals/check` and
@@ -135,6 +155,9 @@ pub struct ArrivalCheck {
     /// Whether the group is in another root than the source. The arrival then needs a `source`.
     #[serde(default)]
     pub copies: bool,
+    /// The format level of the group. Releases before level 6 send none.
+    #[serde(default)]
+    pub format_level: u32,
 }
 
 /// Body of `POST /forwarding/probe`: a URL to which a server would forward requests after a move.

@@ -33,8 +33,8 @@ impl Client {
         let mut plan: MovePlan = self.call(Method::POST, &path, request).await?;
         if let Some(target) = target {
             let check = target.check_arrival(&request.target_group, &plan.arrival).await?;
-            plan.refusals.extend(check.refusals);
             plan.copies = check.copies;
+            plan.add_check(check);
         }
         Ok(plan)
     }
@@ -89,8 +89,8 @@ impl Client {
         started.map(|operation| Started::Recorded(Box::new(operation)))
     }
 
-    /// Asks the server which node it reaches at a URL. Before a move, check that this is a member of the target
-    /// group, because the URL cannot be changed afterwards.
+    /// Asks the server which node it reaches at a URL. Before a move, check that this is a member of the
+    /// target group, because the URL cannot be changed afterwards.
     pub async fn probe_forwarding(&self, request: &ProbeForwarding) -> Result<Probed, Error> {
         self.call(Method::POST, "/forwarding/probe", request).await
     }
@@ -172,7 +172,7 @@ impl Client {
                 let message = format!("the server at {} is too old for moves; upgrade it", self.root);
                 Ok(ArrivalCheck {
                     refusals: vec![Refusal::new(RefusalReason::FormatPending, message)],
-                    copies: false,
+                    ..ArrivalCheck::default()
                 })
             }
             checked => checked,

@@ -38,7 +38,7 @@ use crate::page::{Image, PageNo};
 /// Level 2 added token keys of databases, level 3 their policies and the end of groups, level 4 the removal
 /// of old tombstones, and level 5 imports, moves between groups, failover, the times of commits, embedded
 /// replicas and the change feed. Level 6 added the last state of dropped databases, their transfer to another
-/// group, and revocations that outlast a drop.
+/// group, revocations that outlast a drop, and the streams of the Redis protocol.
 pub const FORMAT_LEVEL: u32 = 6;
 
 /// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.
@@ -46,6 +46,10 @@ pub const TOMBSTONE_FORMAT: u32 = 6;
 
 /// The level since which a database can start with [`Revoked`] tokens.
 pub const REVOCATION_FORMAT: u32 = 6;
+
+/// The level since which a key of the Redis protocol can hold a stream. Earlier releases would take it for a
+/// string.
+pub const REDIS_STREAM_FORMAT: u32 = 6;
 
 /// The level since which tombstones leave the catalog.
 pub const FORGET_FORMAT: u32 = 4;
@@ -58,6 +62,9 @@ pub const REPLACE_CHECKPOINT_FORMAT: u32 = 5;
 
 /// The level since which leaders record the change feed.
 pub const CHANGE_FEED_FORMAT: u32 = 5;
+
+/// The first level at which a schema may call the functions of PostgreSQL's dialect.
+pub const POSTGRES_DIALECT_FORMAT: u32 = 6;
 
 /// A command that is proposed to Raft or read from its log.
 #[derive(Clone)]

@@ -256,8 +256,8 @@ impl Backend for ConnectionBackend {
 
     fn release(&self) {}
 
-    fn allows_change_feed(&self) -> bool {
-        self.queue.group.catalog.format_level() >= orion_core::entry::CHANGE_FEED_FORMAT
+    fn format_level(&self) -> u32 {
+        self.queue.group.catalog.format_level()
     }
 
     fn goes_on(&self) {

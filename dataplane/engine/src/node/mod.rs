@@ -124,8 +124,9 @@ impl Node {
             let id = identity::load_or_make(&id_path)?;
             let temp_dir = options.database.temp_dir.clone();
             std::fs::create_dir_all(&temp_dir).map_err(io("create", &temp_dir))?;
-            // INVARIANT: only a new node creates a `file://` store. Otherwise an empty directory would take the
-            // place of one that is not mounted. Tested by `a_missing_store_directory_is_not_created_again`.
+            // INVARIANT: only a new node creates a `file://` store. Otherwise an empty directory would take
+            // the place of one that is not mounted. Tested by
+            // `a_missing_store_directory_is_not_created_again`.
             if let Some(folder) = options.store.folder()
                 && disk.has_unclaimed_entries()
                 && matches!(folder.try_exists(), Ok(false))

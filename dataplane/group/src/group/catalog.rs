@@ -191,6 +191,7 @@ impl Catalog {
     pub(super) fn publish(&self, database: &Database, next: Snapshot) {
         self.count(&next);
         self.uncount(&database.published.swap(Arc::new(next)));
+        database.changed.notify_waiters();
     }
 
     fn uncount(&self, snapshot: &Snapshot) {

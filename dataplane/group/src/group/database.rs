@@ -75,6 +75,8 @@ pub struct Database {
     /// The newest applied version. INVARIANT: only applied commits are published, so a reader never sees data
     /// that may still be lost.
     pub published: ArcSwap<Snapshot>,
+    /// Wakes its waiters after a version is published, and when the database is dropped or released.
+    pub changed: tokio::sync::Notify,
     /// Whether the leader found the base damaged or missing. Nothing can be materialized on top of such a
     /// base.
     pub is_corrupt: AtomicBool,
@@ -130,6 +132,7 @@ impl Database {
             policy: ArcSwapOption::empty(),
             replicas: Mutex::default(),
             published: ArcSwap::from_pointee(Snapshot::empty(id, epoch)),
+            changed: tokio::sync::Notify::new(),
             is_corrupt: AtomicBool::new(false),
             write_regions: WriteRegions::default(),
             most_pages: AtomicU32::new(0),
@@ -206,6 +209,7 @@ impl Database {
             self.published.store(arrived);
         }
         *self.parts.lock() = std::mem::take(&mut *other.parts.lock());
+        self.changed.notify_waiters();
     }
 
     /// Whether a version of an earlier epoch is part of this database's history. It is not if it was lost

@@ -174,6 +174,7 @@ impl Database {
             most_pages: 0.into(),
             stored_below: 0.into(),
             parts: parking_lot::Mutex::default(),
+            changed: tokio::sync::Notify::new(),
             writing_base: tokio::sync::Mutex::default(),
             origins,
         };

@@ -27,6 +27,7 @@ impl Database {
     pub(super) fn mark_dropped(&self, at_ms: u64) {
         self.last.store(Some(Arc::new(state_of(&self.published.load()))));
         *self.state.write() = State::Dropped { at_ms };
+        self.changed.notify_waiters();
     }
 
     /// The version at which the database was dropped, if this member knows it.

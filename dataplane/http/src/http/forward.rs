@@ -1,7 +1,7 @@
 //! How an HTTP request is tried again or sent to another node. [`orion_session::forward`] decides when.
 //!
-//! The request travels as it arrived, so that the receiver applies the same routes, token checks and limits. A
-//! forwarded body keeps its memory reservation on this node and is sent in slices, so that the receiver can
+//! The request travels as it arrived, so that the receiver applies the same routes, token checks and limits.
+//! A forwarded body keeps its memory reservation on this node and is sent in slices, so that the receiver can
 //! account for it as it arrives.
 
 use super::admin::deletes_by_name;

@@ -116,7 +116,9 @@ impl Placement {
                     operation: None,
                 };
                 let arrival = describe(target, &mirror).await.map_err(refused)?;
-                let ArrivalCheck { mut refusals, copies } = self.check_root(target, &arrival).await?;
+                let ArrivalCheck {
+                    mut refusals, copies, ..
+                } = self.check_root(target, &arrival).await?;
                 if !copies && refusals.is_empty() {
                     let message = "the groups share an object-store root, so the standby needs no source";
                     return Err(Error::new(Code::InvalidRequest, message));

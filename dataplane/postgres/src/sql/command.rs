@@ -2,7 +2,9 @@
 
 use super::columns::Hints;
 use super::query::Query;
+use super::script::Source;
 use super::tokens::{Node, Token, string, take};
+use crate::Dialect;
 use crate::error::Error;
 use crate::values::Kind;
 
@@ -27,6 +29,10 @@ pub(crate) enum Command {
     Empty,
     /// A statement for SQLite.
     Query(Query),
+    /// A statement in PostgreSQL's dialect.
+    Typed(Source),
+    /// FETCH or MOVE, with its tag.
+    Fetch(&'static str, String, usize),
     Begin(Modes, Lock),
     Commit,
     Rollback,
@@ -47,6 +53,7 @@ pub(crate) enum Command {
     Deallocate(Option<String>),
     DiscardAll,
     CloseAll,
+    Close(String),
     /// Pools send this to reset a connection.
     Unlisten,
 }
@@ -77,6 +84,9 @@ impl Command {
         match self {
             Command::Empty => "",
             Command::Query(query) => query.tag,
+            Command::Typed(_) => "DECLARE CURSOR",
+            Command::Fetch(tag, ..) => tag,
+            Command::Close(_) => "CLOSE CURSOR",
             Command::Begin(..) => "BEGIN",
             Command::Commit => "COMMIT",
             Command::Rollback | Command::RollbackTo(_) => "ROLLBACK",
@@ -101,11 +111,17 @@ impl Command {
     }
 
     pub fn parameters(&self) -> usize {
-        self.query().map_or(0, |query| query.parameters)
+        match self {
+            Command::Typed(source) => source.parameters,
+            _ => self.query().map_or(0, |query| query.parameters),
+        }
     }
 
     /// The approximate memory that it needs.
     pub fn size(&self) -> usize {
+        if let Command::Typed(source) = self {
+            return source.text.len();
+        }
         self.query().map_or(0, |query| {
             let texts = query.text.iter().chain(&query.untyped_text);
             query.sql.len() + texts.map(String::len).sum::<usize>() + query.hints.size()
@@ -117,7 +133,11 @@ impl Command {
     }
 }
 
-pub(super) fn parse(nodes: &[Node<'_>], parameters: &[Option<Kind>]) -> Result<Command, Error> {
+pub(super) fn parse(
+    nodes: &[Node<'_>],
+    parameters: &[Option<Kind>],
+    dialect: Dialect,
+) -> Result<Command, Error> {
     let Some((first, mut rest)) = nodes.split_first() else {
         return Ok(Command::Empty);
     };
@@ -147,10 +167,18 @@ pub(super) fn parse(nodes: &[Node<'_>], parameters: &[Option<Kind>]) -> Result<C
         "DISCARD" if take(rest, &["ALL"]) => Command::DiscardAll,
         "CLOSE" if take(rest, &["ALL"]) => Command::CloseAll,
         "UNLISTEN" => return Ok(Command::Unlisten),
+        "CLOSE" if dialect == Dialect::Postgres => Command::Close(identifier(rest)?),
+        "FETCH" if dialect == Dialect::Postgres => fetch("FETCH", rest)?,
+        "MOVE" if dialect == Dialect::Postgres => fetch("MOVE", rest)?,
+        _ if dialect == Dialect::Postgres => {
+            return Err(Error::unsupported(format!(
+                "this form of {keyword} is not supported"
+            )));
+        }
         _ => {
             return match UNSUPPORTED.iter().find(|(words, _)| first.is_any(words)) {
                 Some((_, advice)) => Err(Error::unsupported(format!(
-                    "{keyword} is not supported; {advice}"
+                    "{keyword} is not supported in SQLite's dialect; {advice}"
                 ))),
                 None => Query::new(nodes, parameters).map(Command::Query),
             };
@@ -160,6 +188,47 @@ pub(super) fn parse(nodes: &[Node<'_>], parameters: &[Option<Kind>]) -> Result<C
         true => Ok(command),
         false => Err(unexpected(rest)),
     }
+}
+
+/// Reads the head of a DECLARE up to its FOR. Returns the name, and whether the cursor outlives its
+/// transaction.
+pub(super) fn cursor(mut rest: &[Node<'_>]) -> Result<(String, bool), Error> {
+    let (name, rest) = (identifier(&mut rest)?, &mut rest);
+    if rest.iter().any(|node| node.is("BINARY")) {
+        return Err(Error::unsupported("a BINARY cursor is not supported"));
+    }
+    while skip(rest, &["INSENSITIVE", "ASENSITIVE", "NO", "SCROLL"]) {}
+    let (has_keyword, holds) = (take(rest, &["CURSOR"]), take(rest, &["WITH", "HOLD"]));
+    take(rest, &["WITHOUT", "HOLD"]);
+    if has_keyword && take(rest, &["FOR"]) {
+        Ok((name, holds))
+    } else {
+        Err(unexpected(rest))
+    }
+}
+
+fn fetch(tag: &'static str, rest: &mut &[Node<'_>]) -> Result<Command, Error> {
+    if rest.len() > 1
+        && rest[0].is_any(&[
+            "PRIOR", "FIRST", "LAST", "ABSOLUTE", "RELATIVE", "BACKWARD", "-", "0",
+        ])
+    {
+        return Err(Error::unsupported(format!(
+            "{tag} {} is not supported; a cursor moves only forward",
+            rest[0].text
+        )));
+    }
+    skip(rest, &["NEXT", "FORWARD"]);
+    let count = match rest
+        .first()
+        .and_then(|node| node.text.parse::<std::num::NonZero<usize>>().ok())
+    {
+        Some(count) => rest.split_off_first().map_or(0, |_| count.get()),
+        None if take(rest, &["ALL"]) => usize::MAX,
+        None => 1,
+    };
+    skip(rest, &["FROM", "IN"]);
+    Ok(Command::Fetch(tag, identifier(rest)?, count))
 }
 
 fn unexpected(rest: &[Node<'_>]) -> Error {
@@ -284,7 +353,17 @@ fn set(rest: &mut &[Node<'_>]) -> Result<Command, Error> {
         return Err(unexpected(rest));
     }
     let mut value = None;
-    if !take(rest, &["DEFAULT"]) {
+    if let ("timezone", [keyword, offset, ..]) = (&*name, *rest)
+        && keyword.is("INTERVAL")
+    {
+        // POSIX's form has the opposite sign.
+        let east = offset.unquoted();
+        let west = if east.starts_with('-') { '+' } else { '-' };
+        (value, *rest) = (
+            Some(format!("<{east}>{west}{}", east.trim_start_matches(['+', '-']))),
+            &[],
+        );
+    } else if !(take(rest, &["DEFAULT"]) || (name == "timezone" && take(rest, &["LOCAL"]))) {
         let pieces = std::mem::take(rest).iter().map(|node| {
             if node.is(",") {
                 Ok(", ".into())

@@ -5,7 +5,7 @@ use orion_testkit::seed::seeded;
 use rand::RngExt;
 
 fn translated(sql: &str) -> String {
-    parse_one(sql, &[]).map_or_else(
+    parse_one(sql, Dialect::Sqlite, &[]).map_or_else(
         |error| error.state.to_owned(),
         |it| it.query().expect("a query").sql.clone(),
     )
@@ -26,7 +26,7 @@ fn types(sql: &str) -> String {
     ]);
     let used = tables(sql).expect("valid");
     schema.retain(|name, _| used.contains(name));
-    let mut parameters = vec![None; parse_one(sql, &[]).expect("valid").parameters()];
+    let mut parameters = vec![None; parse_one(sql, Dialect::Sqlite, &[]).expect("valid").parameters()];
     let hints = infer(sql, &schema, &mut parameters).expect("valid");
     let columns = (0..)
         .map_while(|index| (1..20).find_map(|count| hints.of_column(index, count)))
@@ -147,7 +147,7 @@ fn any_sequence_of_tokens_is_a_command_or_an_error() {
             (0..random.random_range(0..9)).map(|_| words[random.random_range(0..words.len())]),
         );
         let sql = format!("{} {}", words[random.random_range(0..8)], tail.join(" "));
-        if parse_one(&sql, &[]).is_ok() {
+        if parse_one(&sql, Dialect::Sqlite, &[]).is_ok() {
             types(&sql);
             queries += 1;
         }

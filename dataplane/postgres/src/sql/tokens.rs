@@ -169,6 +169,10 @@ impl<'a> Statements<'a> {
         Statements(text)
     }
 
+    pub fn rest(&self) -> &'a str {
+        self.0
+    }
+
     fn statement(&mut self) -> Result<Vec<Node<'a>>, Error> {
         let (mut nodes, mut outer) = (Vec::new(), Vec::new());
         let too_complex = |message| Err(Error::new(state::STATEMENT_TOO_COMPLEX, message));
@@ -273,7 +277,7 @@ fn token(text: &[u8]) -> Option<(Token, usize)> {
 }
 
 /// The length of a string in which a backslash escapes the next character.
-fn escaped_length(text: &[u8]) -> Option<usize> {
+pub(super) fn escaped_length(text: &[u8]) -> Option<usize> {
     let mut at = 1;
     loop {
         at += text.get(at..)?.iter().position(|byte| b"'\\".contains(byte))?;

@@ -65,7 +65,7 @@ pub(crate) fn no_date_arithmetic() -> Error {
     )
 }
 
-fn utf8(bytes: &[u8]) -> Result<&str, Error> {
+pub(crate) fn utf8(bytes: &[u8]) -> Result<&str, Error> {
     let invalid = |error| {
         Error::new(
             state::CHARACTER_NOT_IN_REPERTOIRE,

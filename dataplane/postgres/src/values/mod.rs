@@ -9,7 +9,7 @@ mod numeric;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use decode::{ParameterType, decode, no_date_arithmetic, parse_boolean, textual};
+pub(crate) use decode::{ParameterType, decode, no_date_arithmetic, parse_boolean, textual, utf8};
 pub(crate) use encode::{encode, fits};
 
 use crate::error::{Error, state};
@@ -127,6 +127,12 @@ impl Kind {
                 .find(|info| info.oid == declared.oid())
                 .map(|info| info.kind),
         }
+    }
+
+    /// The kind for a type that the translator has inferred. A text may be a number in SQLite, as that of
+    /// `->>` is.
+    pub fn of_inferred(ty: orion_pgtypes::Type) -> Option<Kind> {
+        Kind::of_type(&Type::from_oid(ty.oid())?).filter(|kind| !matches!(kind, Kind::Text | Kind::Json))
     }
 
     /// The narrowest kind that holds all of `values`.

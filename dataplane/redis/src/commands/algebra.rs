@@ -16,6 +16,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     read("sinter", -2, |store, args| of_sets(store, args, Intersection)),
     read("sdiff", -2, |store, args| of_sets(store, args, Difference)),
     read("sintercard", -3, sintercard),
+    read("zintercard", -3, zintercard),
     read("zunion", -3, |store, args| of_sorted(store, args, Union)),
     read("zinter", -3, |store, args| of_sorted(store, args, Intersection)),
     read("zdiff", -3, |store, args| of_sorted(store, args, Difference)),
@@ -63,13 +64,18 @@ impl Operands {
         Operands::new(keys.iter().map(|key| store.open(SET, key)))
     }
 
-    /// Parses `numkeys key…` and the options. The keys may also be plain sets.
-    fn sorted_sets(store: &mut Store, args: &[Bytes], operation: Operation) -> Outcome<Operands> {
-        let (keys, rest) = counted_keys(args)?;
-        let mut operands = Operands::new(keys.iter().map(|key| {
+    /// The keys may be sorted or plain sets.
+    fn any_sets(store: &mut Store, keys: &[Bytes]) -> Outcome<Operands> {
+        Operands::new(keys.iter().map(|key| {
             let is_plain = store.find(key)?.is_some_and(|entry| entry.layout == Some(SET));
             store.open(if is_plain { SET } else { SORTED_SET }, key)
-        }))?;
+        }))
+    }
+
+    /// Parses `numkeys key…` and the options.
+    fn sorted_sets(store: &mut Store, args: &[Bytes], operation: Operation) -> Outcome<Operands> {
+        let (keys, rest) = counted_keys(args)?;
+        let mut operands = Operands::any_sets(store, keys)?;
         let mut options = Options(rest);
         while let Some(name) = options.name() {
             match name.as_str() {
@@ -158,14 +164,27 @@ fn store_set(store: &mut Store, args: &[Bytes], operation: Operation) -> Outcome
     Ok(members.len().into())
 }
 
-fn sintercard(store: &mut Store, args: &[Bytes]) -> Outcome {
-    let (keys, limit) = match counted_keys(args)? {
-        (keys, []) => (keys, 0),
-        (keys, [option, limit]) if keyword(option) == "limit" => (keys, at_least(0, limit)? as usize),
-        _ => return Err(Error::syntax().into()),
+/// Parses the option of `SINTERCARD` and `ZINTERCARD`, in which zero means no limit.
+fn limit(options: &[Bytes]) -> Result<usize, Error> {
+    let limit = match options {
+        [] => 0,
+        [option, limit] if keyword(option) == "limit" => at_least(0, limit)? as usize,
+        _ => return Err(Error::syntax()),
     };
-    let count = Operands::sets(store, keys)?.combine(store, Intersection)?.len();
-    Ok(Reply::from(if limit == 0 { count } else { count.min(limit) }))
+    Ok(if limit == 0 { usize::MAX } else { limit })
+}
+
+fn sintercard(store: &mut Store, args: &[Bytes]) -> Outcome {
+    let (keys, options) = counted_keys(args)?;
+    let limit = limit(options)?;
+    let common = Operands::sets(store, keys)?.combine(store, Intersection)?;
+    Ok(common.len().min(limit).into())
+}
+
+fn zintercard(store: &mut Store, args: &[Bytes]) -> Outcome {
+    let (keys, options) = counted_keys(args)?;
+    let (mut operands, limit) = (Operands::any_sets(store, keys)?, limit(options)?);
+    Ok(operands.combine(store, Intersection)?.len().min(limit).into())
 }
 
 fn of_sorted(store: &mut Store, args: &[Bytes], operation: Operation) -> Outcome {

@@ -18,6 +18,16 @@ impl<'a> Options<'a> {
         self.0.split_off_first().map(|word| keyword(word))
     }
 
+    /// Takes the next word if it is one of these names.
+    pub(crate) fn name_among(&mut self, names: &[&'static str]) -> Option<&'static str> {
+        let word = self.0.first()?;
+        let name = names
+            .iter()
+            .find(|name| word.eq_ignore_ascii_case(name.as_bytes()))?;
+        self.0 = &self.0[1..];
+        Some(name)
+    }
+
     /// Takes an option's value.
     pub(crate) fn value(&mut self) -> Result<&'a Bytes, Error> {
         self.0.split_off_first().ok_or_else(Error::syntax)
@@ -76,15 +86,11 @@ pub(super) fn counted_keys(args: &[Bytes]) -> Result<(&[Bytes], &[Bytes]), Error
         .ok_or_else(Error::syntax)
 }
 
-/// Splits the timeout off the arguments of a blocking command. Zero means no timeout.
-pub(crate) fn timeout(args: &[Bytes]) -> Result<(&[Bytes], Duration), Error> {
-    let (last, rest) = args.split_last().ok_or_else(Error::syntax)?;
-    let seconds = number::float(last).filter(|seconds| *seconds < (i64::MAX / 1000) as f64);
+/// Parses the seconds that a pop may block.
+pub(super) fn timeout(word: &[u8]) -> Result<Duration, Error> {
+    let seconds = number::float(word).filter(|seconds| *seconds < (i64::MAX / 1000) as f64);
     let timeout = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    Ok((
-        rest,
-        timeout.ok_or_else(|| Error::new("timeout is negative, too large or not a number"))?,
-    ))
+    timeout.ok_or_else(|| Error::new("timeout is negative, too large or not a number"))
 }
 
 /// The ways to state when a key expires.

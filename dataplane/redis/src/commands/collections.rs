@@ -1,7 +1,7 @@
 //! Commands that work alike for several types of collection.
 
 use super::arguments::{at_least, counted_keys, flag, keyword, timeout};
-use super::{Outcome, count_if};
+use super::{Awaited, Outcome, Wait, count_if};
 use crate::error::Error;
 use crate::resp::Reply;
 use crate::store::{Collection, Element, End, HASH, LIST, Layout, SET, Store, bytes};
@@ -96,9 +96,34 @@ pub(super) fn end(word: &[u8], layout: &Layout) -> Result<End, Error> {
     }
 }
 
+/// The wait of a pop from one of `keys`.
+pub(super) fn wait_for(keys: &[Bytes], seconds: &[u8], layout: &Layout) -> Result<Option<Wait>, Error> {
+    let length = Bytes::from(if layout == LIST { "llen" } else { "zcard" });
+    Ok(Some(Wait {
+        timeout: timeout(seconds)?,
+        awaited: Awaited::Elements,
+        probes: keys.iter().map(|key| vec![length.clone(), key.clone()]).collect(),
+    }))
+}
+
+/// The wait for the arguments `key… timeout`.
+pub(super) fn wait_for_any(args: &[Bytes], layout: &Layout) -> Result<Option<Wait>, Error> {
+    let (keys, seconds) = args.split_at(args.len() - 1);
+    wait_for(keys, &seconds[0], layout)
+}
+
+/// The wait of `BLMPOP` or `BZMPOP`.
+pub(super) fn wait_for_many(args: &[Bytes], layout: &Layout) -> Result<Option<Wait>, Error> {
+    let (keys, rest) = counted_keys(&args[1..])?;
+    end_and_count(rest, layout)?;
+    wait_for(keys, &args[0], layout)
+}
+
 /// One attempt of `BLPOP`, `BRPOP`, `BZPOPMIN` or `BZPOPMAX`.
 pub(super) fn pop_any(store: &mut Store, args: &[Bytes], layout: &'static Layout, from: End) -> Outcome {
-    for key in timeout(args)?.0 {
+    let (keys, seconds) = args.split_at(args.len() - 1);
+    timeout(&seconds[0])?;
+    for key in keys {
         if let Some(element) = store.open(layout, key)?.pop(store, from, 1)?.pop() {
             let score = (layout != LIST).then(|| Reply::Double(element.score()));
             return Ok(Reply::array(
@@ -111,14 +136,24 @@ pub(super) fn pop_any(store: &mut Store, args: &[Bytes], layout: &'static Layout
     Ok(Reply::NullArray)
 }
 
+fn end_and_count(words: &[Bytes], layout: &Layout) -> Result<(End, i64), Error> {
+    match words {
+        [from] => Ok((end(from, layout)?, 1)),
+        [from, option, count] if keyword(option) == "count" => Ok((end(from, layout)?, at_least(1, count)?)),
+        _ => Err(Error::syntax()),
+    }
+}
+
+/// One attempt of `BLMPOP` or `BZMPOP`.
+pub(super) fn pop_many_now(store: &mut Store, args: &[Bytes], layout: &'static Layout) -> Outcome {
+    timeout(&args[0])?;
+    pop_many(store, &args[1..], layout)
+}
+
 /// `LMPOP` and `ZMPOP`.
 pub(super) fn pop_many(store: &mut Store, args: &[Bytes], layout: &'static Layout) -> Outcome {
     let (keys, rest) = counted_keys(args)?;
-    let (from, count) = match rest {
-        [from] => (end(from, layout)?, 1),
-        [from, option, count] if keyword(option) == "count" => (end(from, layout)?, at_least(1, count)?),
-        _ => return Err(Error::syntax().into()),
-    };
+    let (from, count) = end_and_count(rest, layout)?;
     let reply = |element: Element| match layout == LIST {
         true => element.into(),
         false => Reply::array(element.into_pair()),

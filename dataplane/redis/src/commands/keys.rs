@@ -5,7 +5,7 @@ use super::{Outcome, Spec, count_if, ensure, read, write};
 use crate::error::Error;
 use crate::glob;
 use crate::resp::Reply;
-use crate::store::{End, Entry, IS_LIVE, Layout, Row, Store, stored};
+use crate::store::{End, Entry, IS_LIVE, Layout, Row, STREAM, Store, stored};
 use bytes::Bytes;
 use orion_api::Value::{Blob, Integer};
 
@@ -143,6 +143,9 @@ fn duplicate(store: &mut Store, entry: &Entry, from: &Bytes, to: &Bytes) -> Outc
         "INSERT INTO {table} (key, {columns}) SELECT ?, {columns} FROM {table} WHERE key = ? ORDER BY {order}"
     );
     store.execute(&sql, [stored(to), stored(from)])?;
+    if layout == STREAM {
+        store.copy_stream_state(from, to)?;
+    }
     Ok(store.set_expiry(to, entry.expires_at)?)
 }
 

@@ -1,8 +1,10 @@
 //! Lists. Items are ordered by their positions, which may be negative and may have gaps.
 
 use super::arguments::{Options, at_least, integer, keyword, optional_count, timeout};
-use super::collections::{end, length, pop_any, pop_many};
-use super::{Outcome, Spec, all_keys, blocking, ensure, read, write};
+use super::collections::{
+    end, length, pop_any, pop_many, pop_many_now, wait_for, wait_for_any, wait_for_many,
+};
+use super::{Outcome, Spec, Wait, blocking, ensure, read, write};
 use crate::error::Error;
 use crate::resp::Reply;
 use crate::store::End::{self, Back, Front};
@@ -28,17 +30,21 @@ pub(super) const COMMANDS: &[Spec] = &[
     write("ltrim", 4, ltrim),
     write("lmove", 5, lmove),
     write("rpoplpush", 3, |store, args| transfer(store, args, Back, Front)),
-    blocking("blpop", -3, all_keys, |store, args| {
-        pop_any(store, args, LIST, Front)
+    blocking("blpop", -3, wait, |store, args| pop_any(store, args, LIST, Front)),
+    blocking("brpop", -3, wait, |store, args| pop_any(store, args, LIST, Back)),
+    blocking(
+        "blmpop",
+        -5,
+        |args| wait_for_many(args, LIST),
+        |store, args| pop_many_now(store, args, LIST),
+    ),
+    blocking("blmove", 6, wait_to_move, |store, args| {
+        timeout(&args[4])?;
+        lmove(store, args)
     }),
-    blocking("brpop", -3, all_keys, |store, args| {
-        pop_any(store, args, LIST, Back)
-    }),
-    blocking("blmove", 6, move_source, |store, args| {
-        lmove(store, timeout(args)?.0)
-    }),
-    blocking("brpoplpush", 4, move_source, |store, args| {
-        transfer(store, timeout(args)?.0, Back, Front)
+    blocking("brpoplpush", 4, wait_to_move, |store, args| {
+        timeout(&args[2])?;
+        transfer(store, args, Back, Front)
     }),
 ];
 
@@ -204,11 +210,16 @@ fn lpos(store: &mut Store, args: &[Bytes]) -> Outcome {
     })
 }
 
-fn move_source(args: &[Bytes]) -> Result<&[Bytes], Error> {
-    for direction in &args[2..] {
+fn wait(args: &[Bytes]) -> Result<Option<Wait>, Error> {
+    wait_for_any(args, LIST)
+}
+
+fn wait_to_move(args: &[Bytes]) -> Result<Option<Wait>, Error> {
+    let last = args.len() - 1;
+    for direction in &args[2..last] {
         end(direction, LIST)?;
     }
-    Ok(&args[..1])
+    wait_for(&args[..1], &args[last], LIST)
 }
 
 fn lmove(store: &mut Store, args: &[Bytes]) -> Outcome {

@@ -6,15 +6,21 @@
 
 mod algebra;
 pub(crate) mod arguments;
+mod cardinality;
 mod collections;
 mod hashes;
 mod keys;
 mod lists;
 mod ranges;
 mod scans;
+mod scripts;
 mod sets;
+mod sort;
 mod sorted_sets;
+mod streams;
 mod strings;
+
+pub(crate) use streams::LAST_ID;
 
 use crate::connection::{self, Control};
 use crate::error::{Error, Failure, quote};
@@ -24,6 +30,7 @@ use bytes::Bytes;
 use orion_engine::database::Access;
 use std::collections::HashMap;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 /// A request for a known command, with a valid number of arguments.
 #[derive(Clone)]
@@ -44,18 +51,51 @@ pub(crate) struct Spec {
 pub(crate) enum Action {
     /// In a transaction.
     Data(Access, Handler),
-    /// As a write, once one of its source keys exists. It is repeated while it returns null. Its last
-    /// argument is the timeout.
-    Blocking(Sources, Handler),
+    /// In a transaction, which is repeated while the command returns null.
+    Blocking(Access, Plan, Handler),
     /// In the connection.
     Control(Control),
 }
 
-/// Checks the arguments before a blocking command's timeout, and returns the keys that it pops from.
-pub(crate) type Sources = fn(&[Bytes]) -> Result<&[Bytes], Error>;
+/// How a blocking command waits.
+pub(crate) struct Wait {
+    /// Zero means no timeout.
+    pub(crate) timeout: Duration,
+    pub(crate) awaited: Awaited,
+    /// For each key, a read that counts what the command could take from it.
+    pub(crate) probes: Vec<Vec<Bytes>>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Awaited {
+    /// Elements of lists or sorted sets.
+    Elements,
+    /// Entries that a consumer group has not delivered.
+    GroupEntries,
+    /// Entries after the ids that end the command. Its readers do not compete, and need no probes.
+    Entries { streams: usize },
+}
+
+/// Checks the arguments of a blocking command. Returns `None` if they do not make it wait.
+type Plan = fn(&[Bytes]) -> Result<Option<Wait>, Error>;
 
 type Handler = fn(&mut Store, &[Bytes]) -> Outcome;
 type Outcome<T = Reply> = Result<T, Failure>;
+
+/// The arities of subcommands. A wrong one is refused before it is queued, which fails its whole transaction.
+const SUBCOMMANDS: [(&str, &[(&str, i64)]); 2] = [
+    (
+        "xgroup",
+        &[
+            ("create", -5),
+            ("setid", -5),
+            ("destroy", 4),
+            ("createconsumer", 5),
+            ("delconsumer", 5),
+        ],
+    ),
+    ("xinfo", &[("stream", -3), ("groups", 3), ("consumers", 4)]),
+];
 
 impl Command {
     pub(crate) fn new(request: Request) -> Result<Command, Error> {
@@ -63,10 +103,20 @@ impl Command {
         let spec =
             Spec::named(name).ok_or_else(|| Error::new(format!("unknown command '{}'", quote(name))))?;
         let count = request.words.len() as i64;
-        match count == spec.arity || (spec.arity < 0 && count >= -spec.arity) {
-            true => Ok(Command { spec, request }),
-            false => Err(Error::arity(spec.name)),
+        let fits = |arity: i64| count == arity || (arity < 0 && count >= -arity);
+        if !fits(spec.arity) {
+            return Err(Error::arity(spec.name));
         }
+        if let Some((_, subcommands)) = SUBCOMMANDS.iter().find(|(name, _)| *name == spec.name) {
+            let word = arguments::keyword(&request.words[1]);
+            if !subcommands
+                .iter()
+                .any(|(name, arity)| *name == word && fits(*arity))
+            {
+                return Err(Error::subcommand(spec.name, &request.words[1]));
+            }
+        }
+        Ok(Command { spec, request })
     }
 
     pub(crate) fn args(&self) -> &[Bytes] {
@@ -78,27 +128,42 @@ impl Spec {
     pub(crate) fn all() -> impl Iterator<Item = &'static Spec> {
         let groups = [
             algebra::COMMANDS,
+            cardinality::COMMANDS,
             connection::COMMANDS,
             hashes::COMMANDS,
             keys::COMMANDS,
             lists::COMMANDS,
             ranges::COMMANDS,
             scans::COMMANDS,
+            scripts::COMMANDS,
             sets::COMMANDS,
+            sort::COMMANDS,
             sorted_sets::COMMANDS,
+            streams::COMMANDS,
             strings::COMMANDS,
         ];
         groups.into_iter().flatten()
     }
 
     pub(crate) fn named(name: &[u8]) -> Option<&'static Spec> {
-        static BY_NAME: LazyLock<HashMap<&str, &Spec>> =
-            LazyLock::new(|| Spec::all().map(|spec| (spec.name, spec)).collect());
+        static BY_NAME: LazyLock<HashMap<&str, &Spec>> = LazyLock::new(|| {
+            Spec::all()
+                .chain(streams::PROBES)
+                .map(|spec| (spec.name, spec))
+                .collect()
+        });
         BY_NAME.get(arguments::keyword(name).as_str()).copied()
     }
 
     pub(crate) fn writes(&self) -> bool {
-        matches!(self.action, Action::Data(Access::Write, _) | Action::Blocking(..))
+        matches!(
+            self.action,
+            Action::Data(Access::Write, _) | Action::Blocking(Access::Write, ..)
+        )
+    }
+
+    pub(crate) fn uses_lua(&self) -> bool {
+        self.name.starts_with("eval") || self.name == "script"
     }
 }
 
@@ -112,13 +177,9 @@ const fn write(name: &'static str, arity: i64, handler: Handler) -> Spec {
     Spec { name, arity, action }
 }
 
-const fn blocking(name: &'static str, arity: i64, sources: Sources, handler: Handler) -> Spec {
-    let action = Action::Blocking(sources, handler);
+const fn blocking(name: &'static str, arity: i64, plan: Plan, handler: Handler) -> Spec {
+    let action = Action::Blocking(Access::Write, plan, handler);
     Spec { name, arity, action }
-}
-
-fn all_keys(args: &[Bytes]) -> Result<&[Bytes], Error> {
-    Ok(args)
 }
 
 /// Refuses the command unless the condition holds.

@@ -1,8 +1,11 @@
 //! Single members of sorted sets. See also `ranges` and `algebra`.
 
 use super::arguments::{flag, float, keyword, optional_count, pairs};
-use super::collections::{get, get_each, length, pop_any, pop_many, random, remove, value, with_values};
-use super::{Outcome, Spec, all_keys, blocking, ensure, read, write};
+use super::collections::{
+    get, get_each, length, pop_any, pop_many, pop_many_now, random, remove, value, wait_for_any,
+    wait_for_many, with_values,
+};
+use super::{Outcome, Spec, Wait, blocking, ensure, read, write};
 use crate::error::Error;
 use crate::resp::Reply;
 use crate::store::End::{self, Back, Front};
@@ -25,13 +28,23 @@ pub(super) const COMMANDS: &[Spec] = &[
     write("zpopmin", -2, |store, args| pop(store, args, Front)),
     write("zpopmax", -2, |store, args| pop(store, args, Back)),
     write("zmpop", -4, |store, args| pop_many(store, args, SORTED_SET)),
-    blocking("bzpopmin", -3, all_keys, |store, args| {
+    blocking("bzpopmin", -3, wait, |store, args| {
         pop_any(store, args, SORTED_SET, Front)
     }),
-    blocking("bzpopmax", -3, all_keys, |store, args| {
+    blocking("bzpopmax", -3, wait, |store, args| {
         pop_any(store, args, SORTED_SET, Back)
     }),
+    blocking(
+        "bzmpop",
+        -5,
+        |args| wait_for_many(args, SORTED_SET),
+        |store, args| pop_many_now(store, args, SORTED_SET),
+    ),
 ];
+
+fn wait(args: &[Bytes]) -> Result<Option<Wait>, Error> {
+    wait_for_any(args, SORTED_SET)
+}
 
 /// The options of `ZADD`.
 #[derive(Default)]

@@ -1,5 +1,6 @@
-//! Blocking pops. Whenever its node has a new version of the database, the connection probes the source keys
-//! with a read. It pops only if one of them exists, so an idle client never takes the write lock.
+//! Blocking commands. A connection takes a [`Place`] among the waiting clients. When a commit or the client
+//! before it wakes it, it probes its keys with a read. It pops only if it finds something, so a wait never
+//! takes the write lock, except once to record the consumer of a stream.
 //!
 //! A push through any node, or through SQL, ends the wait, and writers do no work for waiting clients.
 //!
@@ -7,87 +8,205 @@
 
 use super::{Close, Connection};
 use crate::batch::Batch;
-use crate::commands::{Command, Sources, arguments};
+use crate::commands::{Awaited, Command, LAST_ID, Wait};
 use crate::error::Error;
+use crate::number;
 use crate::resp::{Reply, Request};
+use crate::waiters::Place;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use orion_api::Code;
-use orion_engine::database::{Access, Position};
+use orion_core::memory_pool::Reservation;
+use orion_engine::database::Access;
 use orion_listener::Ended;
+use orion_session::Authorized;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 use tokio::task::unconstrained;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// Each probe that finds nothing adds this to the least time between two probes, up to [`SPACING_MAX`]. So
+/// commits for other keys do not keep the waiting clients of a busy database probing all the time.
+const SPACING_STEP: Duration = Duration::from_millis(1);
+
+/// A node that relays commands for a moved database sees none of its commits, and polls at this interval.
+const SPACING_MAX: Duration = Duration::from_millis(25);
 
 /// A node that is cut off from its leader sees no new version. A probe after this time reports that, unless
-/// the read policy allows stale reads.
+/// the read policy allows stale reads. It also checks the token.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// LIMIT: the check before a pop misses a hang-up behind more later requests than this.
 const READ_AHEAD_BYTES: usize = 64 << 10;
 
-/// The reply to a probe that finds none of its keys.
-const NO_KEYS: &[u8] = b":0\r\n";
+/// What a key costs while a client waits for it, besides its bytes.
+const OVERHEAD_BYTES: usize = 768;
+
+/// Why a wait ends without a reply of the command.
+enum Stop {
+    Failed(Error),
+    Closed(Close),
+}
+
+impl From<Error> for Stop {
+    fn from(error: Error) -> Stop {
+        Stop::Failed(error)
+    }
+}
+
+impl From<Close> for Stop {
+    fn from(close: Close) -> Stop {
+        Stop::Closed(close)
+    }
+}
+
+/// A blocking command between its attempts.
+struct Blocked {
+    command: Batch,
+    probes: Batch,
+    awaited: Awaited,
+    /// `None` if the database is on other nodes.
+    place: Option<Place>,
+    is_new: bool,
+    has_run: bool,
+}
 
 impl Connection {
-    pub(super) async fn block(&mut self, command: Command, sources: Sources) -> Result<(), Close> {
-        let (probe, timeout) = match self.prepare_probe(&command, sources).await {
-            Ok(prepared) => prepared,
-            Err(error) => return self.reply(Err(error)).await,
-        };
-        let began = Instant::now();
-        let mut reservation = self.socket.new_reservation();
-        reservation.cover((probe.request.memory() + command.request.memory()) as u64);
-        let [probe, pop] = [probe, command].map(|command| Batch::new([command], self.version));
-        loop {
-            let (seen, tried) = (self.position().await, Instant::now());
-            let has_source = match self.call(probe.clone()).await {
-                Ok((mut replies, _)) => replies.any(|reply| reply != NO_KEYS),
-                Err(error) => return self.reply(Err(error)).await,
-            };
-            self.flush().await?;
-            if has_source {
-                self.check_connected().await?;
-                let (mut replies, _reservation) = match self.call(pop.clone()).await {
-                    Ok(called) => called,
-                    Err(error) => return self.reply(Err(error)).await,
-                };
-                if let Some(reply) = replies.find(|reply| !Reply::is_null(reply)) {
-                    return self.write(&reply).await;
-                }
-            }
-            if !timeout.is_zero() && tried >= began + timeout {
-                return self.reply(Ok(Reply::NullArray)).await;
-            }
-            let retry_at = tried + RETRY_AFTER;
-            let until = if timeout.is_zero() {
-                retry_at
-            } else {
-                retry_at.min(began + timeout)
-            };
-            self.wait_for_change(seen, until).await?;
+    pub(super) async fn block(&mut self, command: Command, wait: Wait) -> Result<(), Close> {
+        // A client that does not read its replies must not hold up a line.
+        self.flush().await?;
+        match self.wait_for_reply(command, wait).await {
+            Ok(Some((reply, _reservation))) => self.write(&reply).await,
+            Ok(None) => self.reply(Ok(Reply::NullArray)).await,
+            Err(Stop::Failed(error)) => self.reply(Err(error)).await,
+            Err(Stop::Closed(close)) => Err(close),
         }
     }
 
-    /// Returns the probe and the timeout. It refuses a command that could never pop, so that the client does
-    /// not wait for that error.
-    async fn prepare_probe(
+    /// Returns `None` after the timeout.
+    async fn wait_for_reply(
         &mut self,
-        command: &Command,
-        sources: Sources,
-    ) -> Result<(Command, Duration), Error> {
-        let (args, timeout) = arguments::timeout(command.args())?;
-        let words = [&[Bytes::from_static(b"exists")][..], sources(args)?].concat();
-        if let Ok(mut authorized) = self.session().await?.authorize().await
-            && authorized.options().access == Access::Read
+        command: Command,
+        wait: Wait,
+    ) -> Result<Option<(Bytes, Reservation)>, Stop> {
+        let deadline = (!wait.timeout.is_zero()).then(|| Instant::now() + wait.timeout);
+        let mut reservation = self.socket.new_reservation();
+        let words = wait.probes.iter().flatten().map(Bytes::len).sum::<usize>();
+        if !reservation
+            .try_take((command.request.memory() + words + wait.probes.len() * OVERHEAD_BYTES) as u64)
+        {
+            return Err(Error::no_memory().into());
+        }
+        let (mut blocked, mut spacing) = (self.line_up(command, wait).await?, Duration::ZERO);
+        loop {
+            let database = self.authorized().await.map(|it| it.database().clone());
+            // This exists before the attempt, so that no commit goes unnoticed.
+            let changed = database.as_ref().map(|database| database.changed());
+            let tried = Instant::now();
+            if let Some(reply) = self.attempt(&mut blocked).await? {
+                return Ok(Some(reply));
+            }
+            if deadline.is_some_and(|deadline| tried >= deadline) {
+                return Ok(None);
+            }
+            blocked.is_new = false;
+            let woken = async {
+                let (Some(changed), Some(place)) = (changed, &mut blocked.place) else {
+                    return sleep(SPACING_MAX).await;
+                };
+                place.block();
+                let committed = async {
+                    changed.await;
+                    if tried.elapsed() < spacing {
+                        sleep_until(tried + spacing).await;
+                    }
+                };
+                tokio::select! {
+                    () = committed, if place.watches() => {}
+                    () = place.promoted() => {}
+                }
+            };
+            let retry_at = tried + RETRY_AFTER;
+            let woken = timeout_at(deadline.unwrap_or(retry_at).min(retry_at), woken);
+            self.read_until(pin!(woken.map(drop))).await?;
+            spacing = SPACING_MAX.min(spacing + SPACING_STEP);
+        }
+    }
+
+    /// Returns `None` if the database is not on this node or the token is invalid. A batch then says which.
+    async fn authorized(&mut self) -> Option<Authorized> {
+        self.session().await.ok()?.authorize().await.ok()
+    }
+
+    /// Refuses a command that could never pop, so that the client does not wait for that error.
+    async fn line_up(&mut self, mut command: Command, wait: Wait) -> Result<Blocked, Error> {
+        let mut authorized = self.authorized().await;
+        if command.spec.writes()
+            && authorized
+                .as_mut()
+                .is_some_and(|it| it.options().access == Access::Read)
         {
             let message = "this token may only read; use one that may write";
             return Err(Error::orion(Code::AuthForbidden, message));
         }
-        let length = command.request.length;
-        Ok((Command::new(Request { words, length })?, timeout))
+        let database = authorized.map(|it| it.database().id());
+        if let Awaited::Entries { streams } = wait.awaited {
+            self.resolve_ids(&mut command.request.words, streams).await?;
+        }
+        Ok(Blocked {
+            command: Batch::new([command], self.version),
+            probes: self.batch_of(wait.probes.clone())?,
+            awaited: wait.awaited,
+            place: database.map(|id| self.server.waiters.join(id, wait.probes)),
+            is_new: true,
+            has_run: false,
+        })
+    }
+
+    fn batch_of(&self, commands: Vec<Vec<Bytes>>) -> Result<Batch, Error> {
+        let commands = commands
+            .into_iter()
+            .map(|words| Command::new(Request { words, length: 0 }));
+        Ok(Batch::new(commands.collect::<Result<Vec<_>, _>>()?, self.version))
+    }
+
+    /// Replaces each `$` of an `XREAD` with the id that it stands for now. If the key holds another type, the
+    /// `$` stays, and the command reports that.
+    async fn resolve_ids(&mut self, words: &mut [Bytes], streams: usize) -> Result<(), Error> {
+        let start = words.len() - 2 * streams;
+        let (keys, ids) = words[start..].split_at_mut(streams);
+        if ids.iter().any(|id| id == "$") {
+            let questions = keys
+                .iter()
+                .map(|key| vec![Bytes::from(LAST_ID), key.clone()])
+                .collect();
+            let (replies, _) = self.call(self.batch_of(questions)?).await?;
+            for (id, reply) in ids.iter_mut().zip(replies) {
+                if *id == "$"
+                    && let Some(last) = Reply::bulk_in(&reply)
+                {
+                    *id = last;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn attempt(&mut self, blocked: &mut Blocked) -> Result<Option<(Bytes, Reservation)>, Stop> {
+        let only_reads = matches!(blocked.awaited, Awaited::Entries { .. });
+        if !only_reads {
+            let (replies, _) = self.call(blocked.probes.clone()).await?;
+            if !blocked.should_run(replies) {
+                return Ok(None);
+            }
+            self.check_connected().await?;
+        }
+        blocked.has_run = true;
+        let (mut replies, reservation) = self.call(blocked.command.clone()).await?;
+        // As in Redis, a reader goes on waiting while its key holds another type.
+        let ignores_errors = only_reads && !blocked.is_new;
+        let reply = replies.find(|it| !(Reply::is_null(it) || (ignores_errors && it.starts_with(b"-"))));
+        Ok(reply.map(|reply| (reply, reservation)))
     }
 
     /// INVARIANT: no pop starts for a client whose hang-up has arrived. Tested by
@@ -104,23 +223,13 @@ impl Connection {
         self.restore_input(later).await
     }
 
-    async fn position(&mut self) -> Option<Position> {
-        Some(
-            self.session
-                .as_ref()?
-                .authorize()
-                .await
-                .ok()?
-                .database()
-                .position(),
-        )
-    }
-
-    /// Reads the socket during the wait, so that a hang-up ends it.
-    async fn wait_for_change(&mut self, seen: Option<Position>, until: Instant) -> Result<(), Close> {
+    /// Reads the socket during a wait, so that a hang-up ends it.
+    async fn read_until(
+        &mut self,
+        mut woken: Pin<&mut (dyn Future<Output = ()> + Send)>,
+    ) -> Result<(), Close> {
         // Later requests are set aside, or the socket would take them for a message that is too slow.
         let (mut later, mut reservation) = (BytesMut::new(), self.socket.new_reservation());
-        let mut poll_at = Instant::now() + POLL_INTERVAL;
         loop {
             if !reservation.try_take(self.socket.input().len() as u64) {
                 return Err(Error::no_memory().into());
@@ -129,12 +238,10 @@ impl Connection {
             if later.len() > self.socket.bytes_max() {
                 return Err(Ended::TooLarge(self.socket.bytes_max()).into());
             }
-            if let Ok(filled) = timeout_at(poll_at.min(until), self.socket.fill()).await {
-                filled?;
-            } else if poll_at >= until || seen.is_none() || self.position().await != seen {
-                break;
-            } else {
-                poll_at = Instant::now() + POLL_INTERVAL;
+            tokio::select! {
+                biased;
+                filled = self.socket.fill() => filled?,
+                () = &mut woken => break,
             }
         }
         self.restore_input(later).await
@@ -144,5 +251,32 @@ impl Connection {
         *self.socket.input() = later;
         // Sending nothing marks the connection as busy, so that it is not evicted during the next attempt.
         self.flush().await
+    }
+}
+
+impl Blocked {
+    /// Decides by the replies to the probes. The command takes from the first key that has something.
+    fn should_run(&self, replies: impl Iterator<Item = Bytes>) -> bool {
+        let is_in_group = self.awaited == Awaited::GroupEntries;
+        for (line, reply) in replies.enumerate() {
+            match reply
+                .trim_ascii_end()
+                .strip_prefix(b":")
+                .and_then(number::integer)
+            {
+                Some(..=0) => {}
+                Some(count) => {
+                    return self
+                        .place
+                        .as_ref()
+                        .is_none_or(|it| it.may_take(line, count as usize));
+                }
+                // The command reports the error. As in Redis, a pop that already waits ignores other types.
+                None if self.is_new || is_in_group => return true,
+                None => {}
+            }
+        }
+        // This creates the consumer, or records that it was seen.
+        is_in_group && !self.has_run
     }
 }

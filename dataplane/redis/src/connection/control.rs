@@ -4,6 +4,7 @@ use super::{Close, Connection, introspection, login};
 use crate::commands::arguments::integer;
 use crate::commands::{Action, Command, Spec};
 use crate::error::Error;
+use crate::pubsub::Message;
 use crate::pubsub::Topic::{self, Channel, Pattern};
 use crate::resp::{Reply, Version};
 use Control::*;
@@ -24,6 +25,7 @@ pub(crate) enum Control {
     Unsubscribe(Topic),
     Publish,
     Pubsub,
+    Select,
     /// A command that needs no database and no special state.
     Plain(fn(&mut Connection, &[Bytes]) -> Result<Reply, Error>),
 }
@@ -46,7 +48,7 @@ pub(crate) const COMMANDS: &[Spec] = &[
     control("publish", 3, Publish),
     control("pubsub", -2, Pubsub),
     control("echo", 2, Plain(|_, args| Ok(args[0].clone().into()))),
-    control("select", 2, Plain(|_, args| select(&args[0]))),
+    control("select", 2, Select),
     control("client", -2, Plain(Connection::client)),
     control("info", -1, Plain(Connection::info)),
     control("command", -1, Plain(|_, args| introspection::command(args))),
@@ -61,7 +63,7 @@ const fn control(name: &'static str, arity: i64, control: Control) -> Spec {
 
 impl Connection {
     /// Refuses a command that the connection's state does not allow.
-    pub(super) fn admit(&self, command: Command) -> Result<Command, Error> {
+    pub(super) fn admit(&mut self, command: Command) -> Result<Command, Error> {
         let not_allowed = |state| {
             Err(Error::new(format!(
                 "'{}' is not allowed {state}",
@@ -81,6 +83,15 @@ impl Connection {
             _ if self.only_listens() => not_allowed("while subscribed; use another connection, or RESP3"),
             Some(Auth | Hello) => Ok(command),
             _ if self.needs_login() => Err(login::required()),
+            // A queued `SELECT` would be refused only after the transaction's writes, or be discarded.
+            Some(Select) if !(self.has_failed_select && self.queue.is_some()) => {
+                let checked = check_index(&command.args()[0]);
+                self.has_failed_select = checked.is_err();
+                checked.map(|()| command)
+            }
+            None | Some(Select | Watch) if self.has_failed_select => {
+                not_allowed("after a refused SELECT; send SELECT 0")
+            }
             _ => Ok(command),
         }
     }
@@ -101,7 +112,11 @@ impl Connection {
             (Action::Control(control @ (Multi | Discard | Watch | Reset)), _)
             | (Action::Control(control), None) => self.answer(control, &command).await,
             (_, Some(queue)) => queue.push(command, self.socket.bytes_max()),
-            (Action::Blocking(sources, _), None) => return self.block(command, sources).await,
+            (Action::Blocking(_, plan, _), None) => match plan(command.args()) {
+                Ok(Some(wait)) => return self.block(command, wait).await,
+                Ok(None) => return self.add_to_pending(command).await,
+                Err(error) => Err(error),
+            },
             (Action::Data(..), None) => return self.add_to_pending(command).await,
         };
         self.reply(result).await
@@ -119,8 +134,9 @@ impl Connection {
             Watch => self.watch(command).await,
             Subscribe(topic) => self.subscribe(topic, command).await,
             Unsubscribe(topic) => Ok(self.unsubscribe(topic, command)),
-            Publish => self.publish(args).await,
+            Publish => self.publish(Message::new(args)?).await,
             Pubsub => self.pubsub(args).await,
+            Select => Ok(Reply::OK),
             Plain(handler) => handler(self, args),
             Quit | Exec => unreachable!("`dispatch` handles these, and never queues them"),
         }
@@ -129,7 +145,7 @@ impl Connection {
     fn reset(&mut self) -> Reply {
         (self.queue, self.watch, self.subscriber) = (None, None, None);
         (self.session, self.name, self.version) = (None, None, Version::Resp2);
-        self.has_failed_login = false;
+        (self.has_failed_login, self.has_failed_select) = (false, false);
         Reply::Status("RESET")
     }
 
@@ -142,9 +158,9 @@ impl Connection {
     }
 }
 
-fn select(index: &[u8]) -> Result<Reply, Error> {
+pub(crate) fn check_index(index: &[u8]) -> Result<(), Error> {
     match integer(index)? {
-        0 => Ok(Reply::OK),
+        0 => Ok(()),
         _ => Err(Error::new(
             "DB index is out of range; choose a database with AUTH <database> <token>",
         )),

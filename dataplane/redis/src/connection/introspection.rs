@@ -47,9 +47,13 @@ impl Connection {
             env!("CARGO_PKG_VERSION"),
             self.server.started.elapsed().as_secs(),
         );
+        let database = self.session.as_ref().and_then(|session| session.database());
+        let blocked = database.map_or(0, |database| self.server.waiters.blocked(database));
+        let clients = format!("blocked_clients:{blocked}");
         // Every node accepts writes, so each is a master to its clients.
         let sections = [
             ("Server", server.as_str()),
+            ("Clients", clients.as_str()),
             ("Memory", "maxmemory:0 maxmemory_policy:noeviction"),
             ("Persistence", "loading:0 aof_enabled:1"),
             ("Replication", "role:master connected_slaves:0"),
@@ -121,7 +125,7 @@ pub(super) fn config(args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::Map(asked.map(|pair| pair.map(Reply::text)).collect()))
 }
 
-pub(super) fn time() -> Reply {
+pub(crate) fn time() -> Reply {
     let now = orion_core::clock::now_ms();
     Reply::array([now / 1000, now % 1000 * 1000].map(|part| Reply::text(part.to_string())))
 }

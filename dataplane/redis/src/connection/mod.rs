@@ -10,7 +10,8 @@ mod pipeline;
 mod subscriptions;
 mod transaction;
 
-pub(crate) use control::{COMMANDS, Control};
+pub(crate) use control::{COMMANDS, Control, check_index};
+pub(crate) use introspection::time;
 
 use crate::Server;
 use crate::commands::{Action, Command};
@@ -42,6 +43,8 @@ pub(crate) struct Connection {
     /// The name of the session's database, once a command has found it on this node.
     database_name: Option<String>,
     has_failed_login: bool,
+    /// The last `SELECT` was refused. A client that ignores that must not use the keys of number 0.
+    has_failed_select: bool,
     pending: Pending,
     /// Present between `MULTI` and `EXEC`.
     queue: Option<Queue>,
@@ -84,6 +87,7 @@ impl Connection {
             session: None,
             database_name: None,
             has_failed_login: false,
+            has_failed_select: false,
             pending: Pending::default(),
             queue: None,
             watch: None,

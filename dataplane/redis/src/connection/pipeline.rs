@@ -78,7 +78,12 @@ impl Connection {
         let server = std::sync::Arc::clone(&self.server);
         let session = self.session().await?;
         let called = session
-            .call(batch.clone(), &*server, routes::BATCH, batch.encode())
+            .call(
+                batch.clone().at(&server.hub),
+                &*server,
+                routes::BATCH,
+                batch.encode(),
+            )
             .await;
         if self.database_name.is_none()
             && let Some(session) = &self.session
@@ -96,9 +101,13 @@ impl Connection {
             ),
             _ => error.into(),
         })?;
-        let (fingerprints, replies) = batch.split(output);
+        let (fingerprints, mut replies) = batch.split(output);
         if let Some(watch) = &mut self.watch {
             watch.observe(&fingerprints);
+        }
+        for message in batch.take_messages(&mut replies) {
+            // The script is committed, so a failure loses only its message.
+            let _ = Box::pin(self.publish(message)).await;
         }
         Ok((replies, reservation))
     }

@@ -98,8 +98,8 @@ impl Connection {
         Reply::Several(replies)
     }
 
-    pub(super) async fn publish(&mut self, args: &[Bytes]) -> Result<Reply, Error> {
-        let (message, session) = (Message::new(args)?, self.session().await?.clone());
+    pub(super) async fn publish(&mut self, message: Message) -> Result<Reply, Error> {
+        let session = self.session().await?.clone();
         let here = match session.authorize().await {
             Ok(mut authorized) => pubsub::publish(&self.server, &mut authorized, &message).await,
             Err(error) => Err(error),

@@ -34,19 +34,34 @@ pub(crate) enum Topic {
 impl Hub {
     /// Returns the number of receivers.
     pub(super) fn deliver(&self, database: DatabaseId, message: &Message) -> i64 {
-        let put = |topic, name| {
-            let pattern = (topic == Topic::Pattern).then_some(name);
-            self.mailboxes(database, topic, name)
-                .iter()
-                .filter(|it| it.put(message, pattern))
-                .count() as i64
-        };
+        let receivers = self.receivers(database, message).into_iter();
+        receivers
+            .filter(|(mailbox, pattern)| mailbox.put(message, pattern.as_ref()))
+            .count() as i64
+    }
+
+    /// The mailbox of each subscription that a message matches, with its pattern if it has one.
+    pub(crate) fn receivers(
+        &self,
+        database: DatabaseId,
+        message: &Message,
+    ) -> Vec<(Arc<Mailbox>, Option<Bytes>)> {
         let mut patterns = self.names(database, Topic::Pattern);
         let steps = patterns.iter().map(Bytes::len).sum::<usize>() * message.channel.len();
         block_in_place_if(steps > QUICK_STEPS_MAX, || {
             patterns.retain(|it| glob::matches(it, &message.channel))
         });
-        put(Topic::Channel, &message.channel) + patterns.iter().map(|it| put(Topic::Pattern, it)).sum::<i64>()
+        let direct = self.mailboxes(database, Topic::Channel, &message.channel);
+        let mut receivers = Vec::from_iter(direct.into_iter().map(|mailbox| (mailbox, None)));
+        for pattern in patterns {
+            let mailboxes = self.mailboxes(database, Topic::Pattern, &pattern);
+            receivers.extend(
+                mailboxes
+                    .into_iter()
+                    .map(|mailbox| (mailbox, Some(pattern.clone()))),
+            );
+        }
+        receivers
     }
 
     /// The names that have subscribers.

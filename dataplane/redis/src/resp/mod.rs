@@ -5,4 +5,5 @@ mod reply;
 mod request;
 
 pub(crate) use reply::{Reply, Version, put_header};
-pub(crate) use request::{Parser, Request, put_request};
+pub(crate) use request::put_request;
+pub use request::{Malformed, Parser, Request};

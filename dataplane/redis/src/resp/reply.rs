@@ -12,10 +12,16 @@ use redis_protocol::resp2::types::BorrowedFrame;
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
     Status(&'static str),
+    /// A status that a script has made.
+    Line(Bytes),
     /// The first word is the error's code.
     Error(String),
     Integer(i64),
+    Boolean(bool),
     Double(f64),
+    BigNumber(Bytes),
+    /// A text with the name of its format.
+    Verbatim([u8; 3], Bytes),
     Bulk(Bytes),
     Null,
     NullArray,
@@ -25,6 +31,8 @@ pub(crate) enum Reply {
     Map(Vec<[Reply; 2]>),
     /// An array of pairs, which is flat in RESP2.
     Pairs(Vec<[Reply; 2]>),
+    /// A map, which is an array of pairs in RESP2.
+    Keyed(Vec<[Reply; 2]>),
     /// Several replies to one command.
     Several(Vec<Reply>),
 }
@@ -66,6 +74,15 @@ impl Reply {
         matches!(encoded, b"_\r\n" | b"$-1\r\n" | b"*-1\r\n")
     }
 
+    /// The content of `encoded`, if that is a string.
+    pub(crate) fn bulk_in(encoded: &[u8]) -> Option<Bytes> {
+        let rest = encoded
+            .strip_prefix(b"$")?
+            .splitn(2, |byte| *byte == b'\n')
+            .nth(1)?;
+        rest.strip_suffix(b"\r\n").map(Bytes::copy_from_slice)
+    }
+
     pub(crate) fn encode(&self, version: Version, output: &mut BytesMut) {
         use Version::{Resp2, Resp3};
         let aggregate = |output: &mut BytesMut, kind: u8, count: usize, items: &[Reply]| {
@@ -80,9 +97,19 @@ impl Reply {
                 &BorrowedFrame::Error(&text.replace(char::is_control, " ")),
             ),
             (Reply::Integer(integer), _) => put_header(output, b':', *integer),
+            (Reply::Line(text), _) => put_foreign_line(output, b'+', text),
+            (Reply::Boolean(flag), Resp2) => put_header(output, b':', u8::from(*flag)),
+            (Reply::Boolean(flag), Resp3) => put_line(output, b'#', if *flag { "t" } else { "f" }),
+            (Reply::BigNumber(digits), Resp3) => put_foreign_line(output, b'(', digits),
+            (Reply::Verbatim(format, text), Resp3) => {
+                put_header(output, b'=', text.len() + 4);
+                output.extend([&format[..], b":", text, b"\r\n"].concat());
+            }
             (Reply::Double(double), Resp2) => put_bulk(output, number::format_score(*double).as_bytes()),
             (Reply::Double(double), Resp3) => put_line(output, b',', &number::format_score(*double)),
-            (Reply::Bulk(bytes), _) => put_bulk(output, bytes),
+            (Reply::Bulk(bytes) | Reply::BigNumber(bytes) | Reply::Verbatim(_, bytes), _) => {
+                put_bulk(output, bytes)
+            }
             (Reply::Null, Resp2) => put_header(output, b'$', -1),
             (Reply::NullArray, Resp2) => put_header(output, b'*', -1),
             (Reply::Null | Reply::NullArray, Resp3) => put_line(output, b'_', ""),
@@ -94,8 +121,10 @@ impl Reply {
             (Reply::Map(pairs) | Reply::Pairs(pairs), Resp2) => {
                 aggregate(output, b'*', 2 * pairs.len(), pairs.as_flattened());
             }
-            (Reply::Map(pairs), Resp3) => aggregate(output, b'%', pairs.len(), pairs.as_flattened()),
-            (Reply::Pairs(pairs), Resp3) => {
+            (Reply::Map(pairs) | Reply::Keyed(pairs), Resp3) => {
+                aggregate(output, b'%', pairs.len(), pairs.as_flattened())
+            }
+            (Reply::Pairs(pairs), Resp3) | (Reply::Keyed(pairs), Resp2) => {
                 put_header(output, b'*', pairs.len());
                 pairs.iter().for_each(|pair| aggregate(output, b'*', 2, pair));
             }
@@ -111,6 +140,16 @@ fn put(output: &mut BytesMut, frame: &BorrowedFrame<'_>) {
 fn put_line(output: &mut BytesMut, kind: u8, text: &str) {
     output.put_u8(kind);
     output.put_slice(text.as_bytes());
+    output.put_slice(b"\r\n");
+}
+
+/// Writes a script's text, in which a line break would start another reply.
+fn put_foreign_line(output: &mut BytesMut, kind: u8, text: &[u8]) {
+    output.put_u8(kind);
+    output.extend(
+        text.iter()
+            .map(|byte| if b"\r\n".contains(byte) { b' ' } else { *byte }),
+    );
     output.put_slice(b"\r\n");
 }
 

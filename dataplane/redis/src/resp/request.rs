@@ -22,11 +22,11 @@ const HEADER_BYTES_MAX: usize = 24;
 
 /// A command's name and arguments.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Request {
+pub struct Request {
     /// Empty for a blank line, which gets no reply.
-    pub(crate) words: Vec<Bytes>,
+    pub words: Vec<Bytes>,
     /// How many bytes of the input it took.
-    pub(crate) length: usize,
+    pub length: usize,
 }
 
 impl Request {
@@ -38,7 +38,8 @@ impl Request {
 
 /// Why the input is not RESP.
 #[derive(Debug, PartialEq, thiserror::Error)]
-pub(crate) enum Malformed {
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum Malformed {
     #[error("invalid length of an array or a string")]
     Length,
     #[error("expected '$', got '{}'", .0.escape_ascii())]
@@ -55,14 +56,14 @@ pub(crate) enum Malformed {
 
 /// Remembers how much of an incomplete request has been checked.
 #[derive(Debug, Default)]
-pub(crate) struct Parser {
+pub struct Parser {
     checked: usize,
     words_left: usize,
 }
 
 impl Parser {
     /// Returns the request at the start of `input` if it is complete. The caller then removes it.
-    pub(crate) fn parse(&mut self, input: &[u8], bytes_max: usize) -> Result<Option<Request>, Malformed> {
+    pub fn parse(&mut self, input: &[u8], bytes_max: usize) -> Result<Option<Request>, Malformed> {
         let request = match input.first() {
             None => None,
             Some(b'*') => self.array(input, bytes_max)?,

@@ -67,9 +67,18 @@ pub(crate) const SORTED_SET: &Layout = &Layout {
     ],
 };
 
+/// The entries of a stream. Only the commands for keys of any type use them as a collection.
+pub(crate) const STREAM: &Layout = &Layout {
+    kind: "stream",
+    table: "redis_stream_entries",
+    columns: "entry_id, fields",
+    name: "entry_id",
+    order: ["entry_id", "entry_id DESC"],
+};
+
 impl Layout {
     pub(crate) fn named(kind: &[u8]) -> Option<&'static Layout> {
-        [HASH, LIST, SET, SORTED_SET]
+        [HASH, LIST, SET, SORTED_SET, STREAM]
             .into_iter()
             .find(|layout| layout.kind.as_bytes() == kind)
     }

@@ -4,18 +4,26 @@
 //! transaction that writes, also deletes it.
 
 mod collection;
+mod entry_id;
+mod group;
 mod row;
 mod schema;
+mod stream;
 
-pub(crate) use collection::{Collection, Element, End, HASH, LIST, Layout, SET, SORTED_SET};
+pub(crate) use collection::{Collection, Element, End, HASH, LIST, Layout, SET, SORTED_SET, STREAM};
+pub(crate) use entry_id::EntryId;
+pub(crate) use group::{Consumer, Group, Pending, Selection};
 pub(crate) use row::{Row, bytes, stored};
 pub(crate) use schema::SCHEMA;
+pub(crate) use stream::{Stream, StreamEntry};
 
 use crate::error::{Error, Failure};
+use crate::pubsub::{Hub, Message};
 use bytes::Bytes;
 use orion_api::Value::{self, Integer};
 use orion_engine::database::Access;
 use orion_session::{Abort, Transaction};
+use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The condition for keys that have not expired at the time `?1`.
@@ -23,10 +31,14 @@ pub(crate) const IS_LIVE: &str = "(expires_at IS NULL OR expires_at > ?1)";
 
 /// A transaction on the Redis tables.
 pub(crate) struct Store<'a, 'c> {
-    transaction: &'a mut Transaction<'c>,
+    pub(crate) transaction: &'a mut Transaction<'c>,
     access: Access,
     /// Milliseconds since 1970. No key expires in the middle of a transaction.
     pub(crate) now: i64,
+    /// This node's subscriptions, if a script may publish.
+    pub(crate) hub: Option<Arc<Hub>>,
+    /// What scripts have published. It is sent after the commit.
+    pub(crate) messages: Vec<Message>,
 }
 
 /// A key that exists.
@@ -44,7 +56,20 @@ impl<'a, 'c> Store<'a, 'c> {
             transaction,
             access,
             now: orion_core::clock::now_ms() as i64,
+            hub: None,
+            messages: Vec::new(),
         }
+    }
+
+    /// Returns the number of the message's subscribers on this node.
+    pub(crate) fn publish(&mut self, message: Message) -> usize {
+        let database = self.transaction.database;
+        let receivers = self
+            .hub
+            .as_ref()
+            .map_or(0, |hub| hub.receivers(database, &message).len());
+        self.messages.push(message);
+        receivers
     }
 
     pub(crate) fn rows(&mut self, sql: &str, args: impl Into<Vec<Value>>) -> Result<Vec<Row>, Abort> {

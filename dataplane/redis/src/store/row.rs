@@ -1,5 +1,6 @@
 //! Converts between Redis's byte strings and SQL values.
 
+use super::EntryId;
 use crate::number;
 use bytes::Bytes;
 use orion_api::Value;
@@ -14,6 +15,10 @@ impl Row {
 
     pub(crate) fn bytes(&mut self) -> Bytes {
         bytes(self.value())
+    }
+
+    pub(crate) fn entry_id(&mut self) -> EntryId {
+        EntryId::parse(&self.bytes()).unwrap_or_default()
     }
 
     pub(crate) fn integer(&mut self) -> Option<i64> {

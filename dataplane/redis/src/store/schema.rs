@@ -3,12 +3,15 @@
 //!
 //! - Triggers keep `redis_keys` in step with the elements, so SQL may change them too. No trigger runs when a
 //!   string is written.
+//! - The tables of streams have no triggers. A program that knows only the other tables may drop those, and
+//!   a trigger that names a missing table would make every `ALTER TABLE … RENAME` fail.
 //! - A row's `id` is its scan cursor. It must not change while its key or element exists.
 //! - `revision` is random, so that `WATCH` notices a key that was deleted and created again. It has 48 bits,
 //!   because JavaScript's SQL clients refuse integers above 53 bits.
 
 macro_rules! schema {
-    ($($kind:literal in $table:literal ($columns:literal)
+    (streams: $($stream_table:literal ($stream_columns:literal)),*;
+        $($kind:literal in $table:literal ($columns:literal)
         ordered by $order:literal, same if $same:literal $(, unchanged if $unchanged:literal)?;)*) => {
         &[
             "CREATE TABLE IF NOT EXISTS redis_keys (\
@@ -25,6 +28,23 @@ macro_rules! schema {
              WHEN new.type <> old.type OR (new.key <> old.key AND old.type <> 'string') BEGIN \
                 SELECT RAISE(ABORT, 'cannot change the type of a key, or rename a collection'); \
              END",
+            "CREATE TABLE IF NOT EXISTS redis_scripts (\
+                id INTEGER PRIMARY KEY, sha TEXT NOT NULL UNIQUE, is_loaded INTEGER NOT NULL, \
+                body TEXT NOT NULL)",
+            $(
+                concat!(
+                    "CREATE TABLE IF NOT EXISTS ", $stream_table,
+                    " (id INTEGER PRIMARY KEY, key TEXT NOT NULL, ", $stream_columns, ")"
+                ),
+            )*
+            "CREATE INDEX IF NOT EXISTS redis_stream_pending_consumer \
+             ON redis_stream_pending (key, group_name, consumer, entry_id)",
+            concat!(
+                "CREATE TRIGGER IF NOT EXISTS redis_keys_stream_deleted AFTER DELETE ON redis_keys \
+                 WHEN old.type = 'stream' BEGIN ",
+                $("DELETE FROM ", $stream_table, " WHERE key = old.key; ",)*
+                "END"
+            ),
             $(
                 concat!(
                     "CREATE TABLE IF NOT EXISTS ", $table,
@@ -79,12 +99,34 @@ macro_rules! schema {
                     "' AND key NOT IN (SELECT key FROM ", $table, ")"
                 ),
             )*
+            $(
+                concat!(
+                    "DELETE FROM ", $stream_table,
+                    " WHERE key NOT IN (SELECT key FROM redis_keys WHERE type = 'stream')"
+                ),
+            )*
+            "DELETE FROM redis_keys WHERE type = 'stream' AND (key NOT IN (SELECT key FROM redis_streams) \
+             OR length > 0 AND key NOT IN (SELECT key FROM redis_stream_entries))",
         ]
     };
 }
 
 /// The statements that create whatever is missing, and remove the rows that a dropped table has orphaned.
 pub(crate) const SCHEMA: &[&str] = schema! {
+    streams:
+        "redis_streams"
+            ("last_id TEXT NOT NULL, max_deleted_id TEXT NOT NULL, entries_added INTEGER NOT NULL, \
+              UNIQUE (key)"),
+        "redis_stream_entries" ("entry_id TEXT NOT NULL, fields TEXT NOT NULL, UNIQUE (key, entry_id)"),
+        "redis_stream_groups"
+            ("name TEXT NOT NULL, last_id TEXT NOT NULL, entries_read INTEGER, UNIQUE (key, name)"),
+        "redis_stream_consumers"
+            ("group_name TEXT NOT NULL, name TEXT NOT NULL, seen_at INTEGER NOT NULL, active_at INTEGER, \
+              UNIQUE (key, group_name, name)"),
+        "redis_stream_pending"
+            ("group_name TEXT NOT NULL, entry_id TEXT NOT NULL, consumer TEXT NOT NULL, \
+              delivered_at INTEGER NOT NULL, deliveries INTEGER NOT NULL, \
+              UNIQUE (key, group_name, entry_id)");
     "hash" in "redis_hashes" ("field TEXT NOT NULL, value TEXT NOT NULL, UNIQUE (key, field)")
         ordered by "key", same if "field = new.field", unchanged if "value = new.value";
     "list" in "redis_lists"

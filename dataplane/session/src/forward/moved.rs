@@ -10,8 +10,8 @@
 //! The source forwards requests only after it has seen the target's claim. Until then a cancellation can
 //! still win, and the target would respond "not found".
 //!
-//! INVARIANT: as between members, a request is repeated only if it was not applied, or if it has an idempotency
-//! key.
+//! INVARIANT: as between members, a request is repeated only if it was not applied, or if it has an
+//! idempotency key.
 
 use super::{Attempts, ForwardOutcome, Forwarder, Verdict, after_loss};
 use crate::Error;

@@ -45,7 +45,8 @@ pub(crate) fn note_outcomes(outcomes: &Outcomes) {
     }
 }
 
-/// Notes that `auth` has admitted the request to the admin API. If it is audited, its body belongs in the copy.
+/// Notes that `auth` has admitted the request to the admin API. If it is audited, its body belongs in the
+/// copy.
 pub fn note_admin(auth: &SharedAuth) -> Option<BodyCopy> {
     Action::begin(&*observation()?, auth)
 }

@@ -361,8 +361,8 @@ impl Session {
 
     /// Runs a procedure that was parsed from `body`, and returns its output with the memory for it.
     ///
-    /// If it belongs on another node, `body` goes to `route` of the `endpoints` there, which must run the same
-    /// procedure.
+    /// If it belongs on another node, `body` goes to `route` of the `endpoints` there, which must run the
+    /// same procedure.
     pub async fn call<P>(
         &self,
         procedure: P,

@@ -110,7 +110,7 @@ impl Budget {
     }
 
     /// Releases `bytes` of results that were dropped.
-    pub(super) fn give_back(&mut self, bytes: u64) {
+    pub fn give_back(&mut self, bytes: u64) {
         self.taken = self.taken.saturating_sub(bytes);
         if let Some(reservation) = self
             .reservation

@@ -71,6 +71,8 @@ pub struct Connection {
     in_doubt: RefCell<Option<Error>>,
     pub(super) counters: Counters,
     pub(super) fingerprints: Fingerprints,
+    /// That of the schema, as of the last guarded statement.
+    pub(super) fingerprint: Cell<Option<orion_pgtypes::Fingerprint>>,
 }
 
 /// Cancels what runs on a connection, from any thread.
@@ -129,6 +131,7 @@ impl Connection {
             in_doubt: RefCell::default(),
             counters,
             fingerprints: Fingerprints::default(),
+            fingerprint: Cell::new(None),
             link: Arc::clone(&link),
         };
         let prepared = link.run(|| connection.guard());
@@ -541,6 +544,23 @@ impl Connection {
         let _ = self
             .inner
             .set_limit(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, pattern);
+    }
+
+    /// Whether statements [run inline](Connection::set_inline).
+    pub fn is_inline(&self) -> bool {
+        self.watch.is_inline()
+    }
+
+    /// Applies the CPU quota, the deadline and interrupts to a long computation between two statements.
+    pub fn check_progress(&mut self, budget: &Budget) -> Result<(), Error> {
+        self.enter(|connection| {
+            connection.link.backend().goes_on();
+            connection.arm(budget, Instant::now());
+            match connection.watch.is_over() {
+                true => Err(connection.ended_by_watch()),
+                false => Ok(()),
+            }
+        })
     }
 
     /// Bytes of the largest value from now on.

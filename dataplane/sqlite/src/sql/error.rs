@@ -226,8 +226,8 @@ impl Error {
         &self.message
     }
 
-    /// Whether the statement names a table that does not exist. SQLite has no code for that, so this knows the
-    /// message of the bundled release. Tested by `a_missing_table_is_recognized`.
+    /// Whether the statement names a table that does not exist. SQLite has no code for that, so this knows
+    /// the message of the bundled release. Tested by `a_missing_table_is_recognized`.
     pub fn is_missing_table(&self) -> bool {
         self.extended == Some(ffi::SQLITE_ERROR) && self.message.starts_with("no such table")
     }

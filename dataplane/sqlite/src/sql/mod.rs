@@ -27,6 +27,7 @@ mod file;
 mod functions;
 #[cfg(any(test, feature = "testing"))]
 pub mod fuzzing;
+mod guard;
 mod insights;
 mod integrity;
 mod options;

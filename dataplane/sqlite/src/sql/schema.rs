@@ -94,6 +94,17 @@ pub(super) fn forget(sqlite: &rusqlite::Connection) -> rusqlite::Result<()> {
     sqlite.execute_batch("PRAGMA writable_schema=RESET")
 }
 
+/// Whether the TEMP schema is open. A query of it would open it, and the connection's next client could see
+/// that.
+pub(super) fn has_temporary(sqlite: &rusqlite::Connection) -> rusqlite::Result<bool> {
+    let mut is_open = false;
+    sqlite.pragma_query(None, "database_list", |row| {
+        is_open |= row.get::<_, String>("name")? == "temp";
+        Ok(())
+    })?;
+    Ok(is_open)
+}
+
 /// Opens a cursor on each virtual table. No row is read, because the outer loop is empty.
 fn open_each_virtual_table(sqlite: &rusqlite::Connection) -> rusqlite::Result<()> {
     let mut queries = sqlite.prepare(

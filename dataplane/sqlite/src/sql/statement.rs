@@ -11,6 +11,7 @@ use super::schema;
 use super::schema_change::SchemaChange;
 use super::{Code, Error, Kind, Value};
 use bytes::Bytes;
+use orion_pgtypes::Fingerprint;
 use rusqlite::types::ValueRef;
 use rusqlite::{Row, Statement, StatementStatus};
 use std::ffi::c_int;
@@ -155,6 +156,12 @@ impl Connection {
         let stepped = match is_late {
             true => Err(failure(rusqlite::ffi::SQLITE_INTERRUPT)),
             false => self.targets(statement, facts).and_then(|targets| {
+                // A write holds the write lock by now. Only a read can still meet a later schema.
+                let guard = Fingerprint::of_guard(sql);
+                if let Some(expected) = guard {
+                    self.check_fingerprint(expected)?;
+                    statement.reset_status(StatementStatus::RePrepare);
+                }
                 let is_write =
                     facts.may_write(writes) && facts.transaction.is_none() && statement.is_explain() == 0;
                 let mut step = || match change {
@@ -163,6 +170,11 @@ impl Connection {
                         let stepped = self.step_current(statement, wanted, budget);
                         if facts.written != 0 && !facts.is_command {
                             self.counters.note_own_write();
+                        }
+                        if let Some(expected) =
+                            guard.filter(|_| !writes && statement.get_status(StatementStatus::RePrepare) > 0)
+                        {
+                            self.check_fingerprint(expected)?;
                         }
                         stepped
                     }

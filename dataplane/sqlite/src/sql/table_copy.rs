@@ -16,13 +16,19 @@ use rusqlite::{Connection, Result, Row};
 use std::collections::{BTreeMap, HashSet};
 
 /// The tables of the change feed, the Redis protocol and buckets. Their ids and names could pass for keys.
-const SERVER_TABLES: [&str; 9] = [
+const SERVER_TABLES: [&str; 15] = [
     super::change_feed::TABLE,
     "redis_keys",
     "redis_hashes",
     "redis_lists",
     "redis_sets",
     "redis_sorted_sets",
+    "redis_streams",
+    "redis_stream_entries",
+    "redis_stream_groups",
+    "redis_stream_consumers",
+    "redis_stream_pending",
+    "redis_scripts",
     "orion_buckets",
     "orion_bucket_keys",
     "orion_bucket_peers",

@@ -152,8 +152,8 @@ fn unix_time(text: &str) -> Option<Timestamp> {
     }
 }
 
-/// Reads a time with an offset or in UTC, as logs, Git, HTTP and `date -u` write it. Other names of time zones
-/// are ambiguous.
+/// Reads a time with an offset or in UTC, as logs, Git, HTTP and `date -u` write it. Other names of time
+/// zones are ambiguous.
 fn zoned_time(text: &str) -> Option<Timestamp> {
     let text = text.replace("+0000 UTC", "UTC");
     let words = text.split(' ').map(|word| {

@@ -1,4 +1,5 @@
-//! The list of databases at each step of a move. The node runs no moves by itself, so the test logs the steps.
+//! The list of databases at each step of a move. The node runs no moves by itself, so the test logs the
+//! steps.
 
 use super::name;
 use orion_api::admin::{DatabaseState, OperationId};

@@ -36,7 +36,7 @@ async fn create_group(server: &Running, group: &str) {
 }
 
 /// Repeats `read` until it returns something.
-async fn eventually<T>(what: &str, read: impl AsyncFn() -> Option<T>) -> T {
+pub async fn eventually<T>(what: &str, read: impl AsyncFn() -> Option<T>) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(found) = read().await {

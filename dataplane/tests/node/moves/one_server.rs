@@ -300,6 +300,14 @@ async fn groups_that_write_an_older_format_level_move_nothing() {
         .await
         .expect("raised");
     move_to(&server.client, "app", "eu").await;
+
+    let raised = server.client.change_format_level(&name("eu"), 6).await;
+    raised.expect("raised");
+    assert_eq!(
+        refusals(&server, "app", "default").await,
+        [RefusalReason::FormatPending],
+        "a database does not move to a lower level"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

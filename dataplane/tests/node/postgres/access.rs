@@ -22,7 +22,8 @@ async fn nothing_runs_without_a_token_that_allows_it() {
         .await
         .check("CREATE TABLE t (v)", "08P01; closed")
         .await;
-    log_in("app", "", "28P01; closed").await;
+    let advice = log_in("app", "", "28P01; closed").await.error;
+    assert!(!advice.contains("Bearer"), "{advice}");
     log_in("app", &"long".repeat(5000), "08P01; closed").await;
     let refused = log_in("app", "wrong", "28P01; closed").await;
     assert_eq!(

@@ -192,3 +192,24 @@ async fn a_move_to_another_server_ends_the_connections() {
         .await;
     assert_eq!(direct.replies(1).await, "*[message c m]");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn errors_advise_auth_instead_of_headers() {
+    let key = SigningKey::generate().expect("a key");
+    let site = Site::start(&format!(
+        "auth: {{public_keys: ['{}']}}",
+        key.public().to_base64()
+    ))
+    .await;
+    let claims = Claims {
+        id: Some("other".into()),
+        ..Claims::default()
+    };
+    let mut redis = site.connect().await;
+    for token in ["", &claims.sign(&key).expect("signed")] {
+        redis.write(&encode(&["AUTH", "app", token])).await;
+        let error = redis.read().await.to_string();
+        assert!(error.ends_with("AUTH <database> <token>"), "{error}");
+        assert!(!error.contains("header") && !error.contains("Bearer"), "{error}");
+    }
+}

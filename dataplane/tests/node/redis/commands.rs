@@ -186,3 +186,90 @@ async fn an_idle_blocking_pop_does_not_need_the_write_lock() {
         .expect("the lock was held throughout");
     redis.check("BZPOPMIN done 0", "-WRONGTYPE").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn blocked_clients_are_served_in_their_order_of_arrival() {
+    let site = Site::start("").await;
+    let mut producer = site.connect_for_streams().await;
+    producer.run("XGROUP CREATE x g $ MKSTREAM").await;
+    for (wait, push, reply) in [
+        ("BLPOP other# l 0", "RPUSH l #", "*[l #]"),
+        ("BLMPOP 0 1 l LEFT", "RPUSH l #", "*[l *[#]]"),
+        ("BZMPOP 0 1 z MIN", "ZADD z # #", "*[z *[*[# #]]]"),
+        (
+            "XREADGROUP GROUP g c# COUNT 1 BLOCK 0 STREAMS x >",
+            "XADD x 1-# f v",
+            "*[*[x *[*[1-# *[f v]]]]]",
+        ),
+    ] {
+        let each = |template: &str| Vec::from_iter((0..5).map(|n| template.replace('#', &n.to_string())));
+        // The first in line hangs up, and the next takes its place.
+        let mut workers = Vec::new();
+        for command in [wait.to_owned()].into_iter().chain(each(wait)) {
+            let mut worker = site.connect().await;
+            worker.send(&command).await;
+            workers.push(worker);
+            site.wait_for_blocked(workers.len()).await;
+        }
+        drop(workers.remove(0));
+        site.wait_for_blocked(workers.len()).await;
+        // The producer arrives last, so nothing is left for it.
+        producer.send(&format!("{}; {wait}", each(push).join(";"))).await;
+        producer.replies(workers.len()).await;
+        for (worker, expected) in workers.iter_mut().zip(each(reply)) {
+            assert_eq!(worker.replies(1).await, expected, "{wait}");
+        }
+        site.wait_for_blocked(1).await;
+        workers[0].run(&push.replace('#', "9")).await;
+        assert_eq!(producer.replies(1).await, reply.replace('#', "9"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_entry_wakes_every_reader_of_a_stream() {
+    let site = Site::start("").await;
+    let mut producer = site.connect_for_streams().await;
+    producer.run("XADD x 1 f old; XGROUP CREATE x g $").await;
+    let mut readers = [site.connect().await, site.connect().await];
+    for reader in &mut readers {
+        reader.send("XREAD BLOCK 0 STREAMS none x $ $").await;
+    }
+    site.wait_for_blocked(2).await;
+    let began = std::time::Instant::now();
+    producer.run("XADD x 2 f new").await;
+    for reader in &mut readers {
+        assert_eq!(reader.replies(1).await, "*[*[x *[*[2-0 *[f new]]]]]");
+    }
+    // A reader that the commit does not wake tries again after five seconds.
+    assert!(began.elapsed().as_secs() < 4);
+    producer
+        .check("XREAD BLOCK 20 STREAMS x $; XGROUP SETID x g $", "*-1; +OK")
+        .await;
+    readers[0].send("XREADGROUP GROUP g c BLOCK 0 STREAMS x >").await;
+    site.wait_for_blocked(1).await;
+    producer.run("DEL x").await;
+    assert_eq!(readers[0].replies(1).await, "-NOGROUP");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_select_keeps_commands_from_the_wrong_keys() {
+    let site = Site::start("").await;
+    let mut redis = site.connect().await;
+    for (commands, expected) in [
+        (
+            "SET a 0; SELECT 1; FLUSHDB; GET a; BLPOP l 0; PING",
+            "+OK; -ERR; -ERR; -ERR; -ERR; +PONG",
+        ),
+        (
+            "MULTI; SELECT 0; DISCARD; EVAL return(1) 0",
+            "+OK; -ERR; +OK; -ERR",
+        ),
+        (
+            "SELECT 0; MULTI; DEL a; SELECT 2; EXEC; GET a",
+            "+OK; +OK; +QUEUED; -ERR; -EXECABORT; -ERR",
+        ),
+        ("RESET; GET a", "+RESET; 0"),
+    ] {
+        redis.check(commands, expected).await;
+    }
+}

@@ -9,13 +9,13 @@ use std::process::{Child, Stdio};
 
 type Words = Vec<Vec<u8>>;
 
-const KEYS: &[u8] = b"s1 s\xff h1 h:2 l1 l\0 t1 7 z1 z\xc3\xa9";
+const KEYS: &[u8] = b"s1 s\xff h1 h:2 l1 l\0 t1 7 z1 z\xc3\xa9 x1";
 
 /// A real Redis server.
-struct Reference(Child);
+pub struct Reference(Child);
 
 impl Reference {
-    async fn start(dir: &TempDir) -> (Reference, Redis) {
+    pub async fn start(dir: &TempDir) -> (Reference, Redis) {
         let port = free_port([127, 0, 0, 1].into());
         let mut command = program("redis-server");
         command.args([
@@ -53,7 +53,7 @@ fn split(text: &[u8]) -> Words {
 
 fn fill(rng: &mut SmallRng, placeholder: &str) -> Vec<u8> {
     let choices: &[u8] = match placeholder {
-        "str" | "hash" | "list" | "set" | "zset" if rng.random_bool(0.08) => KEYS,
+        "str" | "hash" | "list" | "set" | "zset" | "stream" if rng.random_bool(0.08) => KEYS,
         "int" | "index" | "count" | "score" | "ttl" | "fraction" if rng.random_bool(0.03) => {
             b"x nan 1_0 --1 "
         }
@@ -66,7 +66,10 @@ fn fill(rng: &mut SmallRng, placeholder: &str) -> Vec<u8> {
         "list" => b"l1 l\0",
         "set" => b"t1 7",
         "zset" => b"z1 z\xc3\xa9",
-        "kind" => b"string hash list set zset",
+        "stream" => b"x1",
+        "id" => b"0 1 1-1 2 2-1 5-0 5-0 5-1 5-2 9 9 9-1 9-2 x 1-",
+        "edge" => b"- - + + 0 2 5 (5-0 (5 9-1 (0-0 (-",
+        "kind" => b"string hash list set zset stream",
         "member" => b"a a b ab B 1 01 a\0 \x80 \xc3\xa9 ",
         "value" => b"hello 10 -3 007 1e3 it's a\r\nb \0\xff \xc3\xa9 ",
         "int" => b"0 1 -1 7 999999999999999999 -9223372036854775808",
@@ -161,6 +164,8 @@ fn dump() -> Vec<Words> {
         "LRANGE 0 -1",
         "SMEMBERS",
         "ZRANGE 0 -1 WITHSCORES",
+        "XRANGE - +",
+        "XPENDING G",
         "PEXPIRETIME",
     ];
     let of_key = |key: Vec<u8>| {
@@ -188,7 +193,10 @@ async fn compare(orion: &mut Redis, redis: &mut Redis, pipelines: &[Vec<Words>])
 async fn random_commands_get_the_replies_of_redis() {
     let (mut rng, rounds) = seeded(tier::pick(40, 400));
     let site = Site::start("").await;
-    let (mut orion, (_server, mut redis)) = (site.connect().await, Reference::start(&site.dir).await);
+    let (mut orion, (_server, mut redis)) = (
+        site.connect_for_streams().await,
+        Reference::start(&site.dir).await,
+    );
     for round in 0..rounds {
         let hello = format!("HELLO {}", 2 + round % 2);
         tokio::join!(orion.run(&hello), redis.run(&hello));
@@ -226,5 +234,28 @@ async fn scores_and_connection_states_get_the_replies_of_redis() {
     for hello in ["HELLO 2", "HELLO 3"] {
         tokio::join!(orion.run(hello), redis.run(hello));
         compare(&mut orion, &mut redis, &pipelines).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hyperloglog_has_the_counts_and_the_encodings_of_redis() {
+    let site = Site::start("").await;
+    let (mut orion, (_server, mut redis)) = (site.connect().await, Reference::start(&site.dir).await);
+    for count in [1, 300, 20_000] {
+        let elements =
+            String::from_iter((0..count).map(|n| format!(" {}", "x".repeat(n % 19) + &n.to_string())));
+        let commands = format!("PFADD own{elements}; PFCOUNT own");
+        assert_eq!(orion.run(&commands).await, redis.run(&commands).await);
+        tokio::join!(orion.send("GET own"), redis.send("GET own"));
+        let values = tokio::join!(orion.read(), redis.read());
+        for (server, value) in [(&mut redis, values.0), (&mut orion, values.1)] {
+            let Frame::Bulk(value) = value else {
+                panic!("{value}")
+            };
+            server.write(&encode(&[&b"SET"[..], b"foreign", &value])).await;
+            server.read().await;
+        }
+        let commands = "PFCOUNT foreign; PFCOUNT own foreign; APPEND foreign x; PFCOUNT own foreign";
+        assert_eq!(orion.run(commands).await, redis.run(commands).await);
     }
 }

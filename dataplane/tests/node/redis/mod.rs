@@ -7,6 +7,8 @@ mod input;
 mod messages;
 #[path = "../../support/resp.rs"]
 mod resp;
+mod scripts;
+mod streams;
 mod tables;
 
 use crate::port::free_port;
@@ -45,6 +47,18 @@ impl Site {
 
     async fn connect(&self) -> Redis {
         Redis::connect(self.port).await
+    }
+
+    /// Connects once the group has the format level of streams.
+    async fn connect_for_streams(&self) -> Redis {
+        let mut redis = self.connect().await;
+        redis.until("XADD probe 1 f v; DEL probe", "1-0; :1").await;
+        redis
+    }
+
+    async fn wait_for_blocked(&self, clients: usize) {
+        let expected = format!("# Clients\\r\\nblocked_clients:{clients}\\r\\n");
+        self.connect().await.until("INFO clients", &expected).await;
     }
 
     /// Runs SQL, and returns all values with spaces between them.

@@ -182,6 +182,17 @@ impl Database {
         }
     }
 
+    /// Completes once this node has a newer version than at this call, or the database is dropped or starts
+    /// to leave. It may also complete without such a change.
+    pub fn changed(&self) -> tokio::sync::futures::Notified<'_> {
+        self.entry.changed.notified()
+    }
+
+    /// The format level of its group.
+    pub fn format_level(&self) -> u32 {
+        self.group.catalog.format_level()
+    }
+
     /// Runs a whole unit on shared connections, and returns when everything that it saw is applied.
     pub async fn run<W: Work>(&self, work: W, options: &RequestOptions) -> WorkResult<W> {
         self.run_erased(Box::new(work), options)

@@ -30,7 +30,8 @@ const FINISHED_PER_PASS_MAX: usize = 1000;
 /// After this time, a drop is no longer recorded in the object store until the database is purged.
 const FINISHED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
-/// Earlier bases and retained archives are cleaned up once a day, and first after this node has led for an hour.
+/// Earlier bases and retained archives are cleaned up once a day, and first after this node has led for an
+/// hour.
 const PASSES_A_DAY: u64 = 24 * 60;
 const FIRST_THINNING: u64 = 60;
 

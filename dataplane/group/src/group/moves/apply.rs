@@ -140,6 +140,7 @@ impl Catalog {
         let database = self.departing(&record)?;
         crate::group::rules::release(&Position::of(&database.published.load()))?;
         *database.state.write() = State::Released;
+        database.changed.notify_waiters();
         Ok(record)
     }
 

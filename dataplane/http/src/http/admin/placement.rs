@@ -158,8 +158,8 @@ async fn plan_move(
     ))
 }
 
-/// Find out which node this server reaches at a URL. Before a move to other servers, check that it is a member
-/// of the target group.
+/// Find out which node this server reaches at a URL. Before a move to other servers, check that it is a
+/// member of the target group.
 #[utoipa::path(post, path = "/_orion/v1/forwarding/probe", tag = "placement",
     request_body = ProbeForwarding, responses(
     (status = 200, body = Probed, description = "the node that answered, or why none did")

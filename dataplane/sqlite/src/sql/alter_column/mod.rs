@@ -195,14 +195,8 @@ fn rewrite_rows(sqlite: &Connection, table: &TableInfo, column: &ColumnInfo) -> 
 
 /// SQLite cannot turn TEMP triggers off.
 fn has_temporary_trigger(sqlite: &Connection, table: &TableInfo) -> rusqlite::Result<bool> {
-    // A query of the TEMP schema would open it, and the connection's next client could see that.
-    let mut is_open = false;
-    sqlite.pragma_query(None, "database_list", |row| {
-        is_open |= row.get::<_, String>("name")? == "temp";
-        Ok(())
-    })?;
     let triggers = "SELECT 1 FROM temp.sqlite_schema WHERE type = 'trigger' AND tbl_name = ?1 COLLATE NOCASE";
-    Ok(is_open && sqlite.prepare(triggers)?.exists([&table.name])?)
+    Ok(super::schema::has_temporary(sqlite)? && sqlite.prepare(triggers)?.exists([&table.name])?)
 }
 
 /// Runs `work` with other settings of the connection, and restores them whether or not it succeeds.

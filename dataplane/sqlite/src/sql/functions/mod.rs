@@ -1,6 +1,7 @@
 //! The SQL functions that every connection gets.
 //!
 //! `regexp`, `series`, `uuids` and the module `vector` add the functions that libSQL has beyond SQLite's.
+//! `orion-pgtypes` adds those of PostgreSQL's dialect.
 //!
 //! SQLite checks for an interrupt only between operations, and one function call is one operation. A few
 //! built-in functions are replaced, with the same results:
@@ -59,7 +60,7 @@ pub(super) fn install(connection: &Connection, watch: &Arc<Watch>) -> rusqlite::
     add_libsql_functions(connection, &is_over)
 }
 
-/// Registers only libSQL's functions, which a schema may need, on a connection that has no deadline.
+/// Registers only the functions that a schema may need, on a connection that has no deadline.
 pub(super) fn install_additions(connection: &Connection) -> rusqlite::Result<()> {
     let is_over: Arc<IsOver> = Arc::new(|| false);
     add_libsql_functions(connection, &is_over)
@@ -70,6 +71,7 @@ fn add_libsql_functions(connection: &Connection, is_over: &Arc<IsOver>) -> rusql
     for function in uuids::FUNCTIONS.iter().chain(&vector::FUNCTIONS).chain(regexps) {
         vfs::add_function(connection, function, is_over)?;
     }
+    orion_pgtypes::install(connection)?;
     vfs::add_table_function(connection, &series::GENERATE_SERIES)?;
     vfs::add_table_function(connection, &vector::TOP_K)
 }

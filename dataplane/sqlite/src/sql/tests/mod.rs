@@ -8,6 +8,7 @@ mod dump;
 mod fixture;
 mod full_text;
 mod functions;
+mod guard;
 mod insights;
 mod libsql_functions;
 mod limits;

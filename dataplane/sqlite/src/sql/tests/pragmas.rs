@@ -99,6 +99,9 @@ fn every_pragma_answers_in_the_shape_of_stock_sqlite() {
             let seen = ours(&memory, &sql).unwrap_or_else(|| panic!("{sql} is refused"));
             if LISTS.contains(&name.as_str()) {
                 expected.1 = seen.1;
+            } else if name == "collation_list" {
+                // PostgreSQL's dialect adds these.
+                expected.1 += 4;
             }
             assert_eq!(seen, expected, "{sql}");
             compared += 1;

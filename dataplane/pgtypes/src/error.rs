@@ -1,0 +1,168 @@
+//! Errors with their SQLSTATE codes.
+
+use std::fmt::Display;
+
+/// The SQLSTATE codes in use, by their condition names in PostgreSQL's manual (appendix A).
+pub mod state {
+    macro_rules! states {
+        ($($name:ident = $code:literal,)*) => {
+            $(#[doc = $code] pub const $name: &str = $code;)*
+            pub(super) const ALL: &[&str] = &[$($code),*];
+        };
+    }
+
+    states! {
+        SUCCESSFUL_COMPLETION = "00000",
+        CONNECTION_FAILURE = "08006",
+        TRANSACTION_RESOLUTION_UNKNOWN = "08007",
+        PROTOCOL_VIOLATION = "08P01",
+        FEATURE_NOT_SUPPORTED = "0A000",
+        CARDINALITY_VIOLATION = "21000",
+        DATA_EXCEPTION = "22000",
+        STRING_DATA_RIGHT_TRUNCATION = "22001",
+        NUMERIC_VALUE_OUT_OF_RANGE = "22003",
+        NULL_VALUE_NOT_ALLOWED = "22004",
+        INVALID_DATETIME_FORMAT = "22007",
+        DATETIME_FIELD_OVERFLOW = "22008",
+        SUBSTRING_ERROR = "22011",
+        DIVISION_BY_ZERO = "22012",
+        INVALID_REGULAR_EXPRESSION = "2201B",
+        INVALID_ARGUMENT_FOR_LOGARITHM = "2201E",
+        INVALID_ARGUMENT_FOR_POWER_FUNCTION = "2201F",
+        INVALID_ROW_COUNT = "2201W",
+        CHARACTER_NOT_IN_REPERTOIRE = "22021",
+        INVALID_PARAMETER_VALUE = "22023",
+        INVALID_ESCAPE_SEQUENCE = "22025",
+        INVALID_TEXT_REPRESENTATION = "22P02",
+        INVALID_BINARY_REPRESENTATION = "22P03",
+        BAD_COPY_FILE_FORMAT = "22P04",
+        INTEGRITY_CONSTRAINT_VIOLATION = "23000",
+        NOT_NULL_VIOLATION = "23502",
+        FOREIGN_KEY_VIOLATION = "23503",
+        UNIQUE_VIOLATION = "23505",
+        CHECK_VIOLATION = "23514",
+        ACTIVE_SQL_TRANSACTION = "25001",
+        READ_ONLY_SQL_TRANSACTION = "25006",
+        NO_ACTIVE_SQL_TRANSACTION = "25P01",
+        IN_FAILED_SQL_TRANSACTION = "25P02",
+        TRANSACTION_TIMEOUT = "25P04",
+        INVALID_SQL_STATEMENT_NAME = "26000",
+        INVALID_AUTHORIZATION_SPECIFICATION = "28000",
+        INVALID_PASSWORD = "28P01",
+        DEPENDENT_OBJECTS_STILL_EXIST = "2BP01",
+        INVALID_CURSOR_NAME = "34000",
+        INVALID_SAVEPOINT_SPECIFICATION = "3B001",
+        INVALID_CATALOG_NAME = "3D000",
+        INVALID_SCHEMA_NAME = "3F000",
+        SERIALIZATION_FAILURE = "40001",
+        INSUFFICIENT_PRIVILEGE = "42501",
+        SYNTAX_ERROR = "42601",
+        DUPLICATE_COLUMN = "42701",
+        AMBIGUOUS_COLUMN = "42702",
+        UNDEFINED_COLUMN = "42703",
+        UNDEFINED_OBJECT = "42704",
+        DUPLICATE_OBJECT = "42710",
+        DUPLICATE_ALIAS = "42712",
+        AMBIGUOUS_FUNCTION = "42725",
+        GROUPING_ERROR = "42803",
+        DATATYPE_MISMATCH = "42804",
+        WRONG_OBJECT_TYPE = "42809",
+        INVALID_FOREIGN_KEY = "42830",
+        CANNOT_COERCE = "42846",
+        UNDEFINED_FUNCTION = "42883",
+        GENERATED_ALWAYS = "428C9",
+        UNDEFINED_TABLE = "42P01",
+        UNDEFINED_PARAMETER = "42P02",
+        DUPLICATE_CURSOR = "42P03",
+        DUPLICATE_PREPARED_STATEMENT = "42P05",
+        DUPLICATE_TABLE = "42P07",
+        INVALID_COLUMN_REFERENCE = "42P10",
+        INVALID_TABLE_DEFINITION = "42P16",
+        INDETERMINATE_DATATYPE = "42P18",
+        WINDOWING_ERROR = "42P20",
+        INSUFFICIENT_RESOURCES = "53000",
+        DISK_FULL = "53100",
+        OUT_OF_MEMORY = "53200",
+        TOO_MANY_CONNECTIONS = "53300",
+        PROGRAM_LIMIT_EXCEEDED = "54000",
+        STATEMENT_TOO_COMPLEX = "54001",
+        OBJECT_NOT_IN_PREREQUISITE_STATE = "55000",
+        CANT_CHANGE_RUNTIME_PARAM = "55P02",
+        LOCK_NOT_AVAILABLE = "55P03",
+        QUERY_CANCELED = "57014",
+        ADMIN_SHUTDOWN = "57P01",
+        CANNOT_CONNECT_NOW = "57P03",
+        RAISE_EXCEPTION = "P0001",
+        INTERNAL_ERROR = "XX000",
+        DATA_CORRUPTED = "XX001",
+    }
+}
+
+/// A result with an [`Error`].
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// LIMIT: the part of a value that a message quotes.
+const QUOTED_BYTES_MAX: usize = 200;
+
+/// An error for the client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Error {
+    /// One of [`state`].
+    pub state: &'static str,
+    /// The cause.
+    pub message: String,
+}
+
+impl Error {
+    /// Creates an error.
+    pub fn new(state: &'static str, message: impl Display) -> Error {
+        Error {
+            state,
+            message: message.to_string(),
+        }
+    }
+
+    /// The error for a construct that PostgreSQL has and Orion lacks.
+    pub fn unsupported(what: impl Display) -> Error {
+        Error::new(
+            state::FEATURE_NOT_SUPPORTED,
+            format_args!("{what} is not supported"),
+        )
+    }
+
+    pub(crate) fn invalid_input(of: impl Display, text: &str) -> Error {
+        let message = format_args!("invalid input syntax for type {of}: \"{}\"", excerpt(text));
+        Error::new(state::INVALID_TEXT_REPRESENTATION, message)
+    }
+
+    pub(crate) fn invalid_argument(message: impl Display) -> Error {
+        Error::new(state::INVALID_PARAMETER_VALUE, message)
+    }
+
+    pub(crate) fn out_of_range(of: impl Display) -> Error {
+        Error::new(
+            state::NUMERIC_VALUE_OUT_OF_RANGE,
+            format_args!("{of} out of range"),
+        )
+    }
+
+    pub(crate) fn division_by_zero() -> Error {
+        Error::new(state::DIVISION_BY_ZERO, "division by zero")
+    }
+
+    /// The message with which a function fails in SQLite, which has no place for the code.
+    pub(crate) fn to_sqlite(&self) -> String {
+        format!("{} (SQLSTATE {})", self.message.replace('\0', "\\0"), self.state)
+    }
+
+    /// Recovers the error of a function from SQLite's message.
+    pub fn from_sqlite(message: &str) -> Option<Error> {
+        let (message, rest) = message.rsplit_once(" (SQLSTATE ")?;
+        let state = state::ALL.iter().find(|state| rest.starts_with(**state))?;
+        Some(Error::new(state, message))
+    }
+}
+
+pub(crate) fn excerpt(text: &str) -> &str {
+    &text[..text.floor_char_boundary(QUOTED_BYTES_MAX)]
+}

@@ -1,0 +1,192 @@
+//! What a SQLite connection needs to run translated statements.
+//!
+//! All [`functions`](crate::functions) share one function of SQLite, because each registered function costs
+//! memory in every connection. Its first argument names the function, the types of the arguments, the type of
+//! the result and the time zone unless that is UTC: `pg('+ int4 int4 int4', a, b)`. Views, checks and indexes
+//! store such calls, so these texts are a storage format.
+//!
+//! The aggregate `pg_fold` combines its values with a function of two arguments. `pg_fold_window` does so for
+//! a window whose start moves, and keeps the values of the window for that.
+
+use crate::functions::Bound;
+use crate::json::Jsonb;
+use crate::numeric::Numeric;
+use crate::raw::{self, raw};
+use crate::time::Interval;
+use crate::{Error, Raw, Value, array, state};
+use rusqlite::functions::{Aggregate, Context, FunctionFlags, WindowAggregate};
+use rusqlite::types::{Assign, ToSql};
+use rusqlite::{Connection, ffi};
+use std::cmp::Ordering;
+use std::collections::VecDeque;
+use std::fmt::{self, Display};
+use std::panic::AssertUnwindSafe;
+use xxhash_rust::xxh3::Xxh3;
+
+/// LIMIT: the rows of a window whose start moves. Each step adds them up again.
+const WINDOW_ROWS_MAX: usize = 10_000;
+
+/// Registers the functions and the collations.
+pub fn install(connection: &Connection) -> rusqlite::Result<()> {
+    let flags =
+        FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_DETERMINISTIC | FunctionFlags::SQLITE_INNOCUOUS;
+    connection.create_scalar_function("pg", -1, flags, |context| {
+        let bound = match context.is_empty() {
+            true => None,
+            false => context.get_aux::<Bound>(0)?,
+        };
+        let bound = match bound {
+            Some(bound) => bound,
+            None => {
+                let bound = bind(context)?;
+                context.set_aux(0, bound)?
+            }
+        };
+        let arguments: Vec<Raw<'_>> = (1..context.len()).map(|index| context.get_raw(index)).collect();
+        bound.call(&arguments).map(Output).map_err(failure)
+    })?;
+    connection.create_window_function("pg_fold", 2, flags, Fold { keeps_values: false })?;
+    connection.create_window_function("pg_fold_window", 2, flags, Fold { keeps_values: true })?;
+    connection.create_collation("pg_numeric", |a, b| {
+        ordered(a, b, Numeric::parse, Numeric::compare)
+    })?;
+    connection.create_collation("pg_interval", |a, b| {
+        ordered(a, b, Interval::parse, |a, b| a.length().cmp(&b.length()))
+    })?;
+    connection.create_collation("pg_jsonb", |a, b| ordered(a, b, Jsonb::parse, Jsonb::compare))?;
+    connection.create_collation("pg_array", |a, b| {
+        array::compare(a, b).unwrap_or_else(|| a.cmp(b))
+    })
+}
+
+/// Invalid texts come last, so that the order stays total.
+fn ordered<T>(
+    a: &str,
+    b: &str,
+    parse: fn(&str) -> crate::Result<T>,
+    compare: fn(&T, &T) -> Ordering,
+) -> Ordering {
+    match (parse(a), parse(b)) {
+        (Ok(a), Ok(b)) => compare(&a, &b),
+        (left, right) => (left.is_err(), a).cmp(&(right.is_err(), b)),
+    }
+}
+
+fn bind(context: &Context<'_>) -> rusqlite::Result<Bound> {
+    let name = if context.is_empty() {
+        Raw::Null
+    } else {
+        context.get_raw(0)
+    };
+    raw::string(name).and_then(Bound::new).map_err(failure)
+}
+
+fn failure(error: Error) -> rusqlite::Error {
+    rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_ERROR), Some(error.to_sqlite()))
+}
+
+struct Output(Value);
+
+impl ToSql for Output {
+    fn to_sql(&self, to: Assign) -> rusqlite::Result<()> {
+        ToSql::to_sql(&raw(&self.0), to)
+    }
+}
+
+struct Fold {
+    keeps_values: bool,
+}
+
+struct Folded {
+    function: Bound,
+    sum: Value,
+    values: VecDeque<Value>,
+}
+
+/// A panic ends the statement, which drops the state.
+type State = AssertUnwindSafe<Folded>;
+
+impl Folded {
+    fn add(function: &Bound, sum: &mut Value, value: Raw<'_>) -> rusqlite::Result<()> {
+        let added = match (&*sum, value) {
+            (_, Raw::Null) => return Ok(()),
+            (Value::Null, _) => raw::owned(value),
+            _ => function.call(&[raw(sum), value]),
+        };
+        *sum = added.map_err(failure)?;
+        Ok(())
+    }
+}
+
+impl Aggregate<State, Output> for Fold {
+    fn init(&self, context: &mut Context<'_>) -> rusqlite::Result<State> {
+        Ok(AssertUnwindSafe(Folded {
+            function: bind(context)?,
+            sum: Value::Null,
+            values: VecDeque::new(),
+        }))
+    }
+
+    fn step(&self, context: &mut Context<'_>, AssertUnwindSafe(state): &mut State) -> rusqlite::Result<()> {
+        Folded::add(&state.function, &mut state.sum, context.get_raw(1))?;
+        if self.keeps_values {
+            if state.values.len() == WINDOW_ROWS_MAX {
+                let message =
+                    format_args!("a moving window of this aggregate can have {WINDOW_ROWS_MAX} rows");
+                return Err(failure(Error::new(state::PROGRAM_LIMIT_EXCEEDED, message)));
+            }
+            let value = raw::owned(context.get_raw(1)).map_err(failure)?;
+            state.values.push_back(value);
+        }
+        Ok(())
+    }
+
+    fn finalize(&self, _: &mut Context<'_>, state: Option<State>) -> rusqlite::Result<Output> {
+        Ok(Output(state.map_or(Value::Null, |state| state.0.sum)))
+    }
+}
+
+impl WindowAggregate<State, Output> for Fold {
+    fn value(&self, state: Option<&mut State>) -> rusqlite::Result<Output> {
+        Ok(Output(state.map_or(Value::Null, |state| state.sum.clone())))
+    }
+
+    fn inverse(&self, _: &mut Context<'_>, AssertUnwindSafe(state): &mut State) -> rusqlite::Result<()> {
+        if state.values.pop_front().is_none() {
+            return Err(failure(Error::unsupported("pg_fold in a moving window")));
+        }
+        state.sum = Value::Null;
+        let mut values = state.values.iter();
+        values.try_for_each(|value| Folded::add(&state.function, &mut state.sum, raw(value)))
+    }
+}
+
+/// A hash of the definitions in a database. A translation is right only for the schema that it was made for,
+/// so it starts with [`Fingerprint::guard`], and SQLite's connection refuses it for any other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Fingerprint(u128);
+
+impl Fingerprint {
+    const START: &str = "/*schema ";
+
+    /// Hashes the texts of `sqlite_schema`: first the main one, then the temporary one, each by rowid.
+    pub fn of<'a>(definitions: impl Iterator<Item = &'a str>) -> Fingerprint {
+        let mut hasher = Xxh3::new();
+        for definition in definitions {
+            hasher.update(definition.as_bytes());
+            hasher.update(&[0]);
+        }
+        Fingerprint(hasher.digest128())
+    }
+
+    /// The comment that binds the statement after it to this schema.
+    pub fn guard(self) -> impl Display {
+        fmt::from_fn(move |f| write!(f, "{}{:032x}*/ ", Fingerprint::START, self.0))
+    }
+
+    /// The schema that a statement is bound to.
+    pub fn of_guard(sql: &str) -> Option<Fingerprint> {
+        let digits = sql.strip_prefix(Fingerprint::START)?.get(..32)?;
+        u128::from_str_radix(digits, 16).ok().map(Fingerprint)
+    }
+}

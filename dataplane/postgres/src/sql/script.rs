@@ -1,0 +1,164 @@
+//! Cuts the text of a query into commands, in the dialect that the connection has at each one.
+
+use super::command::{self, Command};
+use super::tokens::{Statements, escaped_length};
+use crate::Dialect;
+use crate::error::Error;
+use crate::values::Kind;
+use orion_core::contention::block_in_place_if;
+use orion_lexer::is_of_word;
+
+/// The first words of the statements that the front end handles in both dialects.
+const CONTROL: [&str; 17] = [
+    "BEGIN",
+    "START",
+    "COMMIT",
+    "END",
+    "ROLLBACK",
+    "ABORT",
+    "SAVEPOINT",
+    "RELEASE",
+    "SET",
+    "RESET",
+    "SHOW",
+    "DEALLOCATE",
+    "DISCARD",
+    "CLOSE",
+    "UNLISTEN",
+    "FETCH",
+    "MOVE",
+];
+
+/// A statement in PostgreSQL's dialect.
+pub(crate) struct Source {
+    pub text: String,
+    /// The highest number of a parameter.
+    pub parameters: usize,
+    /// The cursor that gets its rows, and whether that outlives the transaction.
+    pub cursor: Option<(String, bool)>,
+}
+
+/// The statements that are left of a text.
+pub(crate) struct Script<'a>(&'a str);
+
+impl<'a> Script<'a> {
+    pub fn new(text: &'a str) -> Script<'a> {
+        Script(text)
+    }
+
+    /// Whether no statement is left.
+    pub fn is_done(&mut self, dialect: Dialect) -> bool {
+        loop {
+            let blank = match dialect {
+                Dialect::Postgres => token(self.0)
+                    .filter(|(_, is_blank)| *is_blank)
+                    .map(|(length, _)| length),
+                Dialect::Sqlite => orion_lexer::first(self.0.as_bytes())
+                    .filter(|it| it.is_blank())
+                    .map(|it| it.length),
+            };
+            match blank.or(self.0.starts_with(';').then_some(1)) {
+                Some(length) => self.0 = &self.0[length..],
+                None => return self.0.is_empty(),
+            }
+        }
+    }
+
+    /// Takes the next statement. `parameters` has the types that the client has declared.
+    pub fn next(&mut self, dialect: Dialect, parameters: &[Option<Kind>]) -> Result<Command, Error> {
+        if self.is_done(dialect) {
+            return Ok(Command::Empty);
+        }
+        block_in_place_if(self.0.len() > super::LARGE_BYTES, || match dialect {
+            Dialect::Postgres => self.next_typed(),
+            Dialect::Sqlite => {
+                let mut statements = Statements::new(self.0);
+                let nodes = statements.next().transpose()?.unwrap_or_default();
+                self.0 = statements.rest();
+                command::parse(&nodes, parameters, dialect)
+            }
+        })
+    }
+
+    fn next_typed(&mut self) -> Result<Command, Error> {
+        let (start, mut parameters, mut words) = (self.0, 0, Vec::new());
+        while let Some((length, is_blank)) = token(self.0).filter(|_| !self.0.starts_with(';')) {
+            let text;
+            (text, self.0) = self.0.split_at(length);
+            parameters = text
+                .strip_prefix('$')
+                .and_then(|digits| digits.parse::<u16>().ok())
+                .map_or(parameters, |it| parameters.max(it));
+            // The head of a DECLARE has no more words than this.
+            if !is_blank && words.len() < 10 {
+                words.push((text, start.len() - self.0.len()));
+            }
+        }
+        let text = &start[..start.len() - self.0.len()];
+        let is = |index: usize, word: &str| {
+            words
+                .get(index)
+                .is_some_and(|(text, _)| text.eq_ignore_ascii_case(word))
+        };
+        let source = |text: &str, cursor| {
+            Command::Typed(Source {
+                text: text.to_owned(),
+                parameters: parameters.into(),
+                cursor,
+            })
+        };
+        if is(0, "DECLARE") {
+            let end = (2..words.len())
+                .find(|index| is(*index, "FOR"))
+                .map_or(text.len(), |index| words[index].1);
+            let head = Statements::new(&text[..end])
+                .next()
+                .transpose()?
+                .unwrap_or_default();
+            return Ok(source(&text[end..], Some(command::cursor(&head[1..])?)));
+        }
+        if CONTROL.iter().any(|word| is(0, word)) && !is(1, "CONSTRAINTS") {
+            return command::parse(
+                &Statements::new(text).next().transpose()?.unwrap_or_default(),
+                &[],
+                Dialect::Postgres,
+            );
+        }
+        Ok(source(text, None))
+    }
+}
+
+/// The length of the first token by PostgreSQL's rules, and whether it is white space or a comment. A token
+/// that is not closed takes the rest, and the parser reports it.
+fn token(text: &str) -> Option<(usize, bool)> {
+    let bytes = text.as_bytes();
+    let length = match bytes {
+        [b'/', b'*', ..] => {
+            let (mut depth, mut at) = (1, 2);
+            while depth > 0 && at < bytes.len() {
+                (depth, at) = match bytes[at..] {
+                    [b'/', b'*', ..] => (depth + 1, at + 2),
+                    [b'*', b'/', ..] => (depth - 1, at + 2),
+                    _ => (depth, at + 1),
+                };
+            }
+            return Some((at, depth == 0));
+        }
+        [b'e' | b'E', b'\'', ..] => escaped_length(&bytes[1..]).map(|length| length + 1),
+        [b'$', rest @ ..] if !rest.first().is_some_and(u8::is_ascii_digit) => {
+            let tag = rest
+                .iter()
+                .take_while(|byte| is_of_word(**byte) && **byte != b'$')
+                .count();
+            match text.get(..tag + 2).filter(|opening| opening.ends_with('$')) {
+                Some(opening) => text[opening.len()..]
+                    .find(opening)
+                    .map(|at| at + 2 * opening.len()),
+                None => Some(1),
+            }
+        }
+        [b'[' | b'`', ..] => Some(1),
+        _ => return orion_lexer::first(bytes).map(|token| (token.length, token.is_blank())),
+    };
+    Some((length.unwrap_or(text.len()), false))
+}

@@ -1,0 +1,212 @@
+//! Runs statements in PostgreSQL's dialect, which `orion-translate` turns into SQLite's.
+//!
+//! A statement is translated for the schema that the connection last saw, without asking the database. If it
+//! fails before it has had an effect, and the schema turns out to be another, it is translated again.
+
+mod cursors;
+mod schemas;
+
+pub(crate) use cursors::Cursors;
+pub(crate) use schemas::{Belief, Caches, Translation};
+
+use crate::error::{Error, state};
+use crate::executor::{Executor, Work};
+use crate::rows::{Column, Output};
+use crate::sql::{Effect, SetDuration};
+use crate::values::Format;
+use bytes::Bytes;
+use orion_api::Value;
+use orion_api::hrana::Statement;
+use orion_pgtypes::{Base, Type, Zone, binary, text, timestamp_of_micros};
+use orion_translate::Argument;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+/// LIMIT: how often a statement is translated while the schema keeps changing, or a follower lags.
+const ATTEMPTS_MAX: u32 = 12;
+
+/// A statement with its parameters as the client sent them.
+#[derive(Clone, Copy)]
+pub(crate) struct Call<'a> {
+    pub text: &'a str,
+    pub declared: &'a [Option<Type>],
+    /// The statement runs once for each of these. Only a COPY has several.
+    pub rows: &'a [Vec<Option<Bytes>>],
+    pub formats: &'a [i16],
+    /// The columns that the client expects.
+    pub columns: Option<&'a [Column]>,
+}
+
+impl<'a> Call<'a> {
+    pub fn of(text: &'a str) -> Call<'a> {
+        const NO_PARAMETERS: &[Vec<Option<Bytes>>] = &[Vec::new()];
+        Call {
+            text,
+            declared: &[],
+            rows: NO_PARAMETERS,
+            formats: &[],
+            columns: None,
+        }
+    }
+}
+
+pub(crate) fn now_micros() -> i64 {
+    SystemTime::UNIX_EPOCH
+        .elapsed()
+        .map_or(0, |time| time.as_micros() as i64)
+}
+
+fn decode(row: &[Option<Bytes>], types: &[Type], formats: &[i16], zone: &Zone) -> Result<Vec<Value>, Error> {
+    if row.len() < types.len() {
+        return Err(Error::new(
+            state::UNDEFINED_PARAMETER,
+            format!("there is no parameter ${}", types.len()),
+        ));
+    }
+    let value =
+        |(index, (bytes, ty)): (usize, (&Option<Bytes>, &Type))| match (bytes, Format::at(formats, index)) {
+            (None, _) => Ok(Value::Null),
+            (Some(bytes), Format::Binary) => Ok(binary::input(bytes, *ty)?),
+            (Some(bytes), Format::Text) => Ok(text::input(crate::values::utf8(bytes)?, *ty, zone)?),
+        };
+    row.iter().zip(types).enumerate().map(value).collect()
+}
+
+impl Executor {
+    /// Translates a statement for the current schema. Nothing runs.
+    pub async fn translate_now(
+        &mut self,
+        text: &str,
+        declared: &[Option<Type>],
+    ) -> Result<Arc<Translation>, Error> {
+        for attempt in 1..ATTEMPTS_MAX {
+            match self.belief.refresh(&mut self.stream).await {
+                Err(error) if error.is_outdated() => pause(attempt).await,
+                refreshed => {
+                    refreshed?;
+                    return self.belief.translate(text, &*self.settings.zone()?, declared);
+                }
+            }
+        }
+        Err(Error::outdated())
+    }
+
+    pub async fn run_typed(&mut self, call: Call<'_>, is_last: bool) -> Result<Output, Error> {
+        let mut attempt = 0;
+        loop {
+            let error = match self.attempt(call, is_last).await {
+                Err(error) if error.depends_on_schema && attempt < ATTEMPTS_MAX => error,
+                result => return result.map_err(|error| error.in_postgres_words(self.belief.schema())),
+            };
+            attempt += 1;
+            match Box::pin(self.belief.refresh(&mut self.stream)).await {
+                Ok(true) => {}
+                Ok(false) if !error.is_outdated() => return Err(error),
+                Err(error) if !error.is_outdated() => return Err(error),
+                // The node that answers reads is behind the leader.
+                Ok(false) | Err(_) => Box::pin(pause(attempt)).await,
+            }
+        }
+    }
+
+    async fn attempt(&mut self, call: Call<'_>, is_last: bool) -> Result<Output, Error> {
+        let zone = self.settings.zone()?;
+        let translation = self.belief.translate(call.text, &zone, call.declared)?;
+        let plan = &translation.plan;
+        if call
+            .columns
+            .is_some_and(|columns| plan.copy.is_none() && !Column::are_alike(columns, &translation.columns))
+        {
+            return Err(Error::stale_plan().by_schema());
+        }
+        if plan.columns.iter().any(|column| column.ty.base == Base::Interval) {
+            self.settings.check_interval_style()?;
+        }
+        let own: Vec<Value> = plan
+            .arguments
+            .iter()
+            .map(|argument| self.argument(argument))
+            .collect();
+        let mut statements = Vec::with_capacity(plan.steps.len() * call.rows.len());
+        for (index, row) in call.rows.iter().enumerate() {
+            let decoded = decode(row, &plan.parameters, call.formats, &zone);
+            let mut arguments = decoded.map_err(|error| Error {
+                step: index,
+                ..error.by_schema()
+            })?;
+            arguments.extend_from_slice(&own);
+            for (number, step) in (1..).zip(&plan.steps) {
+                let mut given = if number == plan.steps.len() {
+                    std::mem::take(&mut arguments)
+                } else {
+                    arguments.clone()
+                };
+                given.truncate(step.arguments);
+                statements.push(Statement::new(step.sql.clone()).with_args(given));
+            }
+        }
+        let effect = match plan.effect {
+            orion_translate::Effect::Reads => Effect::Reads,
+            orion_translate::Effect::Locks => Effect::Locks,
+            orion_translate::Effect::Writes => Effect::Writes,
+        };
+        let work = Work {
+            statements,
+            tag: plan.tag,
+            effect,
+            pins: plan.pins,
+            is_impatient: plan.is_impatient,
+        };
+        let mut output = self.perform(work, is_last).await?;
+        if plan.columns.is_empty() || plan.copy.as_ref().is_some_and(|copy| copy.insert.is_some()) {
+            output.result.rows.clear();
+        }
+        for row in output.result.rows.iter_mut().filter(|_| plan.hidden_columns > 0) {
+            let hidden: Vec<Value> = row.drain(..plan.hidden_columns).collect();
+            hidden
+                .chunks(3)
+                .filter(|_| plan.changes_settings)
+                .try_for_each(|call| self.set_config(call))?;
+        }
+        output.notices.extend(
+            plan.notices
+                .iter()
+                .map(|notice| Error::new(state::SUCCESSFUL_COMPLETION, notice.clone())),
+        );
+        output.typed = Some((translation, zone));
+        Ok(output)
+    }
+
+    fn argument(&mut self, argument: &Argument) -> Value {
+        match argument {
+            Argument::TransactionTime => timestamp_of_micros(*self.began_at.get_or_insert_with(now_micros)),
+            Argument::StatementTime => timestamp_of_micros(now_micros()),
+            Argument::Session => Value::Text(self.settings.to_json(0)),
+            Argument::Text(rows) => Value::Text(rows.to_string()),
+        }
+    }
+
+    fn set_config(&mut self, call: &[Value]) -> Result<(), Error> {
+        let [Value::Text(name), value, is_local] = call else {
+            return Err(Error::new(
+                state::NULL_VALUE_NOT_ALLOWED,
+                "set_config() needs the name of a setting",
+            ));
+        };
+        let value = if let Value::Text(value) = value {
+            Some(value.as_str())
+        } else {
+            None
+        };
+        let duration = if *is_local == Value::Integer(1) {
+            SetDuration::Transaction
+        } else {
+            SetDuration::Session
+        };
+        self.set(&name.to_lowercase(), value, duration)
+    }
+}
+
+async fn pause(attempt: u32) {
+    tokio::time::sleep(Duration::from_millis(1 << attempt.min(9))).await;
+}

@@ -1,0 +1,235 @@
+//! The schemas and translations that a node remembers.
+//!
+//! Neither needs to be current. Each translation is bound to its schema, and SQLite's connection refuses it
+//! for any other.
+
+use crate::error::Error;
+use crate::rows::Column;
+use crate::stream::{Options, Stream};
+use orion_api::Value;
+use orion_api::hrana::Statement;
+use orion_core::contention::block_in_place_if;
+use orion_pgtypes::{Fingerprint, Type, Zone};
+use orion_translate::{Argument, Object, Plan, Schema};
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+
+/// LIMIT: the memory of each of the two caches.
+const CACHE_BYTES: u64 = 32 << 20;
+
+/// Longer SQL takes so long to translate that it would delay the other connections of the event loop.
+const LARGE_BYTES: usize = 4 << 10;
+
+/// A node of an older release ignores the guard, but lacks this function.
+const PROBE: &str = "SELECT pg('+ int4 int4 int4', 0, 0)";
+
+pub(crate) struct Caches {
+    /// The schema that was last read, by the name of the database.
+    schemas: Cache<Arc<str>, Arc<Schema>, BySize>,
+    translations: Cache<u64, Arc<Translation>, BySize>,
+    hasher: RandomState,
+}
+
+/// A plan, with all that it depends on.
+pub(crate) struct Translation {
+    pub plan: Plan,
+    /// The columns of its result.
+    pub columns: Arc<[Column]>,
+    database: Arc<str>,
+    fingerprint: Fingerprint,
+    zone: String,
+    declared: Vec<Option<Type>>,
+    text: String,
+}
+
+#[derive(Clone)]
+struct BySize;
+
+impl Weighter<Arc<str>, Arc<Schema>> for BySize {
+    fn weight(&self, _: &Arc<str>, schema: &Arc<Schema>) -> u64 {
+        schema.size() as u64
+    }
+}
+
+impl Weighter<u64, Arc<Translation>> for BySize {
+    fn weight(&self, _: &u64, translation: &Arc<Translation>) -> u64 {
+        let catalog = translation.plan.arguments.iter().map(|argument| match argument {
+            Argument::Text(rows) => rows.len(),
+            _ => 0,
+        });
+        (2 * translation.plan.size() + translation.text.len() + catalog.sum::<usize>()) as u64
+    }
+}
+
+impl Default for Caches {
+    fn default() -> Caches {
+        Caches {
+            schemas: Cache::with_weighter(256, CACHE_BYTES, BySize),
+            translations: Cache::with_weighter(16 << 10, CACHE_BYTES, BySize),
+            hasher: RandomState::new(),
+        }
+    }
+}
+
+/// The schema that one connection believes its database to have.
+pub(crate) struct Belief {
+    caches: Arc<Caches>,
+    database: Arc<str>,
+    schema: Option<Arc<Schema>>,
+}
+
+impl Belief {
+    pub fn new(caches: Arc<Caches>, database: &str) -> Belief {
+        Belief {
+            schema: caches.schemas.get(database),
+            database: database.into(),
+            caches,
+        }
+    }
+
+    pub fn schema(&self) -> Option<&Schema> {
+        self.schema.as_deref()
+    }
+
+    /// Without a schema, this fails as if it were outdated.
+    pub fn translate(
+        &self,
+        text: &str,
+        zone: &Zone,
+        declared: &[Option<Type>],
+    ) -> Result<Arc<Translation>, Error> {
+        let schema = self.schema().ok_or_else(Error::outdated)?;
+        let key = (&*self.database, schema.fingerprint(), zone.name(), declared, text);
+        let hash = self.caches.hasher.hash_one(key);
+        let known = self.caches.translations.get(&hash);
+        if let Some(known) = known.filter(|it| {
+            (
+                &*it.database,
+                it.fingerprint,
+                &*it.zone,
+                &it.declared[..],
+                &*it.text,
+            ) == key
+        }) {
+            return Ok(known);
+        }
+        let plan = block_in_place_if(text.len() > LARGE_BYTES, || {
+            orion_translate::translate(text, schema, zone, declared)
+        });
+        let plan = plan.map_err(|error| Error::from(error).by_schema())?;
+        let translation = Arc::new(Translation {
+            columns: plan.columns.iter().map(Column::typed).collect(),
+            plan,
+            database: Arc::clone(&self.database),
+            fingerprint: schema.fingerprint(),
+            zone: zone.name().to_owned(),
+            declared: declared.to_vec(),
+            text: text.to_owned(),
+        });
+        self.caches.translations.insert(hash, Arc::clone(&translation));
+        Ok(translation)
+    }
+
+    /// Reads the schema again unless it is current. Returns whether it has changed.
+    pub async fn refresh(&mut self, stream: &mut Stream) -> Result<bool, Error> {
+        let before = self.schema().map(Schema::fingerprint);
+        if let Some(fingerprint) = before
+            && is_current(stream, fingerprint).await?
+        {
+            return Ok(false);
+        }
+        let mut objects = objects(stream, false).await?;
+        if stream.is_pinned() {
+            objects.extend(self::objects(stream, true).await?);
+        }
+        let fingerprint = Fingerprint::of(objects.iter().map(|object| object.sql.as_str()));
+        let known = self
+            .caches
+            .schemas
+            .get(&self.database)
+            .filter(|schema| schema.fingerprint() == fingerprint);
+        if known.is_some() {
+            self.schema = known;
+            return Ok(before != Some(fingerprint));
+        }
+        let names = objects
+            .iter()
+            .filter(|object| object.needs_columns())
+            .map(|object| object.name.clone());
+        let (_, described) = stream.describe("SELECT 1", names.collect()).await?;
+        for object in &mut objects {
+            let columns = described.get(&object.name).into_iter().flatten();
+            object.columns = columns
+                .map(|it| {
+                    (
+                        it.name.clone().unwrap_or_default(),
+                        it.decltype.clone().unwrap_or_default(),
+                    )
+                })
+                .collect();
+        }
+        // The descriptions may be of a later schema.
+        if !is_current(stream, fingerprint).await? {
+            return Err(Error::outdated());
+        }
+        let is_large = objects.iter().map(|object| object.sql.len()).sum::<usize>() > 8 * LARGE_BYTES;
+        let schema = Arc::new(block_in_place_if(is_large, || Schema::new(&objects)));
+        if !stream.is_pinned() {
+            self.caches
+                .schemas
+                .insert(Arc::clone(&self.database), Arc::clone(&schema));
+        }
+        self.schema = Some(schema);
+        Ok(before != Some(fingerprint))
+    }
+}
+
+async fn read(stream: &mut Stream, sql: String) -> Result<Vec<Vec<Value>>, Error> {
+    let options = Options {
+        stays_open: stream.is_open(),
+        ..Options::default()
+    };
+    Ok(stream
+        .execute(Vec::new(), Statement::new(sql), options)
+        .await?
+        .0
+        .rows)
+}
+
+async fn is_current(stream: &mut Stream, fingerprint: Fingerprint) -> Result<bool, Error> {
+    match read(stream, format!("{}{PROBE}", fingerprint.guard())).await {
+        Err(error) if error.is_outdated() => Ok(false),
+        Err(error) if error.state == crate::error::state::UNDEFINED_FUNCTION => Err(Error::unsupported(
+            "PostgreSQL's dialect needs format level 6; upgrade all members of the group",
+        )),
+        result => result.map(|_| true),
+    }
+}
+
+async fn objects(stream: &mut Stream, is_temporary: bool) -> Result<Vec<Object>, Error> {
+    let object = |row: Vec<Value>| match <[Value; 5]>::try_from(row).ok()? {
+        [
+            Value::Text(kind),
+            Value::Text(name),
+            Value::Text(table),
+            Value::Text(sql),
+            Value::Integer(rowid),
+        ] => Some(Object {
+            kind,
+            name,
+            table,
+            sql,
+            rowid,
+            is_temporary,
+            columns: Vec::new(),
+        }),
+        _ => None,
+    };
+    Ok(read(stream, Schema::query(is_temporary))
+        .await?
+        .into_iter()
+        .filter_map(object)
+        .collect())
+}

@@ -1,0 +1,272 @@
+//! Calls of functions and operators.
+
+use super::aggregate::Decoration;
+use super::overload::{self, Choice, Kind};
+use super::{Analyzer, Field, Typed};
+use crate::Argument;
+use crate::reader::{self, Reader, parts_of, unsupported};
+use crate::sql::list;
+use orion_pgtypes::cast::Context;
+use orion_pgtypes::{Base, Error, Result, Type, state};
+use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, ObjectName};
+
+/// The call whose definition is being analyzed.
+pub(super) struct Expansion {
+    pub arguments: Vec<Typed>,
+    /// What the aggregates in the definition inherit.
+    pub decoration: Option<Decoration>,
+}
+
+/// The functions that take a record, which is turned into JSON for them.
+const JSON_FUNCTIONS: [&str; 10] = [
+    "to_json",
+    "to_jsonb",
+    "row_to_json",
+    "jsonb_agg",
+    "json_object_agg",
+    "jsonb_object_agg",
+    "json_build_object",
+    "jsonb_build_object",
+    "json_build_array",
+    "jsonb_build_array",
+];
+
+pub(super) fn function_name(name: &ObjectName) -> Result<String> {
+    match &parts_of(name)[..] {
+        [name] => Ok(name.clone()),
+        [schema, name] if schema == "pg_catalog" || schema == "information_schema" => Ok(name.clone()),
+        _ => Err(unsupported("the function", name)),
+    }
+}
+
+pub(super) fn plain_arguments(arguments: &[FunctionArg]) -> Result<Vec<&Expr>> {
+    let plain = arguments.iter().map(|argument| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Ok(expr),
+        other => Err(unsupported("the argument", other)),
+    });
+    plain.collect()
+}
+
+impl Analyzer<'_> {
+    pub(super) fn function(&mut self, function: &Function) -> Result<Typed> {
+        let name = function_name(&function.name)?;
+        let is_private = name.starts_with('_') && !name.starts_with("_pg_") && self.expansion.is_none();
+        if is_private
+            || !function.within_group.is_empty()
+            || function.null_treatment.is_some()
+            || function.parameters != FunctionArguments::None
+        {
+            return Err(unsupported("the call", function));
+        }
+        let list = match &function.args {
+            FunctionArguments::None => return self.call(&name, Vec::new()),
+            FunctionArguments::Subquery(query) if name == "array" => return self.array_subquery(query),
+            FunctionArguments::Subquery(_) => return Err(unsupported("the call", function)),
+            FunctionArguments::List(list) => list,
+        };
+        let kind = overload::DEFINITIONS
+            .get(&name)
+            .map(|definitions| definitions[0].kind);
+        if matches!(kind, Some(Kind::Aggregate | Kind::Summary | Kind::Window)) {
+            return self.aggregate(&name, function, list);
+        }
+        if function.over.is_some()
+            || function.filter.is_some()
+            || list.duplicate_treatment.is_some()
+            || !list.clauses.is_empty()
+        {
+            return Err(unsupported("the aggregate or window function", &name));
+        }
+        if name == "row" {
+            return self.row(plain_arguments(&list.args)?.into_iter());
+        }
+        let sets = self.scope().sets.len();
+        let mut arguments = self.arguments(&name, &list.args)?;
+        match (&*name, arguments.len()) {
+            _ if kind == Some(Kind::Rows) && self.scope().sets.len() == sets => {
+                self.set_in_result(&name, arguments)
+            }
+            ("coalesce", 1..) => {
+                let values = self.unify(arguments, "COALESCE")?;
+                let sql = format!(
+                    "coalesce({}, NULL)",
+                    crate::sql::list(values.iter().map(|value| &value.sql))
+                );
+                Ok(Typed::new(sql, values[0].ty))
+            }
+            ("nullif", 2) => self.null_if(arguments.remove(0), arguments.remove(0)),
+            ("greatest", 1..) => self.extreme("max", arguments),
+            ("least", 1..) => self.extreme("min", arguments),
+            ("pg_typeof", 1) => Ok(Typed {
+                ty: Base::Regtype.ty(),
+                ..Typed::integer(arguments[0].ty.oid().into())
+            }),
+            (_, 1)
+                if kind.is_none()
+                    && let Some(ty) = Type::parse(&name) =>
+            {
+                self.coerce(arguments.remove(0), ty, Context::Explicit)
+            }
+            _ => self.call(&name, arguments),
+        }
+    }
+
+    pub(super) fn arguments(&mut self, name: &str, arguments: &[FunctionArg]) -> Result<Vec<Typed>> {
+        let argument = |argument: &FunctionArg| {
+            let value = match argument {
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => self.expr(expr)?,
+                FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table)) => {
+                    self.whole_row(&parts_of(table).pop().unwrap_or_default())?
+                }
+                other => return Err(unsupported("the argument", other)),
+            };
+            match value.ty.is(Base::Record) {
+                true if name == "json_agg" => Ok(value),
+                true if JSON_FUNCTIONS.contains(&name) => self.record_to_json(value),
+                true => Err(Error::unsupported(format_args!(
+                    "a record as an argument of {name}()"
+                ))),
+                false => Ok(value),
+            }
+        };
+        arguments.iter().map(argument).collect()
+    }
+
+    pub(super) fn record_to_json(&mut self, record: Typed) -> Result<Typed> {
+        let mut arguments = Vec::new();
+        for Field { name, value, .. } in record.fields {
+            let value = if value.ty.is(Base::Record) {
+                self.record_to_json(value)?
+            } else {
+                value
+            };
+            arguments.extend([Typed::text(&name), value]);
+        }
+        let json = self.call("_row_to_json", arguments)?;
+        match record.stored {
+            _ if record.is_never_null => Ok(json),
+            Some(witness) => Ok(Typed::new(
+                format!("iif({witness} IS NULL, NULL, {})", json.sql),
+                json.ty,
+            )),
+            None => Err(Error::unsupported("the whole row of this side of an outer join")),
+        }
+    }
+
+    /// Calls a function that is neither an aggregate nor returns a set.
+    pub(super) fn call(&mut self, name: &str, arguments: Vec<Typed>) -> Result<Typed> {
+        let (choice, arguments) = self.resolve(name, arguments)?;
+        match choice.definition.kind {
+            Kind::Runtime => Ok(self.runtime(name, &arguments, choice.result)),
+            Kind::Sqlite => Ok(Typed::new(
+                format!("({})", self.fill(&choice.definition.body, &arguments)?),
+                choice.result,
+            )),
+            Kind::Macro => {
+                let decoration = self.expansion.as_ref().and_then(|outer| outer.decoration.clone());
+                let value = self.expand(
+                    &choice.definition.body,
+                    Expansion {
+                        arguments,
+                        decoration,
+                    },
+                )?;
+                self.coerce(value, choice.result, Context::Explicit)
+            }
+            _ => Err(Error::unsupported(format_args!("{name}() in this place"))),
+        }
+    }
+
+    /// Chooses the definition, and converts the arguments to its types.
+    pub(super) fn resolve(&mut self, name: &str, arguments: Vec<Typed>) -> Result<(Choice, Vec<Typed>)> {
+        let choice = overload::choose(name, &arguments.iter().map(|it| it.ty).collect::<Vec<_>>())?;
+        let converted = arguments
+            .into_iter()
+            .zip(&choice.parameters)
+            .map(|(value, ty)| self.coerce(value, *ty, Context::Implicit));
+        let arguments = converted.collect::<Result<_>>()?;
+        Ok((choice, arguments))
+    }
+
+    /// Analyzes an expression of a definition, which is in PostgreSQL's dialect.
+    pub(super) fn expand(&mut self, body: &str, expansion: Expansion) -> Result<Typed> {
+        let expr = reader::read(body, Reader::expr)?;
+        let outer = self.expansion.replace(expansion);
+        let value = self.expr(&expr);
+        self.expansion = outer;
+        value
+    }
+
+    /// Fills a body in SQLite's dialect with the arguments.
+    pub(super) fn fill(&mut self, body: &str, arguments: &[Typed]) -> Result<String> {
+        let mut pieces = body.split('$');
+        let mut sql = pieces.next().unwrap_or_default().to_owned();
+        for piece in pieces {
+            let (name, rest) = piece.split_at(piece.bytes().take_while(u8::is_ascii_alphanumeric).count());
+            sql += &match (name, name.parse::<usize>()) {
+                (_, Ok(number)) => arguments[number - 1].sql.clone(),
+                ("element", _) => self.element_sql(&arguments[0]),
+                ("collated", _) => arguments[0].collated(),
+                ("all", _) => list(arguments.iter().map(|argument| &argument.sql)),
+                ("now", _) => self.argument(Argument::TransactionTime)?,
+                ("statement", _) => self.argument(Argument::StatementTime)?,
+                _ => self.argument(Argument::Session)?,
+            };
+            sql += rest;
+        }
+        Ok(sql)
+    }
+
+    /// The columns of a set-returning function, each as an array. An only column may have no name.
+    pub(super) fn arrays(&mut self, name: &str, arguments: Vec<Typed>) -> Result<Vec<Field>> {
+        let (choice, arguments) = self.resolve(name, arguments)?;
+        let column = |column: &str| {
+            let (name, body) = column.split_once(": ").unwrap_or(("", column));
+            let expansion = Expansion {
+                arguments: arguments.clone(),
+                decoration: None,
+            };
+            Ok(Field::new(name, self.expand(body, expansion)?))
+        };
+        choice.definition.body.split("; ").map(column).collect()
+    }
+
+    /// A set-returning function in the result list. The query is joined with the rows of all of them.
+    fn set_in_result(&mut self, name: &str, arguments: Vec<Typed>) -> Result<Typed> {
+        if !self.scope().allows_windows {
+            return Err(Error::new(
+                state::FEATURE_NOT_SUPPORTED,
+                format_args!("set-returning function {name}() is not allowed here"),
+            ));
+        }
+        let mut fields = self.arrays(name, arguments)?;
+        for field in &mut fields {
+            let sets = &mut self.scope().sets;
+            let index = sets
+                .iter()
+                .position(|sql| *sql == field.value.sql)
+                .unwrap_or(sets.len());
+            sets.extend((index == sets.len()).then(|| field.value.sql.clone()));
+            let sql = format!("({}.value ->> {index})", self.sets_alias());
+            field.value = self.of_element(sql, field.value.ty.element());
+        }
+        Ok(if fields.len() == 1 {
+            fields.remove(0).value
+        } else {
+            Typed::record(fields)
+        })
+    }
+
+    pub(super) fn sets_alias(&self) -> String {
+        format!("_{}_sets", self.scopes.len())
+    }
+}
+
+/// The table function with one row for each position of the longest array.
+pub(super) fn zipped(arrays: &[String]) -> String {
+    format!(
+        "json_each(pg('_zip {}text', {}))",
+        "text ".repeat(arrays.len()),
+        list(arrays)
+    )
+}

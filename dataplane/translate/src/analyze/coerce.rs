@@ -1,0 +1,268 @@
+//! Converts an expression to another type, and finds the type that several have in common.
+
+use super::{Analyzer, Origin, Typed};
+use crate::sql::{list, string, unless};
+use orion_pgtypes::cast::{self, Context};
+use orion_pgtypes::{Base, Error, Result, Shape, Type, Value, array, raw, state, text};
+
+fn is_named_oid(ty: Type) -> bool {
+    ty.scalar().is_some_and(|base| base.is_oid() && base != Base::Oid)
+}
+
+/// The type that CASE, UNION and the like give to values of these types.
+pub(super) fn common_type(types: &[Type], construct: &str) -> Result<Type> {
+    let is_implicit = |from, to| cast::context(from, to) == Some(Context::Implicit);
+    let mut known = types.iter().filter(|ty| !ty.is(Base::Unknown));
+    let mut common = *known.next().unwrap_or(&Base::Text.ty());
+    for ty in known {
+        if ty.category() != common.category() {
+            let (first, second) = (common.plain().sql_name(), ty.plain().sql_name());
+            let message = format_args!("{construct} types {first} and {second} cannot be matched");
+            return Err(Error::new(state::DATATYPE_MISMATCH, message));
+        }
+        if !common.is_preferred() && is_implicit(common, *ty) && !is_implicit(*ty, common) {
+            common = *ty;
+        }
+    }
+    Ok(if types.iter().all(|ty| *ty == common) {
+        common
+    } else {
+        common.plain()
+    })
+}
+
+impl Analyzer<'_> {
+    /// Calls a function of `orion-pgtypes` whose arguments have their types already.
+    pub(super) fn runtime(&mut self, name: &str, arguments: &[Typed], result: Type) -> Typed {
+        let types = || arguments.iter().map(|argument| argument.ty).chain([result]);
+        let mut call = types().fold(name.to_owned(), |call, ty| format!("{call} {ty}"));
+        if types().any(|ty| ty.base == Base::Timestamptz) {
+            self.uses_zone = true;
+            if !self.zone.is_utc() {
+                call = format!("{call} @{}", self.zone.name());
+            }
+        }
+        let call = string(&call);
+        let arguments = arguments.iter().map(|argument| &argument.sql);
+        Typed::new(
+            format!("pg({})", list([&call].into_iter().chain(arguments))),
+            result,
+        )
+    }
+
+    pub(super) fn parameter(&self, index: usize) -> Typed {
+        let sql = format!("?{}", index + 1);
+        match self.parameters[index] {
+            Some(ty) => Typed {
+                stored: ty.is(Base::Numeric).then(|| nearest(&sql)),
+                ..Typed::new(sql, ty)
+            },
+            None => Typed {
+                origin: Origin::Parameter(index),
+                ..Typed::new(sql, Base::Unknown.ty())
+            },
+        }
+    }
+
+    pub(crate) fn coerce(&mut self, value: Typed, to: Type, context: Context) -> Result<Typed> {
+        let from = value.ty;
+        if from == to {
+            return Ok(value);
+        }
+        if from.is(Base::Unknown) {
+            let typed = self.first_type(value, to)?;
+            return self.coerce(
+                typed,
+                to,
+                if is_named_oid(to) {
+                    Context::Explicit
+                } else {
+                    context
+                },
+            );
+        }
+        if cast::context(from, to).is_none_or(|needed| needed > context) {
+            let (from, to) = (from.plain().sql_name(), to.plain().sql_name());
+            let advice = if context == Context::Explicit {
+                ""
+            } else {
+                " without an explicit cast"
+            };
+            return Err(Error::new(
+                state::CANNOT_COERCE,
+                format_args!("cannot cast type {from} to {to}{advice}"),
+            ));
+        }
+        if is_named_oid(to) && from.scalar().is_some_and(|base| base.is_string()) {
+            return self.named_oid(value, to);
+        }
+        if is_named_oid(from) && to.scalar().is_some_and(|base| base.is_string()) {
+            let name = self.call(&format!("_{from}_name"), vec![value])?;
+            return self.coerce(name, to, context);
+        }
+        if from.is_array() && is_named_oid(from.element()) && !to.base.is_oid() {
+            return Err(Error::unsupported(format_args!("a cast from {from}")));
+        }
+        self.uses_zone |= (from.base == Base::Timestamptz) != (to.base == Base::Timestamptz);
+        if cast::keeps_form(from, to, self.zone) {
+            // The subscripts of a vector still start at 0.
+            let ty = if from.shape == Shape::Vector && from.base == to.base {
+                from
+            } else {
+                to
+            };
+            return Ok(Typed { ty, ..value });
+        }
+        if let Some(constant) = value.value() {
+            return Ok(Typed::constant(
+                cast::convert(raw(constant), from, to, context, self.zone)?,
+                to,
+            ));
+        }
+        let is_never_null = value.is_never_null;
+        let converted = match from.scalar().is_some_and(Base::is_integer) && to == Base::Numeric.ty() {
+            true => Typed {
+                stored: Some(value.sql.clone()),
+                ..Typed::new(format!("CAST({} AS TEXT)", value.sql), to)
+            },
+            false => self.runtime(
+                if context == Context::Explicit {
+                    "_cast"
+                } else {
+                    "_assign"
+                },
+                &[value],
+                to,
+            ),
+        };
+        Ok(Typed {
+            is_never_null,
+            ..converted
+        })
+    }
+
+    /// Gives a literal or a parameter the type that it has met, without its modifier.
+    fn first_type(&mut self, value: Typed, to: Type) -> Result<Typed> {
+        if to.is(Base::Record) {
+            return Err(Error::unsupported("a record as a literal or a parameter"));
+        }
+        let ty = if is_named_oid(to) || to.is(Base::Dynamic) {
+            Base::Text.ty()
+        } else {
+            to.plain()
+        };
+        Ok(match value.origin {
+            Origin::Parameter(index) => {
+                self.parameters[index].get_or_insert(ty);
+                self.parameter(index)
+            }
+            Origin::Constant(Value::Text(text)) => {
+                self.uses_zone |= ty.base == Base::Timestamptz;
+                Typed::constant(text::input(&text, ty, self.zone)?, ty)
+            }
+            _ => Typed::constant(Value::Null, to),
+        })
+    }
+
+    /// Looks up a name such as that of a table, which must exist.
+    fn named_oid(&mut self, name: Typed, to: Type) -> Result<Typed> {
+        let (state, what) = match to.base {
+            Base::Regclass => (state::UNDEFINED_TABLE, "relation"),
+            _ => (state::UNDEFINED_OBJECT, "object"),
+        };
+        let message = match name.value() {
+            Some(Value::Text(name)) if name.parse::<u32>().is_ok() => {
+                return Ok(Typed::constant(text::input(name, to, self.zone)?, to));
+            }
+            Some(Value::Text(name)) => format!("{what} \"{name}\" does not exist"),
+            _ => format!("the {what} does not exist"),
+        };
+        let name = self.coerce(name, Base::Text.ty(), Context::Explicit)?;
+        let (text, oid) = (name.sql.clone(), self.call(&format!("to_{to}"), vec![name])?.sql);
+        Ok(Typed::new(
+            unless(
+                &format!("{oid} IS NULL AND {text} NOT NULL"),
+                state,
+                &message,
+                &oid,
+            ),
+            to,
+        ))
+    }
+
+    /// Makes a literal or a parameter that has met no type a text.
+    pub(crate) fn settled(&mut self, value: Typed) -> Result<Typed> {
+        if value.ty.is(Base::Unknown) {
+            self.first_type(value, Base::Text.ty())
+        } else {
+            Ok(value)
+        }
+    }
+
+    /// Converts values to their common type.
+    pub(super) fn unify(&mut self, values: Vec<Typed>, construct: &str) -> Result<Vec<Typed>> {
+        let ty = common_type(
+            &values.iter().map(|value| value.ty).collect::<Vec<_>>(),
+            construct,
+        )?;
+        if ty.is(Base::Record) {
+            return Err(Error::unsupported(format_args!("a record in {construct}")));
+        }
+        values
+            .into_iter()
+            .map(|value| self.coerce(value, ty, Context::Implicit))
+            .collect()
+    }
+
+    pub(crate) fn as_boolean(&mut self, value: Typed, construct: &str) -> Result<Typed> {
+        if !value.ty.is(Base::Bool) && !value.ty.is(Base::Unknown) {
+            let ty = value.ty.plain().sql_name();
+            let message = format_args!("argument of {construct} must be type boolean, not type {ty}");
+            return Err(Error::new(state::DATATYPE_MISMATCH, message));
+        }
+        self.coerce(value, Base::Bool.ty(), Context::Implicit)
+    }
+
+    /// The SQL of a value as an element of an array's JSON.
+    pub(super) fn element_sql(&mut self, value: &Typed) -> String {
+        match value.ty.scalar() {
+            Some(base) if array::is_converted(base) => {
+                self.runtime("_cast", std::slice::from_ref(value), Base::Text.ty())
+                    .sql
+            }
+            Some(base) if base.is_whole() => value.sql.clone(),
+            // SQLite would embed the text of a nested call of its JSON functions as JSON.
+            _ => format!("({} || '')", value.sql),
+        }
+    }
+
+    /// The value of such an element.
+    pub(super) fn of_element(&mut self, sql: String, ty: Type) -> Typed {
+        match ty.scalar() {
+            Some(base) if array::is_converted(base) => {
+                self.runtime("_cast", &[Typed::new(sql, Base::Text.ty())], ty)
+            }
+            _ => Typed::new(sql, ty),
+        }
+    }
+
+    /// Converts a value to what the client gets.
+    pub(crate) fn convert_output(&mut self, value: Typed) -> Result<Typed> {
+        match value.ty {
+            ty if ty.base == Base::Record => Err(Error::unsupported("a record as a column of the result")),
+            ty if is_named_oid(ty) => {
+                let (oid, name) = (
+                    value.sql.clone(),
+                    self.coerce(value, Base::Text.ty(), Context::Explicit)?.sql,
+                );
+                Ok(Typed::new(format!("({oid} || ' ' || {name})"), ty))
+            }
+            _ => self.settled(value),
+        }
+    }
+}
+
+/// The integer or the float that is nearest to a `numeric`.
+pub(super) fn nearest(sql: &str) -> String {
+    format!("pg('_nearest numeric numeric', {sql})")
+}

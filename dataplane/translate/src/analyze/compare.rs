@@ -1,0 +1,264 @@
+//! Comparisons, patterns, and the keys by which rows are sorted and grouped.
+
+use super::coerce::common_type;
+use super::{Analyzer, Typed};
+use crate::sql::list;
+use orion_pgtypes::cast::Context;
+use orion_pgtypes::functions::like_to_glob;
+use orion_pgtypes::{Base, Error, Result, Type, Value, array, state};
+use sqlparser::ast::{OrderByExpr, OrderBySort};
+
+/// Fails unless SQLite can order values of this type as PostgreSQL does.
+pub(super) fn check_ordered(ty: Type) -> Result<()> {
+    let name = || ty.plain().sql_name();
+    match ty.base {
+        Base::Json => Err(Error::new(
+            state::UNDEFINED_FUNCTION,
+            format_args!("type {} cannot be compared; use jsonb", name()),
+        )),
+        Base::Dynamic => Err(untyped()),
+        Base::Record => Err(Error::unsupported("sorting or grouping by a record")),
+        base if ty.is_array() && (array::is_converted(base) || ty.element().collation().is_some()) => Err(
+            Error::unsupported(format_args!("a comparison of values of type {}", name())),
+        ),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn untyped() -> Error {
+    Error::new(
+        state::DATATYPE_MISMATCH,
+        "a column has no type that PostgreSQL knows; cast it, as in column::text",
+    )
+}
+
+/// The SQL by which a value is sorted or grouped.
+pub(crate) fn key(value: &Typed) -> Result<String> {
+    check_ordered(value.ty)?;
+    Ok(value.stored.clone().unwrap_or_else(|| value.collated()))
+}
+
+/// The SQL by which values of one type are compared with each other.
+pub(super) fn keys(values: &[Typed]) -> Result<Vec<String>> {
+    values.iter().try_for_each(|value| check_ordered(value.ty))?;
+    let stored = values
+        .iter()
+        .map(|value| value.stored.clone())
+        .collect::<Option<_>>();
+    Ok(stored.unwrap_or_else(|| values.iter().map(Typed::collated).collect()))
+}
+
+/// A term of ORDER BY. PostgreSQL sorts NULL after all values, and SQLite before them.
+pub(super) fn sort_term(value: &Typed, order: &OrderByExpr) -> Result<Option<String>> {
+    let is_descending = match &order.options.sort {
+        Some(OrderBySort::Using(_)) => return Err(Error::unsupported("ORDER BY with USING")),
+        sort => matches!(sort, Some(OrderBySort::Desc)),
+    };
+    let nulls = match order.options.nulls_first.unwrap_or(is_descending) {
+        _ if value.is_never_null => "",
+        true => " NULLS FIRST",
+        false => " NULLS LAST",
+    };
+    let term = format!(
+        "{}{}{nulls}",
+        key(value)?,
+        if is_descending { " DESC" } else { "" }
+    );
+    // SQLite would take an integer for the number of a column.
+    Ok(value.value().is_none().then_some(term))
+}
+
+/// The type in which PostgreSQL compares two values.
+pub(super) fn comparison_type(operator: &str, left: Type, right: Type) -> Result<Type> {
+    use Base::{Bpchar, Dynamic, Float4, Float8, Oid, Text, Unknown, Varchar};
+    let (left, right) = (left.plain(), right.plain());
+    let base = match (left.scalar(), right.scalar()) {
+        (Some(Dynamic), _) | (_, Some(Dynamic)) => return Err(untyped()),
+        (Some(Unknown | Varchar), Some(Unknown | Varchar)) => Text,
+        (Some(base), Some(other)) | (Some(other), Some(base))
+            if base.is_oid() && (other == Unknown || other.is_oid()) =>
+        {
+            Oid
+        }
+        (Some(Unknown), _) => return Ok(right),
+        (_, Some(Unknown)) => return Ok(left),
+        _ if left == right => return Ok(left),
+        (Some(Bpchar), Some(Varchar)) | (Some(Varchar), Some(Bpchar)) => Bpchar,
+        (Some(a), Some(b)) if a.is_string() && b.is_string() => Text,
+        (Some(Float4), Some(other)) | (Some(other), Some(Float4)) if other.is_number() => Float8,
+        (Some(a), Some(b)) if a.is_number() && b.is_number() => a.max(b),
+        (Some(oid), Some(other)) | (Some(other), Some(oid)) if oid.is_oid() && other.is_integer() => Oid,
+        (Some(a), Some(b)) if a.is_temporal() && a.max(b) <= Base::Timestamptz && b.is_temporal() => a.max(b),
+        (None, None) if left.base == right.base => return Ok(left.element().array().unwrap_or(left)),
+        _ => {
+            let message = format_args!(
+                "operator does not exist: {} {operator} {}",
+                left.sql_name(),
+                right.sql_name()
+            );
+            return Err(Error::new(state::UNDEFINED_FUNCTION, message));
+        }
+    };
+    Ok(base.ty())
+}
+
+/// Pairs the members of two records, or two other values.
+pub(super) fn pairs(left: Typed, right: Typed) -> Result<Vec<(Typed, Typed)>> {
+    match (left.fields.len(), right.fields.len()) {
+        (0, 0) => Ok(vec![(left, right)]),
+        (a, b) if a == b => Ok(left
+            .fields
+            .into_iter()
+            .zip(right.fields)
+            .map(|(a, b)| (a.value, b.value))
+            .collect()),
+        _ => Err(Error::new(
+            state::SYNTAX_ERROR,
+            "unequal number of entries in row expressions",
+        )),
+    }
+}
+
+impl Analyzer<'_> {
+    /// The SQL by which two values are compared.
+    pub(super) fn comparable(
+        &mut self,
+        operator: &str,
+        left: Typed,
+        right: Typed,
+    ) -> Result<(String, String)> {
+        let ty = comparison_type(operator, left.ty, right.ty)?;
+        let both = [
+            self.coerce(left, ty, Context::Implicit)?,
+            self.coerce(right, ty, Context::Implicit)?,
+        ];
+        let mut keys = keys(&both)?;
+        Ok((keys.remove(0), keys.remove(0)))
+    }
+
+    /// Compares two values or two records with an operator of SQLite.
+    pub(super) fn compare(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
+        let pairs = pairs(left, right)?
+            .into_iter()
+            .map(|(left, right)| self.comparable(operator, left, right));
+        let (left, right): (Vec<_>, Vec<_>) = pairs.collect::<Result<_>>()?;
+        Ok(Typed::boolean(match left.len() {
+            1 => format!("({} {operator} {})", left[0], right[0]),
+            _ => format!("(({}) {operator} ({}))", list(left), list(right)),
+        }))
+    }
+
+    pub(super) fn in_list(&mut self, left: Typed, items: Vec<Typed>) -> Result<Typed> {
+        let types: Vec<Type> = [&left].into_iter().chain(&items).map(|value| value.ty).collect();
+        let is_uniform = items.len() > 1
+            && items
+                .iter()
+                .all(|item| item.value().is_some() || item.sql.starts_with('?'));
+        let common = common_type(&types, "IN")
+            .ok()
+            .filter(|ty| is_uniform && !ty.is(Base::Record));
+        let Some(common) = common else {
+            let tests = items
+                .into_iter()
+                .map(|item| Ok(self.compare("=", left.clone(), item)?.sql));
+            return Ok(Typed::boolean(any_of(&tests.collect::<Result<Vec<_>>>()?)));
+        };
+        // The list gets the common type, and is then compared with the value as usual.
+        let ty = comparison_type("=", left.ty, common)?;
+        let mut values = vec![self.coerce(left, ty, Context::Implicit)?];
+        for item in items {
+            let item = self.coerce(
+                item,
+                if common.base.is_oid() { ty } else { common.plain() },
+                Context::Implicit,
+            )?;
+            values.push(self.coerce(item, ty, Context::Implicit)?);
+        }
+        let keys = keys(&values)?;
+        Ok(Typed::boolean(format!("({} IN ({}))", keys[0], list(&keys[1..]))))
+    }
+
+    pub(super) fn like(
+        &mut self,
+        value: Typed,
+        pattern: Typed,
+        escape: Typed,
+        ignores_case: bool,
+    ) -> Result<Typed> {
+        let text = Base::Text.ty();
+        if let Some(other) = [&value, &pattern].iter().find(|it| {
+            !it.ty
+                .scalar()
+                .is_some_and(|it| it.is_string() || it == Base::Unknown)
+        }) {
+            let message = format_args!(
+                "operator does not exist: LIKE for type {}",
+                other.ty.plain().sql_name()
+            );
+            return Err(Error::new(state::UNDEFINED_FUNCTION, message));
+        }
+        // The padding of a `char(n)` counts here.
+        let value = if value.ty.is(Base::Bpchar) {
+            value
+        } else {
+            self.coerce(value, text, Context::Implicit)?
+        };
+        let (pattern, escape) = (
+            self.coerce(pattern, text, Context::Implicit)?,
+            self.coerce(escape, text, Context::Implicit)?,
+        );
+        let glob = match (pattern.value(), escape.value()) {
+            (Some(Value::Text(pattern)), Some(Value::Text(escape))) => {
+                Typed::text(&like_to_glob(pattern, escape)?)
+            }
+            _ => self.runtime("_glob", &[pattern, escape], text),
+        };
+        Ok(Typed::boolean(match ignores_case {
+            true => format!("(lower({}) GLOB lower({}))", value.sql, glob.sql),
+            false => format!("({} GLOB {})", value.sql, glob.sql),
+        }))
+    }
+
+    /// GREATEST or LEAST, which skip NULL. `function` is SQLite's `max` or `min`, which do not.
+    pub(super) fn extreme(&mut self, function: &str, values: Vec<Typed>) -> Result<Typed> {
+        let mut values = self.unify(values, if function == "max" { "GREATEST" } else { "LEAST" })?;
+        let ty = values[0].ty;
+        check_ordered(ty)?;
+        if values.len() == 1 {
+            return Ok(values.remove(0));
+        }
+        if values.len() > 100
+            || values
+                .iter()
+                .any(|value| !value.is_never_null && super::is_volatile(&value.sql))
+        {
+            return Err(Error::unsupported(
+                "GREATEST or LEAST of a random value, or of over 100 values,",
+            ));
+        }
+        let all = list(values.iter().map(|value| &value.sql));
+        let filled = |value: &Typed| match value.is_never_null {
+            true => value.collated(),
+            false => Typed::new(format!("coalesce({}, {all})", value.sql), ty).collated(),
+        };
+        // Of equal values SQLite's `min` returns the last.
+        let mut filled: Vec<String> = values.iter().map(filled).collect();
+        if function == "min" {
+            filled.reverse();
+        }
+        Ok(Typed::new(format!("{function}({})", list(filled)), ty))
+    }
+}
+
+/// Joins conditions with OR in a balanced tree, because SQLite limits the depth of an expression.
+fn any_of(tests: &[String]) -> String {
+    match tests {
+        [] => "0".to_owned(),
+        [only] => only.clone(),
+        _ => format!(
+            "({} OR {})",
+            any_of(&tests[..tests.len() / 2]),
+            any_of(&tests[tests.len() / 2..])
+        ),
+    }
+}

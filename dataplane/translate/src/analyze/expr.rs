@@ -1,0 +1,646 @@
+//! Expressions.
+
+use super::{Analyzer, Field, SQL_BYTES_MAX, Typed, is_volatile, scope};
+use crate::reader::{self, name_of, parts_of, type_of, unsupported};
+use orion_pgtypes::cast::Context;
+use orion_pgtypes::{Base, Error, Result, Type, Value, array, state};
+use sqlparser::ast::{
+    self, AccessExpr, BinaryOperator, CastKind, CeilFloorKind, DateTimeField, Expr, InTarget, Subscript,
+    TrimWhereField, UnaryOperator,
+};
+
+/// The functions that are called without parentheses.
+pub(super) const KEYWORD_FUNCTIONS: [&str; 6] = [
+    "current_catalog",
+    "current_role",
+    "current_schema",
+    "current_user",
+    "session_user",
+    "user",
+];
+
+pub(super) fn not(value: Typed, is_negated: bool) -> Typed {
+    if is_negated {
+        Typed::boolean(format!("(NOT {})", value.sql))
+    } else {
+        value
+    }
+}
+
+pub(super) fn unknown(text: &str) -> Typed {
+    Typed::constant(Value::Text(text.to_owned()), Base::Unknown.ty())
+}
+
+/// The symbol of an operator, which `OPERATOR(pg_catalog.~)` has too.
+pub(super) fn symbol_of(operator: &BinaryOperator) -> String {
+    match operator {
+        BinaryOperator::PGCustomBinaryOperator(path) => path.last().cloned().unwrap_or_default(),
+        operator => operator.to_string(),
+    }
+    .replace("!=", "<>")
+}
+
+fn repeatable(value: Typed, construct: &str) -> Result<Typed> {
+    match is_volatile(&value.sql) && value.sql.contains("random()") {
+        true => Err(Error::unsupported(format_args!(
+            "a random value as the operand of {construct}"
+        ))),
+        false => Ok(value),
+    }
+}
+
+impl Analyzer<'_> {
+    pub(crate) fn expr(&mut self, expr: &Expr) -> Result<Typed> {
+        let uses = self.scope().uses.len();
+        let typed = self.deeper(|this| this.any_expr(expr))?;
+        if typed.sql.len() > SQL_BYTES_MAX {
+            return Err(reader::too_complex("is too long once it is translated"));
+        }
+        if self.scope().groups.contains(&typed.sql) {
+            self.scope().uses.truncate(uses);
+        }
+        Ok(typed)
+    }
+
+    pub(super) fn exprs<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Expr>) -> Result<Vec<Typed>> {
+        exprs.into_iter().map(|expr| self.expr(expr)).collect()
+    }
+
+    /// Returns the SQL of an expression that must be a boolean.
+    pub(crate) fn condition(&mut self, expr: &Expr, construct: &str) -> Result<String> {
+        let value = self.expr(expr)?;
+        Ok(self.as_boolean(value, construct)?.sql)
+    }
+
+    fn call_with(&mut self, name: &str, arguments: &[Option<&Expr>]) -> Result<Typed> {
+        let arguments = self.exprs(arguments.iter().flatten().copied())?;
+        self.call(name, arguments)
+    }
+
+    fn any_expr(&mut self, expr: &Expr) -> Result<Typed> {
+        match expr {
+            Expr::Identifier(name)
+                if name.quote_style.is_none() && KEYWORD_FUNCTIONS.contains(&&*name_of(name)) =>
+            {
+                self.call(&name_of(name), Vec::new())
+            }
+            Expr::Identifier(name) => self.column(&[name_of(name)]),
+            Expr::CompoundIdentifier(path) => self.column(&path.iter().map(name_of).collect::<Vec<_>>()),
+            Expr::QualifiedWildcard(name, _) => self.whole_row(&parts_of(name).pop().unwrap_or_default()),
+            Expr::CompoundFieldAccess { root, access_chain } => self.access(root, access_chain),
+            Expr::Nested(inner) => self.expr(inner),
+            Expr::Value(value) => self.literal(&value.value),
+            Expr::TypedString(typed) => {
+                let value = self.literal(&typed.value.value)?;
+                self.coerce(value, type_of(&typed.data_type)?, Context::Explicit)
+            }
+            Expr::Interval(interval) => self.interval(interval),
+            Expr::Cast {
+                kind: CastKind::Cast | CastKind::DoubleColon,
+                expr,
+                data_type,
+                format: None,
+            } => self.cast(expr, type_of(data_type)?),
+            Expr::Collate { expr, collation } => match parts_of(collation).last().map(String::as_str) {
+                Some("C" | "POSIX" | "default" | "ucs_basic") => self.expr(expr),
+                _ => Err(unsupported("the collation", collation)),
+            },
+            Expr::BinaryOp {
+                left,
+                op: op @ (BinaryOperator::And | BinaryOperator::Or),
+                right,
+            } => {
+                let word = if *op == BinaryOperator::And { "AND" } else { "OR" };
+                Ok(Typed::boolean(format!(
+                    "({} {word} {})",
+                    self.condition(left, word)?,
+                    self.condition(right, word)?
+                )))
+            }
+            Expr::BinaryOp { left, op, right } => {
+                let (left, right) = (self.expr(left)?, self.expr(right)?);
+                self.binary(&symbol_of(op), left, right)
+            }
+            Expr::UnaryOp { op, expr } => self.unary(op, expr),
+            Expr::Case {
+                operand,
+                conditions,
+                else_result,
+                ..
+            } => self.case(operand.as_deref(), conditions, else_result.as_deref()),
+            Expr::Tuple(items) => self.row(items.iter()),
+            Expr::Array(array) if array.named => self.array(&array.elem, None),
+            Expr::Function(function) => self.function(function),
+            Expr::Subquery(query) => self.scalar_subquery(query),
+            Expr::Exists { subquery, negated } => {
+                let rows = self.query(subquery)?;
+                Ok(not(
+                    Typed::boolean(format!("(EXISTS ({}))", rows.to_sql())),
+                    *negated,
+                ))
+            }
+            Expr::AnyOp {
+                left,
+                compare_op,
+                right,
+                ..
+            } => self.quantified(left, &symbol_of(compare_op), right, false),
+            Expr::AllOp {
+                left,
+                compare_op,
+                right,
+            } => self.quantified(left, &symbol_of(compare_op), right, true),
+            _ => self.predicate(expr),
+        }
+    }
+
+    fn predicate(&mut self, expr: &Expr) -> Result<Typed> {
+        let mut is = |operand: &Expr, test: &str| {
+            Ok(Typed::boolean(format!(
+                "({} {test})",
+                self.condition(operand, "IS")?
+            )))
+        };
+        match expr {
+            Expr::IsTrue(operand) => is(operand, "IS 1"),
+            Expr::IsNotTrue(operand) => is(operand, "IS NOT 1"),
+            Expr::IsFalse(operand) => is(operand, "IS 0"),
+            Expr::IsNotFalse(operand) => is(operand, "IS NOT 0"),
+            Expr::IsUnknown(operand) => is(operand, "IS NULL"),
+            Expr::IsNotUnknown(operand) => is(operand, "IS NOT NULL"),
+            Expr::IsNull(operand) => Ok(null_test(&self.expr(operand)?, "IS NULL")),
+            Expr::IsNotNull(operand) => Ok(null_test(&self.expr(operand)?, "IS NOT NULL")),
+            Expr::IsDistinctFrom(left, right) | Expr::IsNotDistinctFrom(left, right) => {
+                let (left, right) = (self.expr(left)?, self.expr(right)?);
+                self.compare(
+                    if matches!(expr, Expr::IsDistinctFrom(..)) {
+                        "IS NOT"
+                    } else {
+                        "IS"
+                    },
+                    left,
+                    right,
+                )
+            }
+            Expr::Between {
+                expr,
+                negated,
+                low,
+                high,
+            } => {
+                let (value, low, high) = (
+                    repeatable(self.expr(expr)?, "BETWEEN")?,
+                    self.expr(low)?,
+                    self.expr(high)?,
+                );
+                let (above, below) = (
+                    self.compare(">=", value.clone(), low)?,
+                    self.compare("<=", value, high)?,
+                );
+                Ok(not(
+                    Typed::boolean(format!("({} AND {})", above.sql, below.sql)),
+                    *negated,
+                ))
+            }
+            Expr::In {
+                expr,
+                target: InTarget::List(items),
+                negated,
+                ..
+            } => {
+                let (left, items) = (repeatable(self.expr(expr)?, "IN")?, self.exprs(items)?);
+                Ok(not(self.in_list(left, items)?, *negated))
+            }
+            Expr::In {
+                expr,
+                target: InTarget::Subquery(query),
+                negated,
+                ..
+            } => {
+                let (left, rows) = (self.expr(expr)?, self.query(query)?);
+                Ok(not(self.in_rows(left, rows)?, *negated))
+            }
+            Expr::Like {
+                negated,
+                any: true,
+                expr: value,
+                pattern,
+                escape_char: None,
+            }
+            | Expr::ILike {
+                negated,
+                any: true,
+                expr: value,
+                pattern,
+                escape_char: None,
+            } => {
+                let star = if matches!(expr, Expr::ILike { .. }) {
+                    "*"
+                } else {
+                    ""
+                };
+                self.quantified(
+                    value,
+                    &format!("{}~~{star}", if *negated { "!" } else { "" }),
+                    pattern,
+                    false,
+                )
+            }
+            Expr::Like {
+                negated,
+                any: false,
+                expr: value,
+                pattern,
+                escape_char,
+            }
+            | Expr::ILike {
+                negated,
+                any: false,
+                expr: value,
+                pattern,
+                escape_char,
+            } => {
+                let (value, pattern) = (self.expr(value)?, self.expr(pattern)?);
+                let escape = escape_char
+                    .as_ref()
+                    .map_or(Ok(Typed::text("\\")), |escape| self.expr(escape))?;
+                Ok(not(
+                    self.like(value, pattern, escape, matches!(expr, Expr::ILike { .. }))?,
+                    *negated,
+                ))
+            }
+            _ => self.special_call(expr),
+        }
+    }
+
+    /// The functions that have a syntax of their own.
+    fn special_call(&mut self, expr: &Expr) -> Result<Typed> {
+        const WHOLE: CeilFloorKind = CeilFloorKind::DateTimeField(DateTimeField::NoDateTime);
+        match expr {
+            Expr::AtTimeZone { timestamp, time_zone } => {
+                self.call_with("timezone", &[Some(time_zone), Some(timestamp)])
+            }
+            Expr::Extract { field, expr, .. } => {
+                let arguments = vec![
+                    Typed::text(field.to_string().trim_matches('\'')),
+                    self.expr(expr)?,
+                ];
+                self.call("extract", arguments)
+            }
+            Expr::Ceil { expr, field } if *field == WHOLE => self.call_with("ceil", &[Some(expr)]),
+            Expr::Floor { expr, field } if *field == WHOLE => self.call_with("floor", &[Some(expr)]),
+            Expr::Position { expr, r#in } => self.call_with("strpos", &[Some(r#in), Some(expr)]),
+            Expr::Substring {
+                expr,
+                substring_from,
+                substring_for,
+                shorthand,
+                ..
+            } => {
+                let mut arguments = self.exprs(
+                    [Some(expr), substring_from.as_ref(), substring_for.as_ref()]
+                        .into_iter()
+                        .flatten()
+                        .map(|it| &**it),
+                )?;
+                if substring_from.is_none() && substring_for.is_some() {
+                    arguments.insert(1, Typed::integer(1));
+                }
+                self.call(if *shorthand { "substr" } else { "substring" }, arguments)
+            }
+            Expr::Trim {
+                trim_where,
+                trim_what,
+                expr,
+                trim_characters,
+            } if trim_characters.iter().flatten().count() < 2 => {
+                let characters = trim_what.as_deref().or(trim_characters.iter().flatten().next());
+                self.call_with(trim_name(trim_where.as_ref()), &[Some(expr), characters])
+            }
+            Expr::Overlay {
+                expr,
+                overlay_what,
+                overlay_from,
+                overlay_for,
+            } => self.call_with(
+                "overlay",
+                &[
+                    Some(expr),
+                    Some(overlay_what),
+                    Some(overlay_from),
+                    overlay_for.as_deref(),
+                ],
+            ),
+            _ => Err(unsupported("the expression", expr)),
+        }
+    }
+
+    fn literal(&mut self, value: &ast::Value) -> Result<Typed> {
+        use ast::Value::*;
+        match value {
+            Number(digits, false) => self.number(digits),
+            SingleQuotedString(text) | EscapedStringLiteral(text) | UnicodeStringLiteral(text) => {
+                Ok(unknown(text))
+            }
+            DollarQuotedString(quoted) => Ok(unknown(&quoted.value)),
+            Boolean(value) => Ok(Typed::constant(Value::Integer((*value).into()), Base::Bool.ty())),
+            Null => Ok(Typed::constant(Value::Null, Base::Unknown.ty())),
+            Placeholder(name) => match (reader::parameter_index(name), &self.expansion) {
+                (Some(index), Some(expansion)) => Ok(expansion.arguments[index].clone()),
+                (Some(index), None) if index < self.parameters.len() => Ok(self.parameter(index)),
+                _ => Err(Error::new(
+                    state::UNDEFINED_PARAMETER,
+                    format_args!("there is no parameter {name}"),
+                )),
+            },
+            _ => Err(unsupported("the literal", value)),
+        }
+    }
+
+    fn number(&mut self, digits: &str) -> Result<Typed> {
+        match digits.parse() {
+            Ok(integer) => Ok(Typed::integer(integer)),
+            Err(_) => self.coerce(unknown(digits), Base::Numeric.ty(), Context::Explicit),
+        }
+    }
+
+    fn interval(&mut self, interval: &ast::Interval) -> Result<Typed> {
+        let value = self.expr(&interval.value)?;
+        let is_plain = interval.leading_precision.is_none() && interval.last_field.is_none();
+        let text = match (
+            value.value().filter(|_| is_plain && value.ty.is(Base::Unknown)),
+            &interval.leading_field,
+        ) {
+            (Some(Value::Text(text)), None) => text.clone(),
+            (Some(Value::Text(text)), Some(unit)) if text.parse::<i64>().is_ok() => format!("{text} {unit}"),
+            _ => return Err(unsupported("the interval", interval)),
+        };
+        self.coerce(unknown(&text), Base::Interval.ty(), Context::Explicit)
+    }
+
+    fn cast(&mut self, expr: &Expr, to: Type) -> Result<Typed> {
+        let value = match expr {
+            Expr::Array(array) if array.named && to.is_array() => self.array(&array.elem, Some(to))?,
+            _ => self.expr(expr)?,
+        };
+        self.coerce(value, to, Context::Explicit)
+    }
+
+    fn unary(&mut self, operator: &UnaryOperator, operand: &Expr) -> Result<Typed> {
+        match (operator, operand) {
+            (UnaryOperator::Not, _) => Ok(not(Typed::boolean(self.condition(operand, "NOT")?), true)),
+            (
+                UnaryOperator::Minus,
+                Expr::Value(ast::ValueWithSpan {
+                    value: ast::Value::Number(digits, false),
+                    ..
+                }),
+            ) => self.number(&format!("-{digits}")),
+            // The parser binds `^` before a sign, and PostgreSQL after it.
+            (_, Expr::BinaryOp { .. }) => {
+                Err(Error::unsupported("a sign before a power without parentheses"))
+            }
+            (UnaryOperator::Minus, _) => self.call_with("-", &[Some(operand)]),
+            (UnaryOperator::Plus, _) => self.call_with("+", &[Some(operand)]),
+            _ => Err(unsupported("the prefix operator", operator)),
+        }
+    }
+
+    pub(super) fn binary(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
+        let (positive, is_negated) = operator
+            .strip_prefix('!')
+            .map_or((operator, false), |rest| (rest, true));
+        match positive {
+            "=" | "<>" | "<" | "<=" | ">" | ">=" => self.compare(operator, left, right),
+            "~~" | "~~*" => Ok(not(
+                self.like(left, right, Typed::text("\\"), positive == "~~*")?,
+                is_negated,
+            )),
+            "~" | "~*" => {
+                // The padding of a `char(n)` counts here.
+                let ty = if left.ty.is(Base::Bpchar) {
+                    Base::Text.ty()
+                } else {
+                    left.ty
+                };
+                Ok(not(
+                    self.call(positive, vec![Typed { ty, ..left }, right])?,
+                    is_negated,
+                ))
+            }
+            "||" => self.concatenate(left, right),
+            _ => self.call(operator, vec![left, right]),
+        }
+    }
+
+    fn concatenate(&mut self, left: Typed, right: Typed) -> Result<Typed> {
+        let is_like_array = |value: &Typed| value.ty.is_array() || value.ty.is(Base::Unknown);
+        let is_text = |value: &Typed| value.ty.base.is_string() || value.ty.is(Base::Unknown);
+        let is_own =
+            |a: &Typed, b: &Typed| matches!(a.ty.base, Base::Jsonb | Base::Bytea) && !b.ty.base.is_string();
+        let name = match (
+            left.ty.is_array() || right.ty.is_array(),
+            is_like_array(&left),
+            is_like_array(&right),
+        ) {
+            (true, true, true) => "array_cat",
+            (true, true, false) => "array_append",
+            (true, false, _) => "array_prepend",
+            _ if is_own(&left, &right) || is_own(&right, &left) || !(is_text(&left) || is_text(&right)) => {
+                "||"
+            }
+            _ => {
+                let [left, right] =
+                    [left, right].map(|value| self.coerce(value, Base::Text.ty(), Context::Explicit));
+                return self.call("||", vec![left?, right?]);
+            }
+        };
+        self.call(name, vec![left, right])
+    }
+
+    fn case(
+        &mut self,
+        operand: Option<&Expr>,
+        branches: &[ast::CaseWhen],
+        otherwise: Option<&Expr>,
+    ) -> Result<Typed> {
+        let operand = operand
+            .map(|operand| self.expr(operand).and_then(|it| self.settled(it)))
+            .transpose()?;
+        let (mut tests, mut results) = (Vec::new(), Vec::new());
+        for branch in branches {
+            let test = self.expr(&branch.condition)?;
+            tests.push(match &operand {
+                Some(operand) => self.compare("=", repeatable(operand.clone(), "CASE")?, test)?,
+                None => self.as_boolean(test, "CASE/WHEN")?,
+            });
+            results.push(self.expr(&branch.result)?);
+        }
+        // The type of ELSE counts first.
+        results.insert(
+            0,
+            otherwise.map_or(Ok(Typed::constant(Value::Null, Base::Unknown.ty())), |it| {
+                self.expr(it)
+            })?,
+        );
+        let results = self.unify(results, "CASE")?;
+        let branches = tests
+            .iter()
+            .zip(&results[1..])
+            .map(|(test, result)| format!("WHEN {} THEN {} ", test.sql, result.sql));
+        Ok(Typed::new(
+            format!(
+                "(CASE {}ELSE {} END)",
+                branches.collect::<String>(),
+                results[0].sql
+            ),
+            results[0].ty,
+        ))
+    }
+
+    /// NULLIF has the type in which its first argument is compared.
+    pub(super) fn null_if(&mut self, value: Typed, other: Typed) -> Result<Typed> {
+        let ty = super::compare::comparison_type("=", value.ty, other.ty)?;
+        let both = |test: fn(Base) -> bool| [value.ty, ty].iter().all(|it| it.scalar().is_some_and(test));
+        let value = match both(Base::is_integer)
+            || both(Base::is_float)
+            || both(Base::is_temporal)
+            || value.ty.plain() == ty
+        {
+            true => repeatable(value, "NULLIF")?,
+            false => self.coerce(repeatable(value, "NULLIF")?, ty, Context::Implicit)?,
+        };
+        let is_equal = self.compare("=", value.clone(), other)?;
+        Ok(Typed::new(
+            format!("(CASE WHEN {} THEN NULL ELSE {} END)", is_equal.sql, value.sql),
+            value.ty,
+        ))
+    }
+
+    pub(super) fn row<'e>(&mut self, items: impl Iterator<Item = &'e Expr>) -> Result<Typed> {
+        let fields = self
+            .exprs(items)?
+            .into_iter()
+            .zip(1..)
+            .map(|(value, number)| Field::new(format!("f{number}"), value));
+        match fields.collect::<Vec<_>>() {
+            fields if fields.is_empty() => Err(Error::unsupported("an empty row")),
+            fields => Ok(Typed {
+                is_never_null: true,
+                ..Typed::record(fields)
+            }),
+        }
+    }
+
+    /// `ARRAY[…]`. A cast around it gives each element its type.
+    fn array(&mut self, items: &[Expr], cast: Option<Type>) -> Result<Typed> {
+        let items = self.exprs(items)?;
+        let items = match cast {
+            Some(ty) => items
+                .into_iter()
+                .map(|it| self.coerce(it, ty.element(), Context::Explicit))
+                .collect::<Result<_>>()?,
+            None if items.is_empty() => {
+                return Err(Error::new(
+                    state::INDETERMINATE_DATATYPE,
+                    "cannot determine type of empty array",
+                ));
+            }
+            None => self.unify(items, "ARRAY")?,
+        };
+        let ty = cast.map_or_else(|| array_of(items[0].ty), Ok)?;
+        match items
+            .iter()
+            .map(|item| item.value().cloned())
+            .collect::<Option<Vec<_>>>()
+        {
+            Some(values) => Ok(Typed::constant(array::write(&values, ty)?, ty)),
+            None => Ok(self.runtime("_array", &items, ty)),
+        }
+    }
+
+    /// Subscripts and members, as in `t.tags[1]` and `(pair).x`.
+    fn access(&mut self, root: &Expr, mut chain: &[AccessExpr]) -> Result<Typed> {
+        let mut value = match root {
+            Expr::Identifier(first) => {
+                let mut path = vec![name_of(first)];
+                while let [AccessExpr::Dot(Expr::Identifier(name)), rest @ ..] = chain {
+                    path.push(name_of(name));
+                    chain = rest;
+                }
+                self.column(&path)?
+            }
+            _ => self.expr(root)?,
+        };
+        for access in chain {
+            value = match access {
+                AccessExpr::Dot(Expr::Identifier(name)) => {
+                    let missing = || {
+                        Error::new(
+                            state::UNDEFINED_COLUMN,
+                            format_args!("the value has no field \"{name}\""),
+                        )
+                    };
+                    scope::only(&value.fields, &name_of(name))?
+                        .ok_or_else(missing)?
+                        .value
+                        .clone()
+                }
+                AccessExpr::Subscript(Subscript::Index { index }) => {
+                    let (index, element) = (self.expr(index)?, value.ty.element());
+                    match value.ty.is(Base::Jsonb) {
+                        true => self.call("->", vec![value, index])?,
+                        false => Typed {
+                            ty: element,
+                            ..self.call("_subscript", vec![value, index])?
+                        },
+                    }
+                }
+                AccessExpr::Subscript(Subscript::Slice {
+                    lower_bound,
+                    upper_bound,
+                    stride: None,
+                }) => {
+                    let mut bound = |it: &Option<Expr>, limit: i32| {
+                        it.as_ref()
+                            .map_or(Ok(Typed::integer(limit.into())), |it| self.expr(it))
+                    };
+                    let arguments = vec![
+                        value,
+                        bound(lower_bound, i32::MIN)?,
+                        bound(upper_bound, i32::MAX)?,
+                    ];
+                    self.call("_slice", arguments)?
+                }
+                other => return Err(unsupported("the access", other)),
+            };
+        }
+        Ok(value)
+    }
+}
+
+/// A record passes the test if all its members do.
+fn null_test(value: &Typed, test: &str) -> Typed {
+    let tests: Vec<String> = match &value.fields[..] {
+        [] => vec![format!("{} {test}", value.stored.as_ref().unwrap_or(&value.sql))],
+        fields => fields
+            .iter()
+            .map(|field| format!("{} {test}", field.value.sql))
+            .collect(),
+    };
+    Typed::boolean(format!("({})", tests.join(" AND ")))
+}
+
+pub(super) fn trim_name(side: Option<&TrimWhereField>) -> &'static str {
+    match side {
+        Some(TrimWhereField::Leading) => "ltrim",
+        Some(TrimWhereField::Trailing) => "rtrim",
+        Some(TrimWhereField::Both) | None => "btrim",
+    }
+}
+
+pub(super) fn array_of(element: Type) -> Result<Type> {
+    element
+        .array()
+        .ok_or_else(|| Error::unsupported(format_args!("an array of values of type {}", element.sql_name())))
+}

@@ -1,0 +1,471 @@
+//! The FROM clause: tables, views, subqueries, functions and joins.
+
+use super::call::{Expansion, function_name, plain_arguments, zipped};
+use super::query::{columns_of, leaves, rebuild, rename};
+use super::scope::{Relation, Scope, only};
+use super::{Analyzer, Destination, Field, Rows, Typed};
+use crate::reader::{self, Reader, name_of, parts_of, unsupported};
+use crate::schema::{Column, Table};
+use crate::sql::{list, quoted, unless};
+use crate::{Argument, catalog};
+use orion_pgtypes::{Base, Error, Result, state};
+use sqlparser::ast::{Expr, Join, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableWithJoins};
+use std::sync::Arc;
+
+/// The SQL of an item of FROM, and the names that it adds.
+type Source = (String, Relation);
+
+fn relation(name: &str, columns: Vec<Field>) -> Relation {
+    Relation {
+        name: name.to_owned(),
+        columns,
+        ..Relation::default()
+    }
+}
+
+impl Analyzer<'_> {
+    /// Adds the relations to the scope, and returns the clause without its keyword.
+    pub(super) fn from(&mut self, items: &[TableWithJoins]) -> Result<String> {
+        let mut sql = Vec::new();
+        for item in items {
+            let joined = self.joined(item)?;
+            // SQLite binds a comma as tightly as JOIN, which matters only to these.
+            let keeps_right = |join: &Join| {
+                matches!(
+                    join.join_operator,
+                    JoinOperator::Right(_) | JoinOperator::RightOuter(_) | JoinOperator::FullOuter(_)
+                )
+            };
+            sql.push(if !sql.is_empty() && item.joins.iter().any(keeps_right) {
+                format!("({joined})")
+            } else {
+                joined
+            });
+        }
+        Ok(list(sql))
+    }
+
+    fn joined(&mut self, item: &TableWithJoins) -> Result<String> {
+        use JoinOperator::*;
+        let start = self.scope().position();
+        let mut sql = self.factor(&item.relation)?;
+        for join in &item.joins {
+            let (keyword, constraint) = match &join.join_operator {
+                Join(JoinConstraint::None) | Inner(JoinConstraint::None) => {
+                    return Err(Error::new(state::SYNTAX_ERROR, "JOIN needs ON or USING"));
+                }
+                Join(constraint) | Inner(constraint) | CrossJoin(constraint) => ("", constraint),
+                Left(constraint) | LeftOuter(constraint) => (" LEFT", constraint),
+                Right(constraint) | RightOuter(constraint) => (" RIGHT", constraint),
+                FullOuter(constraint) => (" FULL", constraint),
+                _ => return Err(unsupported("the join", join)),
+            };
+            let middle = self.scope().position();
+            let right = self.factor(&join.relation)?;
+            let scope = self.scope();
+            let end = scope.position();
+            if matches!(keyword, " RIGHT" | " FULL") {
+                make_nullable(scope, start, middle);
+            }
+            if matches!(keyword, " LEFT" | " FULL") {
+                make_nullable(scope, middle, end);
+            }
+            let condition = match constraint {
+                JoinConstraint::On(expr) => self.hiding(start, |this| this.condition(expr, "JOIN/ON"))?,
+                JoinConstraint::Using(names) => {
+                    let names: Vec<String> = names.iter().flat_map(parts_of).collect();
+                    self.merge(&names, keyword, start.1, middle.1)?
+                }
+                JoinConstraint::Natural => {
+                    let (left, right) = scope.columns[start.1..].split_at(middle.1 - start.1);
+                    let shared = left
+                        .iter()
+                        .filter(|column| right.iter().any(|other| other.is_named(&column.name)));
+                    let names: Vec<String> = shared.map(|column| column.name.clone()).collect();
+                    self.merge(&names, keyword, start.1, middle.1)?
+                }
+                JoinConstraint::None => "1".to_owned(),
+                JoinConstraint::UsingAlias(..) => return Err(unsupported("the join", join)),
+            };
+            sql += &format!("{keyword} JOIN {right} ON {condition}");
+        }
+        Ok(sql)
+    }
+
+    /// Replaces each pair of columns in USING with one, and returns the condition.
+    fn merge(&mut self, names: &[String], keyword: &str, start: usize, middle: usize) -> Result<String> {
+        let mut right = self.scope().columns.split_off(middle);
+        let mut left = self.scope().columns.split_off(start);
+        let mut tests = vec!["1".to_owned()];
+        for name in names {
+            let take = |side: &mut Vec<Field>| {
+                let missing = || {
+                    Error::new(
+                        state::UNDEFINED_COLUMN,
+                        format_args!("column \"{name}\" of USING does not exist on both sides"),
+                    )
+                };
+                let field = only(side, name)?.cloned().ok_or_else(missing)?;
+                side.retain(|other| !other.is_named(name));
+                Ok(field)
+            };
+            let (first, second): (Field, Field) = (take(&mut left)?, take(&mut right)?);
+            tests.push(self.compare("=", first.value.clone(), second.value.clone())?.sql);
+            let mut both = self.unify(vec![first.value.clone(), second.value], "JOIN/USING")?;
+            let value = match keyword {
+                " FULL" => Typed::new(format!("coalesce({}, {})", both[0].sql, both[1].sql), both[0].ty),
+                _ => both.remove(usize::from(keyword == " RIGHT")),
+            };
+            self.scope().columns.push(Field { value, ..first });
+        }
+        self.scope().columns.extend(left.into_iter().chain(right));
+        Ok(tests.join(" AND "))
+    }
+
+    fn factor(&mut self, factor: &TableFactor) -> Result<String> {
+        let (alias, (sql, mut relation)) = match factor {
+            TableFactor::Table {
+                name,
+                alias,
+                args: None,
+                with_hints,
+                version: None,
+                sample: None,
+                ..
+            } if with_hints.is_empty() => (alias, self.table(&parts_of(name))?),
+            TableFactor::Table {
+                name,
+                alias,
+                args: Some(call),
+                with_ordinality,
+                ..
+            } => (
+                alias,
+                self.function_rows(
+                    &function_name(name)?,
+                    plain_arguments(&call.args)?,
+                    *with_ordinality,
+                    alias,
+                )?,
+            ),
+            TableFactor::Function {
+                name,
+                args,
+                with_ordinality,
+                alias,
+                ..
+            } => (
+                alias,
+                self.function_rows(
+                    &function_name(name)?,
+                    plain_arguments(args)?,
+                    *with_ordinality,
+                    alias,
+                )?,
+            ),
+            TableFactor::UNNEST {
+                alias,
+                array_exprs,
+                with_offset: false,
+                with_ordinality,
+                ..
+            } => (
+                alias,
+                self.function_rows("unnest", array_exprs.iter().collect(), *with_ordinality, alias)?,
+            ),
+            TableFactor::Derived {
+                lateral: true,
+                subquery,
+                alias,
+                sample: None,
+            } => {
+                let rows = self.query(subquery)?;
+                (alias, self.lateral(rows)?)
+            }
+            TableFactor::Derived {
+                lateral: false,
+                subquery,
+                alias,
+                sample: None,
+            } => {
+                let all = self.scope().position();
+                let rows = self.hiding(all, |this| this.query(subquery))?;
+                (alias, self.derived("", rows)?)
+            }
+            TableFactor::NestedJoin {
+                table_with_joins,
+                alias: None,
+            } => {
+                return Ok(format!(
+                    "({})",
+                    self.deeper(|this| this.joined(table_with_joins))?
+                ));
+            }
+            other => return Err(unsupported("in FROM, the item", other)),
+        };
+        if let Some(alias) = alias {
+            relation.name = name_of(&alias.name);
+            rename(&mut relation.columns, alias)?;
+        }
+        self.scope().add(relation).map(|()| sql)
+    }
+
+    fn derived(&mut self, name: &str, rows: Rows) -> Result<Source> {
+        let (rows, alias) = (self.settle_rows(rows)?, self.new_alias());
+        Ok((
+            format!("{} AS {alias}", rows.to_subquery()),
+            relation(name, columns_of(&rows.items, &alias)),
+        ))
+    }
+
+    /// In SQLite only a table function can use the tables before it, so the rows pass through an array.
+    fn lateral(&mut self, rows: Rows) -> Result<Source> {
+        let (rows, alias) = (self.settle_rows(rows)?, self.new_alias());
+        let inner = columns_of(&rows.items, "_rows");
+        if leaves(&inner).iter().any(|value| value.ty.is(Base::Dynamic)) {
+            return Err(super::compare::untyped());
+        }
+        let row = list(
+            leaves(&inner)
+                .into_iter()
+                .map(|value| self.element_sql(value))
+                .collect::<Vec<_>>(),
+        );
+        let columns = rebuild(&inner, &mut 0, &mut |number, value| {
+            self.of_element(format!("({alias}.value ->> {})", number - 1), value.ty)
+        });
+        let array = format!(
+            "(SELECT json_group_array(json_array({row})) FROM {} AS _rows)",
+            rows.to_subquery()
+        );
+        Ok((format!("json_each({array}) AS {alias}"), relation("", columns)))
+    }
+
+    fn function_rows(
+        &mut self,
+        name: &str,
+        arguments: Vec<&Expr>,
+        is_numbered: bool,
+        given: &Option<TableAlias>,
+    ) -> Result<Source> {
+        let (arguments, alias) = (self.exprs(arguments)?, self.new_alias());
+        let is_whole = |value: &Typed| value.ty.base.is_integer() || value.ty.is(Base::Unknown);
+        let returns_rows = super::overload::DEFINITIONS
+            .get(name)
+            .is_some_and(|it| it[0].kind == super::overload::Kind::Rows);
+        let (sql, mut columns) =
+            if name == "generate_series" && !is_numbered && arguments.iter().all(is_whole) {
+                // SQLite's own function needs no memory for a long series.
+                let (choice, mut arguments) = self.resolve(name, arguments)?;
+                if let Some(Typed { sql, .. }) = arguments.get_mut(2) {
+                    *sql = unless(
+                        &format!("{sql} = 0"),
+                        state::INVALID_PARAMETER_VALUE,
+                        "step size cannot equal zero",
+                        sql,
+                    );
+                }
+                let value = Typed::new(format!("{alias}.value"), choice.parameters[0]);
+                (
+                    format!("generate_series({})", list(arguments.iter().map(|it| &it.sql))),
+                    vec![Field::new("", value)],
+                )
+            } else if !returns_rows {
+                let value = self.call(name, arguments)?;
+                if value.ty.is(Base::Dynamic) {
+                    return Err(super::compare::untyped());
+                }
+                let column = self.of_element(format!("({alias}.value ->> 0)"), value.ty);
+                (
+                    format!("json_each(json_array(json_array({})))", self.element_sql(&value)),
+                    vec![Field::new("", column)],
+                )
+            } else {
+                let mut arrays = match name {
+                    "unnest" => arguments
+                        .into_iter()
+                        .map(|it| self.arrays(name, vec![it]))
+                        .collect::<Result<Vec<_>>>()?
+                        .concat(),
+                    _ => self.arrays(name, arguments)?,
+                };
+                let sql = zipped(
+                    &arrays
+                        .iter()
+                        .map(|array| array.value.sql.clone())
+                        .collect::<Vec<_>>(),
+                );
+                for (index, array) in arrays.iter_mut().enumerate() {
+                    array.value =
+                        self.of_element(format!("({alias}.value ->> {index})"), array.value.ty.element());
+                }
+                (sql, arrays)
+            };
+        let label = given
+            .as_ref()
+            .filter(|_| columns.len() == 1)
+            .map_or(name.to_owned(), |alias| name_of(&alias.name));
+        columns
+            .iter_mut()
+            .filter(|column| column.name.is_empty())
+            .for_each(|column| column.name.clone_from(&label));
+        columns.extend(is_numbered.then(|| {
+            Field::new(
+                "ordinality",
+                Typed::new(format!("({alias}.key + 1)"), Base::Int8.ty()),
+            )
+        }));
+        Ok((format!("{sql} AS {alias}"), relation(name, columns)))
+    }
+
+    fn table(&mut self, path: &[String]) -> Result<Source> {
+        let name = path.last().cloned().unwrap_or_default();
+        let shared = self
+            .shared
+            .iter_mut()
+            .rev()
+            .find(|shared| path.len() == 1 && shared.name == name && self.expansion.is_none());
+        let shared = match (shared, catalog::find(path, self.expansion.is_some())) {
+            (Some(shared), _) => {
+                shared.uses += 1;
+                shared.clone()
+            }
+            (None, Some(entry)) => self.catalog_relation(entry)?,
+            (None, None) => return self.stored_table(self.schema.table(path)?, name),
+        };
+        let alias = self.new_alias();
+        Ok((
+            format!("{} AS {alias}", shared.sql_name),
+            relation(&name, columns_of(&shared.columns, &alias)),
+        ))
+    }
+
+    fn stored_table(&mut self, table: &Table, name: String) -> Result<Source> {
+        let view = table.view.as_ref();
+        if let Some((zone, source)) = view.and_then(|view| view.zone.as_ref().zip(view.source.as_ref())) {
+            self.uses_zone = true;
+            // The stored query is for the time zone of the connection that created it.
+            if zone != self.zone.name() {
+                let mut rows = self.apart(source, None)?;
+                rows.items.truncate(table.columns.len());
+                rows.items
+                    .iter_mut()
+                    .zip(&table.columns)
+                    .for_each(|(item, column)| item.name.clone_from(&column.name));
+                return self.derived(&name, rows);
+            }
+        }
+        let alias = self.new_alias();
+        let relation = self.relation_of(table, table_columns(self.schema, table), &format!("{alias}."));
+        if relation.columns.is_empty() {
+            return Err(Error::new(
+                state::UNDEFINED_TABLE,
+                format_args!("SQLite cannot read the columns of \"{name}\""),
+            ));
+        }
+        Ok((
+            format!("{} AS {alias}", quoted(&table.name)),
+            Relation { name, ..relation },
+        ))
+    }
+
+    /// Analyzes the query of a view, which sees nothing of the statement.
+    fn apart(&mut self, source: &str, expansion: Option<Expansion>) -> Result<Rows> {
+        // The aliases must differ from those of the queries around it all the same.
+        let blank = self.scopes.iter().map(|_| Scope::default()).collect();
+        let outer = (
+            std::mem::replace(&mut self.scopes, blank),
+            std::mem::take(&mut self.shared),
+        );
+        let outer_expansion = std::mem::replace(&mut self.expansion, expansion);
+        let rows = reader::read(source, |reader| self.query(&*reader.query()?));
+        ((self.scopes, self.shared), self.expansion) = (outer, outer_expansion);
+        rows
+    }
+
+    fn catalog_relation(&mut self, entry: catalog::Entry) -> Result<super::query::Shared> {
+        if let Some((known, _)) = self.catalog.iter().find(|(known, _)| known.name == entry.name) {
+            return Ok(known.clone());
+        }
+        let rows = match entry.content {
+            catalog::Content::Query(source) => self.apart(
+                source,
+                Some(Expansion {
+                    arguments: Vec::new(),
+                    decoration: None,
+                }),
+            )?,
+            catalog::Content::Rows(index, columns) => {
+                let json = self.argument(Argument::Text(Arc::clone(&catalog::rows(self.schema)[index])))?;
+                let item = |((name, ty), index)| {
+                    Field::new(name, Typed::new(format!("(_each.value ->> {index})"), ty))
+                };
+                Rows::new(
+                    catalog::columns(columns).zip(0_usize..).map(item).collect(),
+                    format!(" FROM json_each({json}) AS _each"),
+                )
+            }
+        };
+        if self.destination == Destination::Schema {
+            self.argument(Argument::Session)?;
+        }
+        let rows = self.settle_rows(rows)?;
+        let shared = self.new_shared(entry.name.to_owned(), rows.items.clone());
+        self.catalog.push((
+            shared.clone(),
+            format!("{} AS MATERIALIZED ({})", shared.sql_name, rows.to_sql()),
+        ));
+        Ok(shared)
+    }
+}
+
+/// The columns of a table or a view. A view in SQLite's dialect is typed as if it were in PostgreSQL's, where
+/// that is possible. Its values are SQLite's all the same.
+pub(crate) fn table_columns<'t>(schema: &crate::Schema, table: &'t Table) -> &'t [Column] {
+    let Some(view) = table
+        .view
+        .as_ref()
+        .filter(|view| view.source.is_none() && !table.columns.is_empty())
+    else {
+        return &table.columns;
+    };
+    view.typed.get_or_init(|| {
+        let zone = orion_pgtypes::Zone::default();
+        let mut analyzer = Analyzer::new(schema, &zone, Destination::Schema, Vec::new());
+        // SQLite has described the view, so it does not use itself.
+        let rows = reader::read(&view.query, |reader: &mut Reader| {
+            analyzer.query(&*reader.query()?)
+        });
+        let items = rows
+            .map(|rows| rows.items)
+            .ok()
+            .filter(|items| items.len() == table.columns.len());
+        let mut columns = table.columns.clone();
+        for (column, item) in columns.iter_mut().zip(items.into_iter().flatten()) {
+            column.ty = match item.value.ty {
+                ty if ty.is(Base::Unknown) => Base::Text.ty(),
+                ty if !column.declared.is_empty() => ty,
+                ty if ty.scalar().is_some_and(Base::is_integer) => Base::Int8.ty(),
+                ty if ty.is_array() || ty.base == Base::Interval || ty.base >= Base::Record => column.ty,
+                ty => ty.plain(),
+            };
+        }
+        columns
+    })
+}
+
+/// Marks the relations and columns between two positions as the side of an outer join that may be missing.
+fn make_nullable(scope: &mut Scope, from: (usize, usize), to: (usize, usize)) {
+    for relation in &mut scope.relations[from.0..to.0] {
+        let witness = relation.columns.iter().find(|column| column.value.is_never_null);
+        relation
+            .witness
+            .get_or_insert(witness.map(|column| column.value.sql.clone()));
+    }
+    let columns = scope.relations[from.0..to.0]
+        .iter_mut()
+        .flat_map(|relation| &mut relation.columns);
+    columns
+        .chain(&mut scope.columns[from.1..to.1])
+        .for_each(|column| column.value.is_never_null = false);
+}

@@ -1,0 +1,243 @@
+//! Resolves the names of a statement, gives each expression its type, and generates its SQL, in one pass.
+//!
+//! Every table gets an alias and every column is qualified, so SQLite's own rules for names never apply. An
+//! alias depends only on the depth of its query and its place there. Equal expressions thus have equal SQL,
+//! which is how GROUP BY and DISTINCT recognize them.
+
+mod aggregate;
+mod call;
+mod coerce;
+mod compare;
+mod expr;
+mod from;
+mod labels;
+mod overload;
+mod query;
+mod scope;
+mod select;
+mod subquery;
+mod write;
+
+pub(crate) use compare::key;
+pub(crate) use from::table_columns;
+#[cfg(test)]
+pub(crate) use overload::signatures;
+pub(crate) use query::Rows;
+pub(crate) use scope::Field;
+
+use crate::schema::Schema;
+use crate::sql::literal;
+use crate::{Argument, Effect, Plan, reader};
+use orion_pgtypes::{Base, Error, Result, Type, Value, Zone, cast, raw};
+use scope::Scope;
+
+/// LIMIT: the depth of an expression, as in SQLite.
+const DEPTH_MAX: usize = 1000;
+
+/// LIMIT: the SQL of one expression. Some constructs repeat their operands.
+const SQL_BYTES_MAX: usize = 16 << 20;
+
+/// The stack that one level of the analysis may need, in an unoptimized build too.
+const FRAME_BYTES: usize = 192 << 10;
+
+/// An expression in SQLite's dialect, with its type in PostgreSQL's.
+#[derive(Clone, Debug)]
+pub(crate) struct Typed {
+    /// It computes the working form, and needs no parentheses around it.
+    pub sql: String,
+    pub ty: Type,
+    pub origin: Origin,
+    /// For a `numeric`, the same value as an integer or a float. Only this form can use an index.
+    pub stored: Option<String>,
+    pub is_never_null: bool,
+    /// The members of a record.
+    pub fields: Vec<Field>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Origin {
+    Computed,
+    Constant(Value),
+    /// The index of a parameter that has no type yet.
+    Parameter(usize),
+}
+
+impl Typed {
+    pub fn new(sql: String, ty: Type) -> Typed {
+        Typed {
+            sql,
+            ty,
+            origin: Origin::Computed,
+            stored: None,
+            is_never_null: false,
+            fields: Vec::new(),
+        }
+    }
+
+    pub fn boolean(sql: String) -> Typed {
+        Typed::new(sql, Base::Bool.ty())
+    }
+
+    pub fn constant(value: Value, ty: Type) -> Typed {
+        let stored = match value {
+            _ if !ty.is(Base::Numeric) => None,
+            Value::Null => Some(Value::Null),
+            _ => cast::exactly_stored(raw(&value)),
+        };
+        Typed {
+            stored: stored.as_ref().map(literal),
+            is_never_null: value != Value::Null,
+            sql: literal(&value),
+            origin: Origin::Constant(value),
+            ..Typed::new(String::new(), ty)
+        }
+    }
+
+    pub fn text(text: &str) -> Typed {
+        Typed::constant(Value::Text(text.to_owned()), Base::Text.ty())
+    }
+
+    pub fn integer(integer: i64) -> Typed {
+        let base = if i32::try_from(integer).is_ok() {
+            Base::Int4
+        } else {
+            Base::Int8
+        };
+        Typed::constant(Value::Integer(integer), base.ty())
+    }
+
+    /// The SQL of a record is a row value, which SQLite can compare.
+    pub fn record(fields: Vec<Field>) -> Typed {
+        let sql = format!(
+            "({})",
+            crate::sql::list(fields.iter().map(|field| &field.value.sql))
+        );
+        Typed {
+            fields,
+            ..Typed::new(sql, Base::Record.ty())
+        }
+    }
+
+    pub fn value(&self) -> Option<&Value> {
+        match &self.origin {
+            Origin::Constant(value) => Some(value),
+            _ => None,
+        }
+    }
+
+    /// The SQL with the collation of its type. SQLite would otherwise take a collation from any operand.
+    pub fn collated(&self) -> String {
+        match self.ty.collation() {
+            Some(collation) => format!("{} COLLATE {collation}", self.sql),
+            None if self.sql.contains(" COLLATE ") => format!("{} COLLATE BINARY", self.sql),
+            None => self.sql.clone(),
+        }
+    }
+}
+
+/// Whether SQL may give another value each time. A string with this word is taken for that too.
+fn is_volatile(sql: &str) -> bool {
+    sql.contains("random")
+}
+
+/// Where the SQL goes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Destination {
+    Statement,
+    /// A view, a default, a check or an index. It has no arguments, and other clients run it too.
+    Schema,
+}
+
+pub(crate) struct Analyzer<'a> {
+    schema: &'a Schema,
+    zone: &'a Zone,
+    destination: Destination,
+    /// What is known of the statement so far.
+    pub plan: Plan,
+    parameters: Vec<Option<Type>>,
+    /// Whether the SQL depends on the time zone.
+    pub uses_zone: bool,
+    /// The queries that are being analyzed, from the outermost.
+    scopes: Vec<Scope>,
+    /// The common table expressions that are visible.
+    shared: Vec<query::Shared>,
+    /// The catalog's relations that the statement uses. They become its first common table expressions.
+    catalog: Vec<(query::Shared, String)>,
+    /// The arguments of the function whose definition is being expanded.
+    expansion: Option<call::Expansion>,
+    names: usize,
+    depth: usize,
+}
+
+impl<'a> Analyzer<'a> {
+    pub fn new(
+        schema: &'a Schema,
+        zone: &'a Zone,
+        destination: Destination,
+        parameters: Vec<Option<Type>>,
+    ) -> Self {
+        Analyzer {
+            schema,
+            zone,
+            destination,
+            plan: Plan::default(),
+            parameters,
+            uses_zone: false,
+            scopes: vec![Scope::default()],
+            shared: Vec::new(),
+            catalog: Vec::new(),
+            expansion: None,
+            names: 0,
+            depth: 0,
+        }
+    }
+
+    /// Returns the plan without its steps. A parameter that has met no type is a text.
+    pub fn finish(self) -> Plan {
+        Plan {
+            parameters: self
+                .parameters
+                .iter()
+                .map(|ty| ty.unwrap_or(Base::Text.ty()))
+                .collect(),
+            ..self.plan
+        }
+    }
+
+    /// Runs one level of the recursion.
+    fn deeper<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        if self.depth == DEPTH_MAX {
+            return Err(reader::too_complex("is nested too deeply"));
+        }
+        self.depth += 1;
+        let result = stacker::maybe_grow(FRAME_BYTES, 8 * FRAME_BYTES, || work(self));
+        self.depth -= 1;
+        result
+    }
+
+    /// Returns the SQL of an argument that the front end supplies.
+    fn argument(&mut self, argument: Argument) -> Result<String> {
+        if self.destination == Destination::Schema {
+            return match argument {
+                Argument::TransactionTime | Argument::StatementTime => Ok(CLOCK.to_owned()),
+                _ => Err(Error::unsupported(
+                    "a use of the catalog or the connection in a view, default, check or index",
+                )),
+            };
+        }
+        let arguments = &mut self.plan.arguments;
+        let index = arguments
+            .iter()
+            .position(|known| *known == argument)
+            .unwrap_or(arguments.len());
+        arguments.extend((index == arguments.len()).then_some(argument));
+        Ok(format!("?{}", self.parameters.len() + index + 1))
+    }
+
+    pub fn note_effect(&mut self, effect: Effect) {
+        self.plan.effect = self.plan.effect.max(effect);
+    }
+}
+
+/// The current time in the working form, by SQLite's own functions.
+const CLOCK: &str = "replace(datetime('now', 'subsec'), '.000', '')";

@@ -1,0 +1,247 @@
+//! The names that a query can see.
+
+use super::{Analyzer, Typed};
+use crate::schema::{Column, Table};
+use crate::sql::quoted;
+use orion_pgtypes::{Base, Error, Result, state};
+use sqlparser::ast::WindowSpec;
+
+/// A named value: a column of a table, of a result or of a record.
+#[derive(Clone, Debug)]
+pub(crate) struct Field {
+    pub name: String,
+    pub value: Typed,
+    /// SQLite's dialect has named it, where case does not count.
+    pub ignores_case: bool,
+}
+
+impl Field {
+    pub fn new(name: impl Into<String>, value: Typed) -> Field {
+        Field {
+            name: name.into(),
+            value,
+            ignores_case: false,
+        }
+    }
+
+    pub fn is_named(&self, name: &str) -> bool {
+        self.name == name || (self.ignores_case && self.name.eq_ignore_ascii_case(name))
+    }
+}
+
+/// A table, a subquery or a function in FROM.
+#[derive(Clone, Default)]
+pub(super) struct Relation {
+    pub name: String,
+    pub columns: Vec<Field>,
+    /// The name in SQLite of the table that it is.
+    pub table: Option<String>,
+    /// Set once an outer join can make it NULL: the SQL of a column that is NULL only then, if it has one.
+    pub witness: Option<Option<String>>,
+}
+
+/// A use of a column outside of an aggregate and of a grouped expression.
+pub(super) struct Use {
+    pub name: String,
+    pub sql: String,
+}
+
+#[derive(Default)]
+pub(super) struct Scope {
+    pub relations: Vec<Relation>,
+    /// The columns that need no qualifier, in the order of `*`.
+    pub columns: Vec<Field>,
+    /// How many of the first relations and columns cannot be seen at present.
+    pub hidden: (usize, usize),
+    pub aliases: usize,
+    /// The SQL of the expressions in GROUP BY.
+    pub groups: Vec<String>,
+    pub uses: Vec<Use>,
+    /// Whether the clause that is being analyzed may have aggregates, and window or set-returning functions.
+    pub allows_aggregates: bool,
+    pub allows_windows: bool,
+    pub aggregates: usize,
+    pub windows: usize,
+    pub named_windows: Vec<(String, WindowSpec)>,
+    /// The arrays of the set-returning functions in the result list.
+    pub sets: Vec<String>,
+}
+
+impl Scope {
+    pub fn position(&self) -> (usize, usize) {
+        (self.relations.len(), self.columns.len())
+    }
+
+    pub fn add(&mut self, relation: Relation) -> Result<()> {
+        if !relation.name.is_empty() && self.relations.iter().any(|other| other.name == relation.name) {
+            let message = format_args!("table name \"{}\" specified more than once", relation.name);
+            return Err(Error::new(state::DUPLICATE_ALIAS, message));
+        }
+        self.columns.extend(relation.columns.iter().cloned());
+        self.relations.push(relation);
+        Ok(())
+    }
+
+    fn relation(&self, name: &str) -> Option<&Relation> {
+        self.relations[self.hidden.0..]
+            .iter()
+            .find(|relation| relation.name == name)
+    }
+
+    /// Records a use of a column, and returns its value.
+    pub fn note_use(&mut self, field: Field) -> Typed {
+        if self.allows_aggregates || self.allows_windows || self.aggregates > 0 || !self.groups.is_empty() {
+            let (name, sql) = (field.name, field.value.sql.clone());
+            self.uses.push(Use { name, sql });
+        }
+        field.value
+    }
+}
+
+pub(super) fn only<'f>(fields: &'f [Field], name: &str) -> Result<Option<&'f Field>> {
+    let mut found = fields.iter().filter(|field| field.is_named(name));
+    match (found.next(), found.next()) {
+        (Some(_), Some(_)) => Err(Error::new(
+            state::AMBIGUOUS_COLUMN,
+            format_args!("column reference \"{name}\" is ambiguous"),
+        )),
+        (first, _) => Ok(first),
+    }
+}
+
+impl Analyzer<'_> {
+    pub(super) fn scope(&mut self) -> &mut Scope {
+        self.scopes
+            .last_mut()
+            .expect("the statement's scope is never removed")
+    }
+
+    /// Runs `work` in the scope of a new query.
+    pub(super) fn scoped<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.scopes.push(Scope::default());
+        let result = work(self);
+        self.scopes.pop();
+        result
+    }
+
+    /// Runs `work` with the first relations and columns of the current query hidden.
+    pub(super) fn hiding<T>(
+        &mut self,
+        hidden: (usize, usize),
+        work: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let before = std::mem::replace(&mut self.scope().hidden, hidden);
+        let result = work(self);
+        self.scope().hidden = before;
+        result
+    }
+
+    pub(super) fn new_alias(&mut self) -> String {
+        self.scope().aliases += 1;
+        // A conversion may expand a function around a value whose own query has ended, at the same depth.
+        let prefix = if self.expansion.is_some() { "_in" } else { "" };
+        format!("{prefix}_{}_{}", self.scopes.len(), self.scope().aliases)
+    }
+
+    /// Resolves `column`, `table.column` or `schema.table.column`, or a table's name as its whole row.
+    pub(super) fn column(&mut self, path: &[String]) -> Result<Typed> {
+        let missing = || {
+            Error::new(
+                state::UNDEFINED_COLUMN,
+                format_args!("column \"{}\" does not exist", path.join(".")),
+            )
+        };
+        let Some((name, qualifier)) = path.split_last() else {
+            return Err(missing());
+        };
+        for scope in self.scopes.iter_mut().rev() {
+            let found = match qualifier.last().map(|table| scope.relation(table)) {
+                None => only(&scope.columns[scope.hidden.1..], name)?,
+                Some(Some(relation)) => Some(only(&relation.columns, name)?.ok_or_else(missing)?),
+                Some(None) => None,
+            };
+            if let Some(field) = found.cloned() {
+                return Ok(scope.note_use(field));
+            }
+        }
+        match qualifier.last() {
+            Some(table) => Err(no_relation(table)),
+            None => self.whole_row(name).map_err(|_| missing()),
+        }
+    }
+
+    /// The record of a relation's columns. Its `stored` is what is NULL if the whole row is.
+    pub(super) fn whole_row(&mut self, name: &str) -> Result<Typed> {
+        let found = self
+            .scopes
+            .iter_mut()
+            .rev()
+            .find_map(|scope| Some((scope.relation(name)?.clone(), scope)));
+        let (relation, scope) = found.ok_or_else(|| no_relation(name))?;
+        relation
+            .columns
+            .iter()
+            .for_each(|field| drop(scope.note_use(field.clone())));
+        Ok(Typed {
+            is_never_null: relation.witness.is_none(),
+            stored: relation.witness.flatten(),
+            ..Typed::record(relation.columns)
+        })
+    }
+
+    /// Makes the columns of a table visible without a qualifier in SQL, as a check or an index needs them.
+    pub(crate) fn enter_table(&mut self, table: &Table) -> Result<()> {
+        let relation = self.relation_of(table, &table.columns, "");
+        self.scope().add(relation)
+    }
+
+    /// `prefix` is the qualifier of the columns in SQL, with its dot.
+    pub(super) fn relation_of(&self, table: &Table, columns: &[Column], prefix: &str) -> Relation {
+        let field = |column: &Column| Field {
+            name: column.name.clone(),
+            value: read_column(
+                column,
+                table.view.is_some(),
+                format!("{prefix}{}", quoted(&column.name)),
+            ),
+            ignores_case: !column.is_own,
+        };
+        Relation {
+            name: self.schema.split(&table.name).1.to_owned(),
+            columns: columns.iter().map(field).collect(),
+            table: Some(table.name.clone()),
+            witness: None,
+        }
+    }
+}
+
+/// Converts what a column stores to the working form.
+///
+/// Other clients write times in many forms. Only our own columns have a check that keeps them to one, so only
+/// these are compared as they are stored, and can use an index.
+fn read_column(column: &Column, is_of_view: bool, sql: String) -> Typed {
+    let ty = column.ty;
+    let loaded = format!("pg('_load {ty} {ty}', {sql})");
+    let typed = match ty.scalar() {
+        _ if column.is_own && is_of_view => Typed::new(sql, ty),
+        Some(Base::Numeric) => Typed {
+            stored: Some(sql),
+            ..Typed::new(loaded, ty)
+        },
+        Some(base) if !column.is_own && (base.is_temporal() || matches!(base, Base::Json | Base::Jsonb)) => {
+            Typed::new(loaded, ty)
+        }
+        _ => Typed::new(sql, ty),
+    };
+    Typed {
+        is_never_null: column.is_required(),
+        ..typed
+    }
+}
+
+fn no_relation(name: &str) -> Error {
+    Error::new(
+        state::UNDEFINED_TABLE,
+        format_args!("missing FROM-clause entry for table \"{name}\""),
+    )
+}

@@ -1,0 +1,142 @@
+//! Subqueries in expressions, and the comparisons with ANY and ALL.
+
+use super::coerce::nearest;
+use super::compare::{comparison_type, pairs};
+use super::expr::{array_of, not};
+use super::{Analyzer, Field, Rows, Typed};
+use crate::sql::{list, unless};
+use orion_pgtypes::cast::Context;
+use orion_pgtypes::{Base, Error, Result, state};
+use sqlparser::ast::{Expr, Query};
+
+impl Analyzer<'_> {
+    /// Analyzes a subquery that must have one column.
+    fn one_column(&mut self, query: &Query) -> Result<Rows> {
+        let rows = self.query(query)?;
+        match &rows.items[..] {
+            [only] if only.value.ty.is(Base::Record) => {
+                Err(Error::unsupported("a subquery that returns a record"))
+            }
+            [_] => self.settle_rows(rows),
+            _ => Err(Error::new(
+                state::SYNTAX_ERROR,
+                "subquery must return only one column",
+            )),
+        }
+    }
+
+    /// SQLite would take the first of several rows.
+    pub(super) fn scalar_subquery(&mut self, query: &Query) -> Result<Typed> {
+        let rows = self.one_column(query)?;
+        let (sql, ty) = (rows.to_sql(), rows.items[0].value.ty);
+        if rows.is_single || self.expansion.is_some() {
+            return Ok(Typed::new(format!("({sql})"), ty));
+        }
+        let message = "more than one row returned by a subquery used as an expression";
+        let only = unless("count(*) > 1", state::CARDINALITY_VIOLATION, message, "min(c1)");
+        Ok(Typed::new(
+            format!("(SELECT {only} FROM (SELECT c1 FROM ({sql}) LIMIT 2))"),
+            ty,
+        ))
+    }
+
+    pub(super) fn array_subquery(&mut self, query: &Query) -> Result<Typed> {
+        let rows = self.one_column(query)?;
+        let ty = rows.items[0].value.ty;
+        let element = self.element_sql(&Typed::new("c1".to_owned(), ty));
+        Ok(Typed::new(
+            format!("(SELECT json_group_array({element}) FROM ({}))", rows.to_sql()),
+            array_of(ty)?,
+        ))
+    }
+
+    pub(super) fn in_rows(&mut self, left: Typed, rows: Rows) -> Result<Typed> {
+        let mut rows = self.settle_rows(rows)?.without_distinct();
+        let right = match (left.fields.len(), rows.items.len()) {
+            (0, 1) => rows.items.remove(0).value,
+            (count, columns) if count == columns => Typed::record(std::mem::take(&mut rows.items)),
+            _ => {
+                return Err(Error::new(
+                    state::SYNTAX_ERROR,
+                    "subquery has the wrong number of columns",
+                ));
+            }
+        };
+        let mut lefts = Vec::new();
+        for (left, right) in pairs(left, right)? {
+            let (left, right) = self.comparable("=", left, right)?;
+            lefts.push(left);
+            rows.items
+                .push(Field::new("", Typed::new(right, Base::Dynamic.ty())));
+        }
+        Ok(Typed::boolean(format!(
+            "(({}) IN ({}))",
+            list(lefts),
+            rows.to_sql()
+        )))
+    }
+
+    /// `left operator ANY (right)`, or ALL.
+    pub(super) fn quantified(
+        &mut self,
+        left: &Expr,
+        operator: &str,
+        right: &Expr,
+        is_all: bool,
+    ) -> Result<Typed> {
+        let counts = |this: &mut Self| this.scope().aggregates + this.scope().windows;
+        let before = counts(self);
+        let left = self.expr(left)?;
+        let left_aggregates = counts(self) > before;
+        let rows = match right {
+            Expr::Subquery(query) => self.query(query)?,
+            _ => {
+                let before = counts(self);
+                let array = self.expr(right)?;
+                if counts(self) > before {
+                    return Err(Error::unsupported("an aggregate as the array of ANY or ALL"));
+                }
+                self.elements(&left, operator, array)?
+            }
+        };
+        if operator == if is_all { "<>" } else { "=" } {
+            return Ok(not(self.in_rows(left, rows)?, is_all));
+        }
+        // The left side moves into a subquery, where SQLite would count other rows.
+        if left_aggregates || rows.items.len() != 1 {
+            return Err(Error::unsupported(format_args!(
+                "an aggregate or a record before {operator} ANY or ALL"
+            )));
+        }
+        let rows = self.settle_rows(rows)?;
+        let right = Typed::new("_any.c1".to_owned(), rows.items[0].value.ty);
+        let test = self.binary(operator, left, right)?;
+        let test = not(self.as_boolean(test, "ANY")?, is_all).sql;
+        let tests = format!("SELECT {test} AS c FROM ({}) AS _any", rows.to_sql());
+        let any =
+            format!("(SELECT CASE WHEN max(c) THEN 1 WHEN count(*) = count(c) THEN 0 END FROM ({tests}))");
+        Ok(not(Typed::boolean(any), is_all))
+    }
+
+    /// The rows of an array that is compared with `left`. NULL counts as one NULL element.
+    fn elements(&mut self, left: &Typed, operator: &str, array: Typed) -> Result<Rows> {
+        let array = match array.ty {
+            ty if ty.is_array() => array,
+            ty if ty.is(Base::Unknown) => {
+                let ty = array_of(comparison_type(operator, left.ty, ty)?)?;
+                self.coerce(array, ty, Context::Implicit)?
+            }
+            _ => {
+                return Err(Error::new(
+                    state::WRONG_OBJECT_TYPE,
+                    "op ANY/ALL (array) requires array on right side",
+                ));
+            }
+        };
+        let mut element = self.of_element("_each.value".to_owned(), array.ty.element());
+        element.stored =
+            (element.ty.is(Base::Numeric) && array.sql.starts_with('?')).then(|| nearest(&element.sql));
+        let rest = format!(" FROM json_each(coalesce({}, '[null]')) AS _each", array.sql);
+        Ok(Rows::new(vec![Field::new("", element)], rest))
+    }
+}

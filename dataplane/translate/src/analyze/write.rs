@@ -1,0 +1,516 @@
+//! INSERT, UPDATE and DELETE.
+//!
+//! The table has no alias in SQL, because SQLite's RETURNING knows it only by its name.
+
+use super::coerce::nearest;
+use super::query::with_clause;
+use super::scope::Relation;
+use super::{Analyzer, Field, Rows, Typed};
+use crate::Effect;
+use crate::reader::{self, name_of, parts_of, unsupported};
+use crate::schema::{Column, Numbering, Rule, Table, no_column};
+use crate::sql::{list, literal, names, quoted, required};
+use orion_pgtypes::cast::{self, Context};
+use orion_pgtypes::{Base, Error, Result, Value, raw, state};
+use sqlparser::ast::{
+    self, Assignment, AssignmentTarget, ConflictTarget, Delete, Expr, FromTable, Insert, InsertOverriding,
+    ObjectName, OnConflictAction, OnInsert, SelectItem, SetExpr, Statement, TableFactor, TableObject,
+    TableWithJoins, Update, UpdateTableFromKind, With,
+};
+
+fn is_default(expr: &Expr) -> bool {
+    matches!(expr, Expr::Identifier(name) if name.quote_style.is_none() && name.value.eq_ignore_ascii_case("default"))
+}
+
+fn position(table: &Table, name: &ObjectName) -> Result<usize> {
+    match &parts_of(name)[..] {
+        [name] => table.position(name).ok_or_else(|| no_column(table, name)),
+        _ => Err(no_column(table, &name.to_string())),
+    }
+}
+
+fn check_once(table: &Table, positions: &[usize]) -> Result<()> {
+    match (0..positions.len()).find(|index| positions[..*index].contains(&positions[*index])) {
+        Some(index) => {
+            let name = &table.columns[positions[index]].name;
+            Err(Error::new(
+                state::DUPLICATE_COLUMN,
+                format_args!("column \"{name}\" specified more than once"),
+            ))
+        }
+        None => Ok(()),
+    }
+}
+
+fn check_settable(column: &Column, overrides: bool) -> Result<()> {
+    match column.clause(&Rule::Generated).is_some()
+        || (column.numbering == Some(Numbering::Always) && !overrides)
+    {
+        true => Err(Error::new(
+            state::GENERATED_ALWAYS,
+            format_args!("column \"{}\" can only be set to DEFAULT", column.name),
+        )),
+        false => Ok(()),
+    }
+}
+
+impl<'a> Analyzer<'a> {
+    /// Returns the SQL of a write of rows.
+    pub(crate) fn write(&mut self, statement: &Statement, with: Option<&With>) -> Result<String> {
+        self.note_effect(Effect::Writes);
+        let with = self.with(with)?;
+        let (tag, sql) = match statement {
+            Statement::Insert(insert) => ("INSERT", self.insert(insert)?),
+            Statement::Update(update) => ("UPDATE", self.update(update)?),
+            Statement::Delete(delete) => ("DELETE", self.delete(delete)?),
+            other => return Err(unsupported("the statement", other)),
+        };
+        self.plan.tag = tag;
+        Ok(with_clause(&self.all_shared(with)) + &sql)
+    }
+
+    fn target(&self, name: &ObjectName) -> Result<&'a Table> {
+        match self.schema.table(&parts_of(name))? {
+            table if table.view.is_some() => Err(Error::unsupported(format_args!(
+                "a write to the view \"{}\"",
+                table.name
+            ))),
+            table => Ok(table),
+        }
+    }
+
+    /// The table of an UPDATE or a DELETE, with the name by which the statement knows it.
+    fn named_target(&self, target: &TableWithJoins) -> Result<(&'a Table, String)> {
+        match &target.relation {
+            TableFactor::Table {
+                name,
+                alias,
+                args: None,
+                sample: None,
+                ..
+            } if target.joins.is_empty() => {
+                let visible = alias
+                    .as_ref()
+                    .map(|alias| name_of(&alias.name))
+                    .or(parts_of(name).pop());
+                Ok((self.target(name)?, visible.unwrap_or_default()))
+            }
+            _ => Err(unsupported("the target", target)),
+        }
+    }
+
+    /// Makes the table the only relation of the statement's scope.
+    fn enter_target(&mut self, table: &Table, name: &str) -> Result<()> {
+        let relation = self.relation_of(table, &table.columns, &format!("{}.", quoted(&table.name)));
+        (self.scope().relations, self.scope().columns) = (Vec::new(), Vec::new());
+        self.scope().add(Relation {
+            name: name.to_owned(),
+            ..relation
+        })
+    }
+
+    /// Returns the SQL of what a column stores for a value.
+    pub(crate) fn assign(&mut self, value: Typed, column: &Column) -> Result<String> {
+        let ty = column.ty;
+        if ty.is(Base::Dynamic) && !value.ty.is(Base::Record) {
+            let value = self.settled(value)?;
+            return Ok(if value.ty.is(Base::Numeric) {
+                nearest(&value.sql)
+            } else {
+                value.sql
+            });
+        }
+        if cast::context(value.ty, ty).is_none_or(|context| context == Context::Explicit) {
+            let (name, ty, given) = (&column.name, ty.plain().sql_name(), value.ty.plain().sql_name());
+            let message = format_args!("column \"{name}\" is of type {ty} but expression is of type {given}");
+            return Err(Error::new(state::DATATYPE_MISMATCH, message));
+        }
+        let value = self.coerce(value, ty, Context::Assignment)?;
+        Ok(match value.value() {
+            _ if !ty.is(Base::Numeric) => value.sql,
+            Some(Value::Null) => value.sql,
+            Some(constant) => literal(&cast::store(raw(constant), ty)?),
+            None => self.runtime("_store", &[value], ty).sql,
+        })
+    }
+
+    /// Like [`Analyzer::assign`], but NULL is an error for the rowid, which SQLite would number.
+    fn assign_at(&mut self, value: Typed, table: &Table, position: usize) -> Result<String> {
+        let (column, is_never_null) = (&table.columns[position], value.is_never_null);
+        let sql = self.assign(value, column)?;
+        Ok(if is_never_null || table.rowid() != Some(position) {
+            sql
+        } else {
+            required(&table.name, &column.name, &sql)
+        })
+    }
+
+    /// The SQL for DEFAULT. A default is translated anew, so that `now()` is the time of the transaction.
+    fn default(&mut self, table: &Table, position: usize) -> Result<String> {
+        let column = &table.columns[position];
+        let value = match column.clause(&Rule::Default) {
+            _ if column.numbering.is_some() => return Ok("NULL".to_owned()),
+            Some(clause) => match clause
+                .source
+                .as_ref()
+                .filter(|_| clause.expression.contains("'now'"))
+            {
+                Some(source) => reader::read(source, |reader| self.expr(&reader.expr()?))?,
+                None => return Ok(format!("({})", clause.expression)),
+            },
+            None => Typed::constant(Value::Null, Base::Unknown.ty()),
+        };
+        self.assign_at(value, table, position)
+    }
+
+    fn insert(&mut self, insert: &Insert) -> Result<String> {
+        let has_others = insert.or.is_some()
+            || insert.ignore
+            || insert.overwrite
+            || insert.replace_into
+            || insert.by_name
+            || insert.partitioned.is_some()
+            || insert.output.is_some()
+            || insert.priority.is_some()
+            || insert.insert_alias.is_some()
+            || !insert.assignments.is_empty()
+            || insert.overriding == Some(InsertOverriding::User);
+        let (TableObject::TableName(name), false) = (&insert.table, has_others) else {
+            return Err(unsupported("the statement", insert));
+        };
+        let table = self.target(name)?;
+        let mut positions = insert
+            .columns
+            .iter()
+            .map(|name| position(table, name))
+            .collect::<Result<Vec<_>>>()?;
+        check_once(table, &positions)?;
+        let overrides = insert.overriding.is_some();
+        let source = match insert.source.as_deref() {
+            None => self.inserted_values(table, &mut positions, &[&[]], overrides)?,
+            Some(ast::Query {
+                body,
+                with: None,
+                order_by: None,
+                limit_clause: None,
+                fetch: None,
+                ..
+            }) if let SetExpr::Values(values) = &**body => {
+                let rows: Vec<&[Expr]> = values.rows.iter().map(|row| &row.content[..]).collect();
+                self.inserted_values(table, &mut positions, &rows, overrides)?
+            }
+            Some(query) => {
+                let rows = self.query(query)?;
+                self.inserted_rows(table, &mut positions, rows, overrides)?
+            }
+        };
+        let visible = insert
+            .table_alias
+            .as_ref()
+            .map(|alias| name_of(&alias.alias))
+            .or(parts_of(name).pop())
+            .unwrap_or_default();
+        let conflict = insert
+            .on
+            .as_ref()
+            .map(|on| self.on_conflict(table, &visible, on))
+            .transpose()?;
+        let returning = self.returning(table, &visible, insert.returning.as_deref())?;
+        let columns = list(
+            positions
+                .iter()
+                .map(|position| quoted(&table.columns[*position].name)),
+        );
+        Ok(format!(
+            "INSERT INTO {} ({columns}) {source}{}{returning}",
+            quoted(&table.name),
+            conflict.unwrap_or_default()
+        ))
+    }
+
+    /// Fills in the columns for `count` values, and adds those whose default SQLite cannot be left to.
+    fn complete(&mut self, table: &Table, positions: &mut Vec<usize>, count: usize) -> Result<()> {
+        if positions.is_empty() && count <= table.columns.len() {
+            positions.extend(0..count);
+        }
+        if positions.len() != count {
+            let more = if count > positions.len() {
+                "expressions than target columns"
+            } else {
+                "target columns than expressions"
+            };
+            return Err(Error::new(
+                state::SYNTAX_ERROR,
+                format_args!("INSERT has more {more}"),
+            ));
+        }
+        for (position, column) in table.columns.iter().enumerate() {
+            let uses_clock = column
+                .clause(&Rule::Default)
+                .is_some_and(|it| it.source.is_some() && it.expression.contains("'now'"));
+            let is_needed =
+                uses_clock || count == 0 || (table.rowid() == Some(position) && column.numbering.is_none());
+            if is_needed && !positions.contains(&position) {
+                positions.push(position);
+            }
+        }
+        Ok(())
+    }
+
+    fn inserted_values(
+        &mut self,
+        table: &Table,
+        positions: &mut Vec<usize>,
+        rows: &[&[Expr]],
+        overrides: bool,
+    ) -> Result<String> {
+        let count = rows.first().map_or(0, |row| row.len());
+        if rows.iter().any(|row| row.len() != count) {
+            return Err(Error::new(
+                state::SYNTAX_ERROR,
+                "VALUES lists must all be the same length",
+            ));
+        }
+        self.complete(table, positions, count)?;
+        let is_stored = |position: &usize| table.columns[*position].clause(&Rule::Generated).is_none();
+        let mut sql = Vec::with_capacity(rows.len());
+        for row in rows {
+            let mut values = Vec::with_capacity(positions.len());
+            for (index, position) in positions.iter().enumerate() {
+                match row.get(index).filter(|expr| !is_default(expr)) {
+                    Some(expr) => {
+                        check_settable(&table.columns[*position], overrides)?;
+                        let value = self.expr(expr)?;
+                        values.push(self.assign_at(value, table, *position)?);
+                    }
+                    None if is_stored(position) => values.push(self.default(table, *position)?),
+                    None => {}
+                }
+            }
+            sql.push(format!("({})", list(values)));
+        }
+        positions.retain(is_stored);
+        Ok(format!("VALUES {}", list(sql)))
+    }
+
+    pub(crate) fn inserted_rows(
+        &mut self,
+        table: &Table,
+        positions: &mut Vec<usize>,
+        rows: Rows,
+        overrides: bool,
+    ) -> Result<String> {
+        let mut rows = rows.without_distinct();
+        self.complete(table, positions, rows.items.len())?;
+        let mut given = std::mem::take(&mut rows.items).into_iter();
+        for position in positions {
+            let sql = match given.next() {
+                Some(item) => {
+                    check_settable(&table.columns[*position], overrides)?;
+                    self.assign_at(item.value, table, *position)?
+                }
+                None => self.default(table, *position)?,
+            };
+            rows.items
+                .push(Field::new("", Typed::new(sql, Base::Dynamic.ty())));
+        }
+        // Without a WHERE, SQLite would take ON CONFLICT for the condition of a join.
+        Ok(format!("SELECT * FROM {} WHERE 1", rows.to_subquery()))
+    }
+
+    fn on_conflict(&mut self, table: &Table, name: &str, on: &OnInsert) -> Result<String> {
+        let OnInsert::OnConflict(conflict) = on else {
+            return Err(unsupported("the clause", on));
+        };
+        let keys = self.schema.keys(table);
+        let target = match &conflict.conflict_target {
+            None if matches!(conflict.action, OnConflictAction::DoNothing) => String::new(),
+            None => {
+                return Err(Error::new(
+                    state::SYNTAX_ERROR,
+                    "ON CONFLICT DO UPDATE requires columns or a constraint name",
+                ));
+            }
+            Some(ConflictTarget::OnConstraint(constraint)) => {
+                let wanted = self.schema.beside(&table.name, &parts_of(constraint).join("."));
+                let columns = keys
+                    .iter()
+                    .find(|key| key.is_unique && key.name == wanted)
+                    .and_then(|key| key.columns());
+                let missing = || {
+                    Error::new(
+                        state::UNDEFINED_OBJECT,
+                        format_args!("constraint \"{constraint}\" does not exist"),
+                    )
+                };
+                format!(" ({})", names(&columns.ok_or_else(missing)?))
+            }
+            Some(ConflictTarget::Columns { columns, predicate }) => {
+                let columns: Vec<String> = columns.iter().map(name_of).collect();
+                if let Some(missing) = columns.iter().find(|column| table.position(column).is_none()) {
+                    return Err(no_column(table, missing));
+                }
+                self.enter_target(table, name)?;
+                let predicate = predicate
+                    .as_ref()
+                    .map(|it| self.condition(it, "ON CONFLICT"))
+                    .transpose()?;
+                if predicate.is_none() && !keys.iter().any(|key| key.is_key_of(&columns)) {
+                    let message =
+                        "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+                    return Err(Error::new(state::INVALID_COLUMN_REFERENCE, message));
+                }
+                format!(
+                    " ({}){}",
+                    names(&columns),
+                    predicate.map(|it| format!(" WHERE {it}")).unwrap_or_default()
+                )
+            }
+        };
+        let OnConflictAction::DoUpdate(update) = &conflict.action else {
+            return Ok(format!(" ON CONFLICT{target} DO NOTHING"));
+        };
+        self.enter_target(table, name)?;
+        let excluded = self.relation_of(table, &table.columns, "excluded.");
+        self.scope().add(Relation {
+            name: "excluded".to_owned(),
+            ..excluded
+        })?;
+        let (assignments, filter) = (
+            self.assignments(table, &update.assignments)?,
+            self.filter(update.selection.as_ref())?,
+        );
+        Ok(format!(
+            " ON CONFLICT{target} DO UPDATE SET {assignments}{filter}"
+        ))
+    }
+
+    fn assignments(&mut self, table: &Table, assignments: &[Assignment]) -> Result<String> {
+        let mut pairs = Vec::new();
+        for assignment in assignments {
+            match (&assignment.target, &assignment.value) {
+                (AssignmentTarget::ColumnName(name), expr) => pairs.push((name, expr)),
+                (AssignmentTarget::Tuple(names), Expr::Tuple(exprs)) if names.len() == exprs.len() => {
+                    pairs.extend(names.iter().zip(exprs))
+                }
+                _ => return Err(unsupported("the assignment", assignment)),
+            }
+        }
+        let positions = pairs
+            .iter()
+            .map(|(name, _)| position(table, name))
+            .collect::<Result<Vec<_>>>()?;
+        check_once(table, &positions)?;
+        let mut sql = Vec::new();
+        for (position, (_, expr)) in positions.into_iter().zip(pairs) {
+            let column = &table.columns[position];
+            let value = match is_default(expr) {
+                true if column.numbering.is_some() => {
+                    return Err(Error::unsupported("DEFAULT for a numbered column in an update"));
+                }
+                true if column.clause(&Rule::Generated).is_some() => continue,
+                true => self.default(table, position)?,
+                false => {
+                    check_settable(column, false)?;
+                    let value = self.expr(expr)?;
+                    self.assign_at(value, table, position)?
+                }
+            };
+            sql.push(format!("{} = {value}", quoted(&column.name)));
+        }
+        Ok(list(sql))
+    }
+
+    fn filter(&mut self, filter: Option<&Expr>) -> Result<String> {
+        filter.map_or(Ok(String::new()), |filter| {
+            Ok(format!(" WHERE {}", self.condition(filter, "WHERE")?))
+        })
+    }
+
+    fn returning(&mut self, table: &Table, name: &str, items: Option<&[SelectItem]>) -> Result<String> {
+        let Some(items) = items else {
+            return Ok(String::new());
+        };
+        let others = self
+            .scope()
+            .relations
+            .iter()
+            .any(|relation| relation.name != name && relation.name != "excluded");
+        self.enter_target(table, name)?;
+        let has_star = items.iter().any(|item| matches!(item, SelectItem::Wildcard(_)));
+        let mut items = match self.items(items, false) {
+            Ok(items) if !(others && has_star) => items,
+            Err(error) if !others => return Err(error),
+            _ => return Err(Error::unsupported("RETURNING with the columns of another table")),
+        };
+        // PostgreSQL would read the table as it was before the statement.
+        if items
+            .iter()
+            .any(|item| item.value.sql.contains(&format!("{} AS _", quoted(&table.name))))
+        {
+            return Err(Error::unsupported("a subquery of the changed table in RETURNING"));
+        }
+        self.output(&mut items)?;
+        Ok(format!(
+            " RETURNING {}",
+            list(items.iter().map(|item| &item.value.sql))
+        ))
+    }
+
+    fn update(&mut self, update: &Update) -> Result<String> {
+        if update.or.is_some()
+            || update.limit.is_some()
+            || update.output.is_some()
+            || !update.order_by.is_empty()
+        {
+            return Err(unsupported("the statement", update));
+        }
+        let (table, name) = self.named_target(&update.table)?;
+        self.enter_target(table, &name)?;
+        let mut from = match &update.from {
+            Some(UpdateTableFromKind::AfterSet(items)) => self.from(items)?,
+            Some(UpdateTableFromKind::BeforeSet(_)) => return Err(unsupported("the statement", update)),
+            None => String::new(),
+        };
+        let (assignments, filter) = (
+            self.assignments(table, &update.assignments)?,
+            self.filter(update.selection.as_ref())?,
+        );
+        // Only with FROM does SQLite compute all new values first. A subquery would otherwise see some of
+        // them.
+        if from.is_empty() && assignments.contains("SELECT ") {
+            from = "(SELECT 1)".to_owned();
+        }
+        let from = if from.is_empty() {
+            from
+        } else {
+            format!(" FROM {from}")
+        };
+        let returning = self.returning(table, &name, update.returning.as_deref())?;
+        Ok(format!(
+            "UPDATE {} SET {assignments}{from}{filter}{returning}",
+            quoted(&table.name)
+        ))
+    }
+
+    fn delete(&mut self, delete: &Delete) -> Result<String> {
+        let has_others = !delete.tables.is_empty()
+            || delete.limit.is_some()
+            || delete.output.is_some()
+            || !delete.order_by.is_empty();
+        let (table, name) = match &delete.from {
+            FromTable::WithFromKeyword(targets) if targets.len() == 1 && !has_others => {
+                self.named_target(&targets[0])?
+            }
+            _ => return Err(unsupported("the statement", delete)),
+        };
+        self.enter_target(table, &name)?;
+        let using = self.from(delete.using.as_deref().unwrap_or_default())?;
+        let mut filter = self.filter(delete.selection.as_ref())?;
+        if !using.is_empty() {
+            filter = format!(" WHERE EXISTS (SELECT 1 FROM {using}{filter})");
+        }
+        let returning = self.returning(table, &name, delete.returning.as_deref())?;
+        Ok(format!("DELETE FROM {}{filter}{returning}", quoted(&table.name)))
+    }
+}

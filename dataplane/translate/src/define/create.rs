@@ -1,0 +1,360 @@
+//! CREATE TABLE, INDEX, VIEW and SCHEMA.
+
+use super::columns::{Rest, collation, new_column};
+use super::constraints::{Constraint, check_keyed};
+use super::{Change, Draft};
+use crate::analyze::{Analyzer, Rows, key};
+use crate::reader::{Reader, name_of, parts_of};
+use crate::schema::tokens::note;
+use crate::schema::{Index, PUBLIC, Part, Table, no_column};
+use crate::sql::{list, quoted};
+use orion_pgtypes::{Base, Error, Result, state};
+use sqlparser::ast::Expr;
+
+/// SQLite has only B-trees. The method and the operator class of an index change no result.
+const METHODS: [&str; 6] = ["btree", "hash", "gin", "gist", "spgist", "brin"];
+
+fn name_columns(rows: &mut Rows, names: &[String]) -> Result<()> {
+    if names.len() > rows.items.len() || rows.items.is_empty() {
+        return Err(Error::new(
+            state::SYNTAX_ERROR,
+            "the list of names does not fit the columns of the query",
+        ));
+    }
+    rows.items
+        .iter_mut()
+        .zip(names)
+        .for_each(|(item, name)| item.name.clone_from(name));
+    Ok(())
+}
+
+/// Skips the parameters of storage, such as a fill factor.
+fn skip_parameters(reader: &mut Reader) -> Result<()> {
+    if reader.take("WITH (") {
+        reader.list(&mut Reader::expr)?;
+        reader.expect(")")?;
+    }
+    Ok(())
+}
+
+impl Change<'_> {
+    pub(super) fn create_table(
+        &mut self,
+        reader: &mut Reader,
+        analyzer: &mut Analyzer<'_>,
+        is_temporary: bool,
+    ) -> Result<&'static str> {
+        let is_optional = reader.take("IF NOT EXISTS");
+        let name = self.schema.name_of(&reader.path()?)?;
+        if let Err(error) = self.check_free(&name, is_temporary) {
+            self.excuse(is_optional, error)?;
+            while !reader.is_at_end() {
+                reader.parser.advance_token();
+            }
+            return Ok("CREATE TABLE");
+        }
+        let mut draft = Draft {
+            table: Table {
+                name,
+                is_temporary,
+                ..Table::default()
+            },
+            ..Draft::default()
+        };
+        if reader.take("AS") {
+            return self.create_from_query(reader, analyzer, draft);
+        }
+        let (mut rests, mut constraints) = (Vec::new(), Vec::new());
+        reader.expect("(")?;
+        reader.list(&mut |reader| {
+            if Constraint::starts(reader) {
+                constraints.push(Constraint::read_named(reader)?);
+                return Ok(());
+            }
+            let (column, mut rest) = self.column(reader)?;
+            constraints.append(&mut rest.constraints);
+            rests.push(rest);
+            Change::push_column(&mut draft, column)
+        })?;
+        reader.expect(")")?;
+        skip_parameters(reader)?;
+        reader.take("ON COMMIT PRESERVE ROWS");
+        if rests.is_empty() {
+            return Err(Error::unsupported("a table without columns"));
+        }
+        self.complete(&mut draft, rests, constraints)?;
+        let table = draft.table.clone();
+        self.create(draft)?;
+        if table.start() != 1 {
+            self.restart(&table, None);
+        }
+        Ok("CREATE TABLE")
+    }
+
+    /// Applies what the last columns of a draft have beyond their own clauses.
+    pub(super) fn complete(
+        &self,
+        draft: &mut Draft,
+        rests: Vec<Rest>,
+        mut constraints: Vec<Constraint>,
+    ) -> Result<()> {
+        let first = draft.table.columns.len() - rests.len();
+        if draft.table.columns[first..]
+            .iter()
+            .any(|column| column.numbering.is_some())
+        {
+            self.set_primary(draft, self.primary_of(draft))?;
+        }
+        for (position, rest) in (first..).zip(&rests) {
+            rest.generated
+                .as_ref()
+                .map(|expr| self.set_generated(draft, position, expr))
+                .transpose()?;
+        }
+        constraints.sort_by_key(Constraint::is_foreign);
+        constraints
+            .into_iter()
+            .try_for_each(|constraint| self.constrain(draft, constraint))
+    }
+
+    fn create_from_query(
+        &mut self,
+        reader: &mut Reader,
+        analyzer: &mut Analyzer<'_>,
+        mut draft: Draft,
+    ) -> Result<&'static str> {
+        let rows = analyzer.query(&*reader.query()?)?;
+        let mut rows = analyzer.settle_rows(rows)?;
+        name_columns(&mut rows, &[])?;
+        for item in &rows.items {
+            Change::push_column(&mut draft, new_column(&item.name, item.value.ty)?)?;
+        }
+        let table = draft.table.clone();
+        self.create(draft)?;
+        if reader.take_any(&["WITH NO DATA", "WITH DATA"]) == Some("WITH NO DATA") {
+            return Ok("CREATE TABLE AS");
+        }
+        if self.schema.get(&table.name).is_some_and(|it| it.is_temporary)
+            && rows.to_sql().contains(&quoted(&table.name))
+        {
+            return Err(Error::unsupported(
+                "a temporary copy of a table under its own name",
+            ));
+        }
+        let source = analyzer.inserted_rows(&table, &mut Vec::new(), rows, false)?;
+        self.steps.push(format!(
+            "{}INSERT INTO {} {source}",
+            analyzer.catalog_clause(),
+            quoted(&table.name)
+        ));
+        Ok("SELECT")
+    }
+
+    pub(super) fn create_index(&mut self, reader: &mut Reader, is_unique: bool) -> Result<&'static str> {
+        reader.take("CONCURRENTLY");
+        let is_optional = reader.take("IF NOT EXISTS");
+        let name = (!reader.sees("ON")).then(|| reader.name()).transpose()?;
+        reader.expect("ON")?;
+        reader.take("ONLY");
+        let mut draft = self.draft(self.schema.table(&reader.path()?)?)?;
+        if reader.take("USING") && reader.take_any(&METHODS).is_none() {
+            return Err(Error::unsupported(format_args!(
+                "the index method {}",
+                reader.name()?
+            )));
+        }
+        reader.expect("(")?;
+        let (parts, labels): (Vec<Part>, Vec<String>) = reader
+            .list(&mut |reader| self.index_item(reader, &draft.table))?
+            .into_iter()
+            .unzip();
+        reader.expect(")")?;
+        if reader.take("INCLUDE") {
+            reader.names()?;
+        }
+        reader.take("NULLS DISTINCT");
+        skip_parameters(reader)?;
+        let predicate = reader.take("WHERE").then(|| reader.expr()).transpose()?;
+        let predicate = predicate.map(|expr| {
+            let sql = self.analyzer(Some(&draft.table))?.condition(&expr, "WHERE")?;
+            Ok(Part {
+                sql,
+                source: Some(expr.to_string()),
+                is_descending: false,
+            })
+        });
+        if is_unique {
+            check_keyed(
+                &draft.table,
+                &parts.iter().filter_map(Part::column).collect::<Vec<_>>(),
+            )?;
+        }
+        let table = draft.table.name.clone();
+        let name = self.schema.beside(
+            &table,
+            &name.map_or_else(|| self.name_for(&draft, None, &labels, "idx"), Ok)?,
+        );
+        let index = Index {
+            name,
+            table,
+            is_unique,
+            parts,
+            predicate: predicate.transpose()?,
+            ..Index::default()
+        };
+        match self.check_free(&index.name, false) {
+            Err(error) => self.excuse(is_optional, error)?,
+            Ok(()) => {
+                draft.indexes.push(index);
+                self.redefine(draft)?;
+            }
+        }
+        Ok("CREATE INDEX")
+    }
+
+    /// Reads a column or an expression of an index, and returns it with its part of a default name.
+    fn index_item(&self, reader: &mut Reader, table: &Table) -> Result<(Part, String)> {
+        let mut expr = reader.expr()?;
+        while let Expr::Nested(inner) = expr {
+            expr = *inner;
+        }
+        collation(reader)?;
+        if !["ASC", "DESC", "NULLS", ",", ")"]
+            .iter()
+            .any(|word| reader.sees(word))
+        {
+            reader.path()?;
+        }
+        let is_descending = reader.take_any(&["ASC", "DESC"]) == Some("DESC");
+        reader.take_any(&["NULLS FIRST", "NULLS LAST"]);
+        let (part, label) = match &expr {
+            Expr::Identifier(name) => {
+                let name = name_of(name);
+                (
+                    Part::of_column(
+                        &table.columns[table.position(&name).ok_or_else(|| no_column(table, &name))?].name,
+                    ),
+                    name,
+                )
+            }
+            Expr::Function(function) => (
+                self.index_part(table, &expr)?,
+                parts_of(&function.name).pop().unwrap_or_default(),
+            ),
+            _ => (self.index_part(table, &expr)?, "expr".to_owned()),
+        };
+        Ok((
+            Part {
+                is_descending,
+                ..part
+            },
+            label,
+        ))
+    }
+
+    pub(super) fn index_part(&self, table: &Table, expr: &Expr) -> Result<Part> {
+        let mut analyzer = self.analyzer(Some(table))?;
+        let value = analyzer.expr(expr)?;
+        let value = analyzer.settled(value)?;
+        let sql = if matches!(value.ty.base, Base::Json | Base::Jsonb) {
+            value.sql
+        } else {
+            key(&value)?
+        };
+        Ok(Part {
+            sql,
+            source: Some(expr.to_string()),
+            is_descending: false,
+        })
+    }
+
+    pub(super) fn create_view(&mut self, reader: &mut Reader, replaces: bool) -> Result<&'static str> {
+        let (name, names) = (self.schema.name_of(&reader.path()?)?, reader.names()?);
+        reader.expect("AS")?;
+        let (query, mut analyzer) = (reader.query()?, self.analyzer(None)?);
+        let rows = analyzer.query(&query)?;
+        let mut rows = analyzer.settle_rows(rows)?;
+        name_columns(&mut rows, &names)?;
+        let mut draft = Draft {
+            table: Table {
+                name: name.clone(),
+                ..Table::default()
+            },
+            ..Draft::default()
+        };
+        for item in &rows.items {
+            Change::push_column(&mut draft, new_column(&item.name, item.value.ty)?)?;
+        }
+        let columns = list(
+            draft
+                .table
+                .columns
+                .iter()
+                .map(|it| format!("{} {}", note(&it.ty.to_string()), quoted(&it.name))),
+        );
+        let zone = if analyzer.uses_zone {
+            note(self.zone.name()) + " "
+        } else {
+            String::new()
+        };
+        let sql = analyzer.statement_of(rows);
+        match self
+            .schema
+            .get(&name)
+            .filter(|old| replaces && old.view.is_some())
+        {
+            None => self.check_free(&name, false)?,
+            Some(old) => {
+                let kept = draft
+                    .table
+                    .columns
+                    .iter()
+                    .zip(&old.columns)
+                    .filter(|(new, old)| new.name == old.name && (new.ty == old.ty || !old.is_own));
+                if kept.count() < old.columns.len()
+                    || self
+                        .views_on(&name, None)
+                        .iter()
+                        .any(|view| sql.contains(&quoted(view)))
+                {
+                    let message = "a view can only gain columns at its end, and cannot use itself";
+                    return Err(Error::new(state::INVALID_TABLE_DEFINITION, message));
+                }
+                self.step("DROP VIEW", &name, "");
+            }
+        }
+        self.step(
+            "CREATE VIEW",
+            &name,
+            &format!("({columns}) {zone}AS {} {sql}", note(&query.to_string())),
+        );
+        Ok("CREATE VIEW")
+    }
+
+    pub(super) fn create_schema(&mut self, reader: &mut Reader) -> Result<&'static str> {
+        let (is_optional, name) = (reader.take("IF NOT EXISTS"), reader.name()?);
+        let prefix = format!("{name}.");
+        if name.contains('.') || name.starts_with("pg_") || name == "information_schema" {
+            return Err(Error::unsupported(format_args!(
+                "the name \"{name}\" for a schema"
+            )));
+        }
+        match self.schema.namespaces.contains_key(&name) {
+            true => self.excuse(
+                is_optional,
+                Error::new(
+                    state::DUPLICATE_OBJECT,
+                    format_args!("schema \"{name}\" already exists"),
+                ),
+            )?,
+            // DROP SCHEMA only empties this one.
+            false if name == PUBLIC => {}
+            false => self.step(
+                "CREATE VIEW",
+                &prefix,
+                &format!("({} c1) AS {} SELECT NULL", note("text"), note("a schema")),
+            ),
+        }
+        Ok("CREATE SCHEMA")
+    }
+}

@@ -1,0 +1,91 @@
+//! The result of a translation.
+
+use crate::Copy;
+use orion_pgtypes::Type;
+use std::sync::Arc;
+
+/// How to run a statement on the schema that it was translated for.
+#[derive(Debug, Default)]
+pub struct Plan {
+    /// Several steps must run in one transaction. The last one has the result.
+    pub steps: Vec<Step>,
+    /// The command tag without its count.
+    pub tag: &'static str,
+    /// What the statement does.
+    pub effect: Effect,
+    /// The types of the client's parameters, which are the first arguments.
+    pub parameters: Vec<Type>,
+    /// The arguments after those.
+    pub arguments: Vec<Argument>,
+    /// The columns of the result, or of the data of a COPY.
+    pub columns: Vec<Column>,
+    /// How many values each row has before those columns.
+    pub hidden_columns: usize,
+    /// Whether those values are calls of `set_config`: a name, a value and whether it is local, for each.
+    pub changes_settings: bool,
+    /// Whether it must fail instead of waiting for the write lock.
+    pub is_impatient: bool,
+    /// Whether it creates something temporary, which lives in one SQLite connection.
+    pub pins: bool,
+    /// Messages for the client, such as that a table exists already.
+    pub notices: Vec<String>,
+    /// The direction and the format, if it is a COPY.
+    pub copy: Option<Copy>,
+}
+
+/// A statement in SQLite's dialect.
+#[derive(Debug)]
+pub struct Step {
+    /// Its text.
+    pub sql: String,
+    /// How many of the plan's arguments it takes.
+    pub arguments: usize,
+}
+
+/// What a statement does. This decides how it runs, and never whether it may.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Effect {
+    /// It only reads.
+    #[default]
+    Reads,
+    /// It reads, and takes the write lock for the rest of its transaction.
+    Locks,
+    /// It writes.
+    Writes,
+}
+
+/// An argument that does not come from the client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Argument {
+    /// When the transaction began, as a timestamp.
+    TransactionTime,
+    /// When the statement began.
+    StatementTime,
+    /// A JSON object with the connection's `database`, `pid` and `settings`.
+    Session,
+    /// The rows of a part of the catalog.
+    Text(Arc<str>),
+}
+
+/// A column of a result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Column {
+    /// Its name.
+    pub name: String,
+    /// Its type.
+    pub ty: Type,
+}
+
+impl Plan {
+    /// The approximate memory that it needs.
+    pub fn size(&self) -> usize {
+        let texts = self
+            .steps
+            .iter()
+            .map(|step| &step.sql)
+            .chain(self.columns.iter().map(|it| &it.name));
+        size_of::<Plan>()
+            + texts.map(|text| text.len() + 64).sum::<usize>()
+            + size_of_val(&self.parameters[..])
+    }
+}

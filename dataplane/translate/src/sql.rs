@@ -1,0 +1,59 @@
+//! Writes the pieces of SQLite's SQL.
+
+use orion_pgtypes::{Value, text};
+
+pub(crate) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+pub(crate) fn string(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
+
+pub(crate) fn list<T: AsRef<str>>(items: impl IntoIterator<Item = T>) -> String {
+    let mut list = String::new();
+    for (index, item) in items.into_iter().enumerate() {
+        list.extend([if index == 0 { "" } else { ", " }, item.as_ref()]);
+    }
+    list
+}
+
+/// A list of quoted names.
+pub(crate) fn names(names: &[String]) -> String {
+    list(names.iter().map(|name| quoted(name)))
+}
+
+pub(crate) fn literal(value: &Value) -> String {
+    match value {
+        Value::Null => "NULL".to_owned(),
+        Value::Integer(integer @ 0..) => integer.to_string(),
+        Value::Integer(integer) => format!("({integer})"),
+        // SQLite's own parser may miss the last bit of a longer number.
+        Value::Real(real) if real.to_string().len() <= 15 && real.is_finite() => format!("({real:?})"),
+        Value::Real(real) => format!("pg('_cast text float8', '{real:e}')"),
+        Value::Text(text) => string(text),
+        Value::Blob(bytes) => format!("x'{}'", text::hex(bytes)),
+    }
+}
+
+/// An expression that fails with an error if `condition` is true, and otherwise is `value`.
+pub(crate) fn unless(condition: &str, state: &str, message: &str, value: &str) -> String {
+    let message = string(&format!("{message} (SQLSTATE {state})"));
+    format!("pg('_unless bool text untyped untyped', {condition}, {message}, {value})")
+}
+
+/// An integer for a column, which fails as SQLite's own constraint does if it is NULL.
+pub(crate) fn required(table: &str, column: &str, value: &str) -> String {
+    let message = string(&format!("NOT NULL constraint failed: {table}.{column}"));
+    format!("pg('_required text int8 int8', {message}, {value})")
+}
+
+/// The highest number of a parameter.
+pub(crate) fn parameter_count(sql: &str) -> usize {
+    let marks = orion_lexer::tokens(sql).filter(|(at, _)| &sql[at.clone()] == "?");
+    let number = |(at, _): (std::ops::Range<usize>, _)| {
+        let digits = sql[at.end..].bytes().take_while(u8::is_ascii_digit).count();
+        sql[at.end..][..digits].parse().ok()
+    };
+    marks.filter_map(number).max().unwrap_or(0)
+}

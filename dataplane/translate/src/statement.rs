@@ -1,0 +1,135 @@
+//! Chooses what translates a statement, and handles those that need little.
+
+use crate::analyze::{Analyzer, Destination};
+use crate::define::Change;
+use crate::reader::{self, Reader, syntax};
+use crate::sql::parameter_count;
+use crate::{Column, Effect, Plan, Schema, Step, copy};
+use orion_pgtypes::{Base, Error, Result, Type, Zone, state};
+use sqlparser::ast::{SetExpr, Statement};
+
+/// A step that only checks the schema.
+const NOTHING: &str = "SELECT 1";
+
+/// The columns of SQLite's query plan before its text.
+const PLAN_COLUMNS: usize = 3;
+
+/// What to use in place of a statement that is refused.
+const ADVICE: [(&str, &str); 6] = [
+    ("GRANT", "; access is controlled by tokens"),
+    ("REVOKE", "; access is controlled by tokens"),
+    ("LISTEN", "; use the change feed"),
+    ("NOTIFY", "; use the change feed"),
+    ("PREPARE", "; use the driver's prepared statements"),
+    ("PRAGMA", " in this dialect; first run SET orion.dialect = sqlite"),
+];
+
+/// The other commands of PostgreSQL, by their first word.
+const COMMANDS: &str = "ALTER CALL CHECKPOINT CLUSTER COMMENT CREATE DISCARD DO DROP EXECUTE IMPORT LOAD MERGE REASSIGN \
+    REFRESH REINDEX SECURITY TABLE";
+
+/// Translates one statement. `parameters` has the types that the client has declared.
+pub fn translate(text: &str, schema: &Schema, zone: &Zone, parameters: &[Option<Type>]) -> Result<Plan> {
+    let (mut plan, mut steps) = reader::read(text, |reader| {
+        let mut parameters = parameters.to_vec();
+        parameters.resize(parameters.len().max(reader.parameters), None);
+        let mut analyzer = Analyzer::new(schema, zone, Destination::Statement, parameters);
+        let steps = statement(reader, &mut analyzer, schema, zone)?;
+        Ok((analyzer.finish(), steps))
+    })?;
+    steps.extend(steps.is_empty().then(|| NOTHING.to_owned()));
+    steps[0].insert_str(0, &schema.fingerprint().guard().to_string());
+    let has_arguments = plan.parameters.len() + plan.arguments.len() > 0;
+    let step = |sql: String| Step {
+        arguments: if has_arguments { parameter_count(&sql) } else { 0 },
+        sql,
+    };
+    plan.steps = steps.into_iter().map(step).collect();
+    Ok(plan)
+}
+
+fn statement(
+    reader: &mut Reader,
+    analyzer: &mut Analyzer<'_>,
+    schema: &Schema,
+    zone: &Zone,
+) -> Result<Vec<String>> {
+    if ["SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "VALUES", "("]
+        .iter()
+        .any(|word| reader.sees(word))
+    {
+        return rows(reader, analyzer, schema);
+    }
+    if reader.take("COPY") {
+        return copy::translate(reader, analyzer, schema);
+    }
+    if reader.take("EXPLAIN") {
+        if reader.sees("ANALYZE") || reader.sees("VERBOSE") || reader.sees("(") {
+            return Err(Error::unsupported("EXPLAIN with options"));
+        }
+        let sql = rows(reader, analyzer, schema)?.pop().unwrap_or_default();
+        let plan = &mut analyzer.plan;
+        (plan.tag, plan.effect, plan.hidden_columns, plan.changes_settings) =
+            ("EXPLAIN", Effect::Reads, PLAN_COLUMNS, false);
+        plan.columns = vec![Column {
+            name: "QUERY PLAN".to_owned(),
+            ty: Base::Text.ty(),
+        }];
+        return Ok(vec![format!("EXPLAIN QUERY PLAN {sql}")]);
+    }
+    if let Some(steps) = Change::translate(reader, analyzer, schema, zone)? {
+        return Ok(steps);
+    }
+    let first = reader
+        .name()
+        .map_err(|_| reader.unexpected())?
+        .to_ascii_uppercase();
+    if let Some((_, advice)) = ADVICE.iter().find(|(word, _)| *word == first) {
+        return Err(Error::new(
+            state::FEATURE_NOT_SUPPORTED,
+            format_args!("{first} is not supported{advice}"),
+        ));
+    }
+    if !COMMANDS.split(' ').any(|word| word == first) {
+        return Err(Error::new(
+            state::SYNTAX_ERROR,
+            format_args!("syntax error at or near \"{first}\""),
+        ));
+    }
+    let modifier = reader
+        .take_any(&["OR REPLACE", "MATERIALIZED", "UNLOGGED"])
+        .map(|words| format!("{words} "));
+    let object = matches!(&*first, "CREATE" | "ALTER" | "DROP")
+        .then(|| reader.name().unwrap_or_default().to_ascii_uppercase());
+    Err(Error::unsupported(
+        format!(
+            "{first} {}{}",
+            modifier.unwrap_or_default(),
+            object.unwrap_or_default()
+        )
+        .trim_end(),
+    ))
+}
+
+/// Translates a query, or a write of rows.
+fn rows(reader: &mut Reader, analyzer: &mut Analyzer<'_>, schema: &Schema) -> Result<Vec<String>> {
+    let query = match reader.parser.parse_statement().map_err(syntax)? {
+        Statement::Query(query) => query,
+        statement => return Ok(vec![analyzer.write(&statement, None)?]),
+    };
+    if let SetExpr::Insert(write) | SetExpr::Update(write) | SetExpr::Delete(write) = &*query.body {
+        if query.order_by.is_some() || query.limit_clause.is_some() || query.fetch.is_some() {
+            return Err(Error::new(
+                state::SYNTAX_ERROR,
+                "a write cannot have ORDER BY or LIMIT",
+            ));
+        }
+        return Ok(vec![analyzer.write(write, query.with.as_ref())?]);
+    }
+    analyzer.plan.tag = "SELECT";
+    if let Some(steps) = crate::define::set_sequence(&query, analyzer, schema)? {
+        return Ok(steps);
+    }
+    let rows = analyzer.query(&query)?;
+    Ok(vec![analyzer.result(rows)?])
+}
