@@ -44,6 +44,7 @@ test-long: tools ## Every test with its full number of cases, the store emulator
 	$(TEST_BINARY) tests/packaging/run
 	ORION_TEST_KUBERNETES=$(OLDEST_KUBERNETES) $(CARGO_TEST) --test admission
 	tests/packaging/cargo-install
+	$(TEST_BINARY) tests/postgres/run
 	tests/stores/run
 	e2e/run
 

@@ -10,9 +10,15 @@ mod crashes;
 mod dropped;
 mod mixed;
 mod partition;
+#[path = "../support/postgres.rs"]
+#[allow(dead_code, reason = "shared with the tests of the protocol")]
+mod postgres;
 mod promotion;
 mod rebuild;
 mod replicas;
+#[path = "../support/resp.rs"]
+#[allow(dead_code, reason = "shared with the tests of the protocol")]
+mod resp;
 mod restore;
 mod roots;
 #[path = "../support/s3.rs"]

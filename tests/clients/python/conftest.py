@@ -31,6 +31,13 @@ def postgres_url(request):
     return f"postgresql://test@{os.environ['ORION_POSTGRES'].split()[request.param]}/{name}"
 
 
+@pytest.fixture(params=range(3))
+def redis_url(request):
+    """The Redis URL of a new, empty database at each member of a group."""
+    name = create_database("ORION_GROUP_URL")[1]
+    return f"redis://{name}:unused@{os.environ['ORION_GROUP_REDIS'].split()[request.param]}/0"
+
+
 @pytest.fixture
 def url():
     """The URL of a new, empty database."""

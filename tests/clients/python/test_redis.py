@@ -38,8 +38,20 @@ def test_pipelines_and_errors(client):
         done, error, count = pipeline.execute(raise_on_error=False)
         assert (done, count) == (True, 2)
         assert "WRONGTYPE" in str(error)
-    with pytest.raises(redis.ResponseError, match="unknown command 'EVAL'"):
-        client.eval("return 1", 0)
+    with pytest.raises(redis.ResponseError, match="unknown command 'GEOADD'"):
+        client.geoadd("places", (13.4, 52.5, "Berlin"))
+
+
+def test_scripts_and_streams(client):
+    add = client.register_script("return redis.call('xadd', KEYS[1], '*', 'n', ARGV[1])")
+    assert client.xgroup_create("events", "readers", mkstream=True)
+    entry = add(["events"], [1])
+    assert client.xreadgroup("readers", "me", {"events": ">"}, block=1000)
+    assert client.xpending("events", "readers")["consumers"] == [{"name": "me", "pending": 1}]
+    assert client.xinfo_stream("events")["last-entry"] == (entry, {"n": "1"})
+    assert client.xinfo_stream("events", full=True)["groups"][0]["pel-count"] == 1
+    assert client.xinfo_consumers("events", "readers")[0]["pending"] == 1
+    assert client.xack("events", "readers", entry) == 1
 
 
 def test_optimistic_transactions(client):

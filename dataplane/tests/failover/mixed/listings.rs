@@ -1,4 +1,5 @@
-//! Reads a server's list of databases in each [`Way`] that it has, and checks a [`Listing`] against the model.
+//! Reads a server's list of databases in each [`Way`] that it has, and checks a [`Listing`] against the
+//! model.
 
 use super::model::Model;
 use orion_api::admin::ListDatabases;

@@ -12,6 +12,7 @@ mod ledger;
 mod listings;
 mod model;
 mod operations;
+mod protocols;
 mod world;
 mod writers;
 

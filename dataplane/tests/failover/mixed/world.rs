@@ -4,6 +4,7 @@ use super::ledger::{self, Ledger};
 use super::listings::{Listing, Way};
 use super::model::{Database, Model, Place, State};
 use super::operations::{self, Operation};
+use super::protocols::{self, Ports};
 use super::writers::{Target, Writers};
 use crate::s3::FaultRates;
 use crate::site::{Root, Site, name, value};
@@ -43,6 +44,8 @@ pub struct World {
     pub draining: Option<GroupName>,
     /// How many migrations the folder of migrations has.
     pub migrations: i64,
+    /// How many rows were written through the PostgreSQL and Redis ports.
+    pub protocol_writes: i64,
     pub files: TempDir,
     /// The database that an operation must pick, because it is moving.
     moving: watch::Sender<Option<DatabaseId>>,
@@ -55,6 +58,7 @@ pub struct World {
 pub struct Server {
     pub site: Site,
     pub client: Client,
+    pub ports: Ports,
     /// The home group comes first.
     pub groups: Vec<GroupName>,
     /// Cancelled before the server is lost for good.
@@ -63,7 +67,9 @@ pub struct Server {
 
 impl Server {
     async fn start(root: &Root, groups: Vec<GroupName>) -> Server {
-        let site = root.site_with(groups[0].as_str(), 1, CONFIGURATION, None).await;
+        let ports = Ports::free();
+        let configuration = format!("{CONFIGURATION}{}", ports.configuration());
+        let site = root.site_with(groups[0].as_str(), 1, &configuration, None).await;
         // Slow requests widen the gaps between the steps of an operation.
         site.store.make(FaultRates {
             slow: 30,
@@ -72,6 +78,7 @@ impl Server {
         let server = Server {
             client: site.admin(),
             site,
+            ports,
             groups,
             lost: CancellationToken::new(),
         };
@@ -123,6 +130,7 @@ impl World {
             model: Model::default(),
             draining: None,
             migrations: 0,
+            protocol_writes: 0,
             files: tempfile::tempdir().expect("a folder"),
             moving: watch::Sender::new(None),
             wrong_listings: BTreeSet::new(),
@@ -189,6 +197,7 @@ impl World {
             database
                 .ledger
                 .check(&database.to_string(), &rows, began_ms..=now_ms());
+            protocols::check(self.server_of(database), database, &rows).await;
             let missing = self.writers.called_missing(database.id);
             assert_eq!(missing, None, "a writer was told that {database} does not exist");
         }

@@ -2,6 +2,7 @@
 
 use crate::mixed::ledger::{self, Ledger};
 use crate::mixed::model::{Database, Place, State};
+use crate::mixed::protocols;
 use crate::mixed::world::World;
 use crate::site::{eventually, until};
 use orion_api::admin::{
@@ -17,7 +18,8 @@ use tokio::time::sleep;
 
 pub async fn create(world: &mut World) {
     let place = world.pick_place(|_| true);
-    create_in(world, place).await;
+    let database = create_in(world, place).await;
+    protocols::write_to(world, &database).await;
 }
 
 pub async fn create_in(world: &mut World, place: Place) -> Database {

@@ -47,6 +47,7 @@ pub static ALL: &[Operation] = &[
     operation!("branch", 1, WithMoves, databases::branch),
     operation!("restore", 2, WithMoves, databases::restore),
     operation!("cleanup", 1, Never, databases::cleanup),
+    operation!("protocols", 2, WithMoves, super::protocols::write),
     operation!("migrate", 1, WithMoves, fleet::migrate),
     operation!("export", 1, WithMoves, fleet::export),
     operation!("list", 1, WithMoves, fleet::list),

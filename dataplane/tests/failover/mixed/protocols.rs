@@ -1,0 +1,116 @@
+//! Writes and reads through the PostgreSQL and Redis ports.
+//!
+//! A write first adds an entry to a stream, with a script. One transaction in PostgreSQL's dialect then adds
+//! the row to the ledger and to a table of its own. So in every state of a database, those two tables have
+//! the same rows, and the stream has at least these.
+
+use super::model::Database;
+use super::world::{Server, World};
+use crate::postgres::Postgres;
+use crate::resp::{Redis, encode};
+use crate::site::eventually;
+use orion_core::port::free_address;
+
+/// The rows of the writers and of the migrations are below this.
+const FIRST_ROW: i64 = 1 << 30;
+
+/// The view divides as only PostgreSQL's dialect does.
+const CREATE: &str = "CREATE TABLE IF NOT EXISTS sale (
+        id serial PRIMARY KEY, n bigint UNIQUE, price numeric(6, 2) DEFAULT 10, at timestamptz DEFAULT now());
+    CREATE OR REPLACE VIEW share AS SELECT n, round(price / 4, 2) AS part, at FROM sale";
+
+const ADD_ONCE: &str = "if #redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1]) == 0 then
+    redis.call('XADD', KEYS[1], ARGV[1], 'n', ARGV[1]) end return 1";
+
+#[derive(Clone, Copy)]
+pub struct Ports {
+    postgres: u16,
+    redis: u16,
+}
+
+impl Ports {
+    pub fn free() -> Ports {
+        Ports {
+            postgres: free_address().port(),
+            redis: free_address().port(),
+        }
+    }
+
+    pub fn configuration(self) -> String {
+        let Ports { postgres, redis } = self;
+        format!(
+            "postgres: {{listen: '127.0.0.1:{postgres}', dialect: postgres}}\n\
+             redis: {{listen: '127.0.0.1:{redis}'}}\n"
+        )
+    }
+
+    async fn postgres(self, database: &Database, sql: &str) -> String {
+        let mut client = Postgres::start(self.postgres, database.name.as_str()).await;
+        let replies = match client.replies().await {
+            ready if ready == "[I]" => client.run(sql).await,
+            refused => refused,
+        };
+        replies + &client.error
+    }
+
+    async fn redis(self, database: &Database, command: &[&str]) -> String {
+        let mut client = Redis::connect(self.redis).await;
+        let log_in = encode(&["AUTH", database.name.as_str(), "none"]);
+        client.write(&[log_in, encode(command)].concat()).await;
+        client.replies(2).await
+    }
+}
+
+pub async fn write(world: &mut World) {
+    if let Some(database) = world.pick(Database::is_live) {
+        write_to(world, &database).await;
+    }
+}
+
+/// Both steps can be repeated, because a move may end a connection.
+pub async fn write_to(world: &mut World, database: &Database) {
+    world.protocol_writes += 1;
+    let (row, ports) = (FIRST_ROW + world.protocol_writes, world.server_of(database).ports);
+    world.note(format_args!("write row {row} to {database} through the ports"));
+    let id = format!("{row}-0");
+    eventually("the script runs", async || {
+        let replies = ports
+            .redis(database, &["EVAL", ADD_ONCE, "1", "sales", &id])
+            .await;
+        (replies == "+OK; :1").then_some(()).ok_or(replies)
+    })
+    .await;
+    let sql = format!(
+        "BEGIN; {CREATE}; INSERT INTO sale (n) VALUES ({row}) ON CONFLICT DO NOTHING;
+         INSERT INTO ledger (n) SELECT {row} EXCEPT SELECT n FROM ledger; COMMIT"
+    );
+    database.ledger.begin(row);
+    eventually("the transaction commits", async || {
+        let replies = ports.postgres(database, &sql).await;
+        replies.ends_with("COMMIT; [I]").then_some(()).ok_or(replies)
+    })
+    .await;
+    database.ledger.acknowledge(row);
+}
+
+/// Asserts that both ports show the writes that are among the ledger's `rows`.
+pub async fn check(server: &Server, database: &Database, rows: &[i64]) {
+    let rows = Vec::from_iter(rows.iter().filter(|row| **row > FIRST_ROW));
+    if rows.is_empty() {
+        return;
+    }
+    let sql = "SELECT n || ':' || part FROM share WHERE at > now() - interval '1 day' ORDER BY n";
+    let values = String::from_iter(rows.iter().map(|row| format!("{row}:2.50; ")));
+    assert_eq!(
+        server.ports.postgres(database, sql).await,
+        format!("{values}SELECT {}; [I]", rows.len()),
+        "{database}"
+    );
+    let entries = server.ports.redis(database, &["XRANGE", "sales", "-", "+"]).await;
+    for row in rows {
+        assert!(
+            entries.contains(&format!("{row}-0")),
+            "{database} lacks {row}: {entries}"
+        );
+    }
+}
