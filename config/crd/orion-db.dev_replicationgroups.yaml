@@ -245,7 +245,9 @@ spec:
                 type: string
               drain:
                 default: false
-                description: "Moves all databases to `failover.standbyGroups`, and keeps new databases out."
+                description: |-
+                  Moves all databases to `failover.standbyGroups`, or else to the rest of its fleet, and keeps new
+                  databases out.
                 type: boolean
               failover:
                 default: {}
@@ -295,6 +297,27 @@ spec:
                     maxItems: 4
                     type: array
                     x-kubernetes-list-type: atomic
+                type: object
+              fleet:
+                description: The fleet that the group joins. Its groups serve each other's databases behind one Service.
+                properties:
+                  name:
+                    description: "The name of the fleet. Its groups are in one namespace, and share the Service `<name>-fleet`."
+                    maxLength: 30
+                    type: string
+                    x-kubernetes-validations:
+                    - message: a fleet's name must contain only a to z, 0 to 9 and '-', begin with a letter and end with a letter or digit
+                      rule: "self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')"
+                  rebalance:
+                    default: Plan
+                    description: What happens to the moves that would even out the groups.
+                    enum:
+                    - "Off"
+                    - Plan
+                    - Auto
+                    type: string
+                required:
+                - name
                 type: object
               hibernated:
                 default: false
@@ -394,7 +417,7 @@ spec:
                     - message: must be a quantity such as 10Gi, 500Mi, 500m or 1024
                       rule: isQuantity(string(self))
                   databases:
-                    default: 10000
+                    default: 100000
                     description: The maximum number of databases.
                     format: int32
                     maximum: 100000
@@ -1081,6 +1104,10 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                 type: object
+              fleet:
+                description: The fleet that the group has joined.
+                maxLength: 30
+                type: string
               formatVersion:
                 description: The format level that the group writes.
                 format: int32
@@ -1274,6 +1301,8 @@ spec:
           rule: "self.metadata.name.size() <= 30 && !self.metadata.name.matches('-(rw|ro|peers)$')"
         - message: "bootstrap: cannot change once the group exists; create a new group"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.groupId) || self.spec.bootstrap == oldSelf.spec.bootstrap"
+        - message: "fleet: a group cannot leave its fleet, because other groups send it their requests; drain and delete it"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.fleet) || (has(self.spec.fleet) && self.spec.fleet.name == oldSelf.status.fleet)"
     served: true
     storage: true
     subresources:

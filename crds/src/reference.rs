@@ -41,3 +41,19 @@ pub struct DatabaseRef {
     #[schemars(length(min = 1, max = 63))]
     pub name: String,
 }
+
+/// A reference to a fleet of ReplicationGroups.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FleetRef {
+    /// The name of the fleet.
+    #[schemars(length(min = 1, max = 30))]
+    pub name: String,
+    /// The namespace of its groups. Defaults to this object's namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub namespace: Option<String>,
+    /// Creates the database in a group with this `home.region`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub region: Option<String>,
+}

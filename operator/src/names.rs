@@ -2,7 +2,7 @@
 //! only here, so that two spellings cannot drift apart.
 
 use orion_crds::group::Role;
-pub use orion_plan::{ABANDON, FINALIZER, ROTATE_TOKEN};
+pub use orion_plan::{ABANDON, FINALIZER, REBALANCE, ROTATE_TOKEN};
 use std::fmt;
 
 /// Field manager of all objects that the operator writes.
@@ -22,6 +22,8 @@ pub const CONTAINER: &str = "orion";
 
 /// Label: the group's name, on everything that belongs to it.
 pub const GROUP: &str = "orion-db.dev/group";
+/// Label: the fleet's name, on the pods of its groups and on the objects that they share.
+pub const FLEET: &str = "orion-db.dev/fleet";
 /// Label: the member set.
 pub const SET: &str = "orion-db.dev/set";
 /// Label: the member, which is its StatefulSet's name.
@@ -48,6 +50,8 @@ pub const GENERATION: &str = "orion-db.dev/generation";
 /// Annotation of a disk: uid of the group that removed its member while the set said Delete. No other disk is
 /// deleted.
 pub const REMOVED: &str = "orion-db.dev/removed-from";
+/// Annotation of a PlacementMove that the rebalancer has planned: the figures that called for it.
+pub const REASON: &str = "orion-db.dev/reason";
 /// What all annotations of ours begin with.
 pub const PREFIX: &str = "orion-db.dev/";
 
@@ -65,6 +69,19 @@ pub const FENCE: &str = "orion-db.dev/fence";
 pub const LEAD: &str = "orion-db.dev/leader";
 /// Annotation that people set on a group: pods whose disks are given up, by commas.
 pub const REPLACE: &str = "orion-db.dev/replace";
+
+/// The Service of a fleet. The names of its Secrets begin with this too.
+pub fn fleet_service(fleet: &str) -> String {
+    format!("{fleet}-fleet")
+}
+
+/// Identifies the owner of an object: the uid of its controller. The groups of a fleet own their shared objects
+/// together, so these have no controller, and their label stands in for it.
+pub fn owner_id(controller: Option<&str>, fleet: Option<&str>) -> Option<String> {
+    controller
+        .map(str::to_owned)
+        .or_else(|| Some(format!("fleet {}", fleet?)))
+}
 
 /// The pod that recovers a group from its object store.
 pub fn recovery_pod(group: &str) -> String {

@@ -7,7 +7,7 @@ import http from "node:http";
 import { after, afterEach, before, test } from "node:test";
 import { ROOT, SCREENSHOTS, browser, inspect, open, pageErrors } from "./browser.mjs";
 import { alert, column, downloadCsv, follow, go, heading, press, run, sees } from "./browser.mjs";
-import { listen, orion, signToken, until } from "./servers.mjs";
+import { listen, orion, signToken, until, work } from "./servers.mjs";
 import { startBalancer, startCluster, startNode, stopServers } from "./servers.mjs";
 
 const LONG = { skip: process.env.ORION_TEST_LONG !== "1" && !SCREENSHOTS && "long" };
@@ -356,4 +356,28 @@ test("a database moves to other servers", LONG, async () => {
     await sees(page, "completed");
     await sees(page, "The database is on other servers");
     assert.equal((await api("GET", "/_orion/v1/databases/default", undefined, target)).state, "active");
+});
+
+test("one node of a fleet shows and moves the databases of all", async () => {
+    const object_store = { url: `file://${fs.mkdtempSync(`${work}/fleet-`)}` };
+    const settings = { object_store, default_database: "", fleet: { name: "all", interval_ms: 200 } };
+    const [east] = await Promise.all(["east", "west"].map((group) => startNode(group, { ...settings, group })));
+    const describe = () => api("GET", "/_orion/v1/fleet", undefined, east);
+    await until("both groups have joined", async () => (await describe()).groups.length === 2);
+    for (const name of ["far-1", "far-2", "far-3", "other"]) {
+        await api("POST", "/_orion/v1/databases", { name, group: "west" }, east);
+    }
+    await api("PUT", "/_orion/v1/databases/other/pin", { pinned: false }, east);
+    const fleet = await open(east.url);
+    await follow(fleet, "Fleet");
+    await sees(fleet, "west → east");
+    await inspect(fleet, "fleet");
+    await go(fleet, "/databases?search=far");
+    assert.deepEqual(await column(fleet, 1), ["far-1", "far-2", "far-3"]);
+    await follow(fleet, "far-1");
+    await sees(fleet, "It is pinned to its group.");
+    await follow(fleet, "Move");
+    await press(fleet, "Start move");
+    await sees(fleet, "completed");
+    assert.equal((await api("GET", "/_orion/v1/databases/far-1", undefined, east)).group, "east");
 });

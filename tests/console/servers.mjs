@@ -12,7 +12,7 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const binary = path.resolve(process.env.ORION_BIN);
-const work = fs.mkdtempSync(path.join(os.tmpdir(), "orion-console-"));
+export const work = fs.mkdtempSync(path.join(os.tmpdir(), "orion-console-"));
 const options = { cwd: work, encoding: "utf8", stdio: "pipe" };
 const cleanups = [];
 

@@ -213,6 +213,15 @@ tests:
 
 - interval: 1m
   input_series:
+  - {series: 'orion_fleet_days_until_full{job="bad"}', values: 10+0x40}
+  - {series: 'orion_fleet_days_until_full{job="good"}', values: 90+0x24 10+0x15}
+  promql_expr_test:
+  - expr: *firing
+    eval_time: 30m
+    exp_samples: [{labels: '{alertname="OrionFleetFillingUp", job="bad"}', value: 1}]
+
+- interval: 1m
+  input_series:
   - {series: 'orion_peer_certificate_expires_seconds{job="bad"}', values: 86400-60x40}
   - {series: 'orion_peer_certificate_expires_seconds{job="good"}', values: 2592000-60x40}
   promql_expr_test:

@@ -103,6 +103,28 @@ spec:
                     - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                 type: object
+              fleet:
+                description: |-
+                  In place of `groupRef`: the fleet that chooses a group for the database, and may move it later. The
+                  Secret then names the fleet's Service, and stays the same through moves and failovers.
+                properties:
+                  name:
+                    description: The name of the fleet.
+                    maxLength: 30
+                    minLength: 1
+                    type: string
+                  namespace:
+                    description: The namespace of its groups. Defaults to this object's namespace.
+                    maxLength: 63
+                    type: string
+                  region:
+                    description: "Creates the database in a group with this `home.region`."
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                required:
+                - name
+                type: object
               groupRef:
                 description: |-
                   The group that hosts the database. A change moves the database to the new group. A group in another
@@ -379,10 +401,10 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
-            required:
-            - groupRef
             type: object
             x-kubernetes-validations:
+            - message: set exactly one of groupRef and fleet
+              rule: "has(self.groupRef) != has(self.fleet)"
             - message: "name: cannot change"
               rule: "has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)"
             - message: "source: cannot change; to start from another source, delete the Database and create it again"
@@ -581,6 +603,29 @@ spec:
                 - Deleting
                 - Failed
                 type: string
+              placement:
+                description: Why the database is in that group. Present only if the group is in a fleet.
+                properties:
+                  byFleet:
+                    description: Whether the spec left the choice to the fleet. Otherwise the database was pinned to its group.
+                    type: boolean
+                  cause:
+                    description: "The cause in one word, such as `placed`, `load` or `failover`. Absent if none was recorded."
+                    maxLength: 32
+                    type: string
+                  epoch:
+                    description: The epoch that this describes.
+                    format: int64
+                    type: integer
+                  message:
+                    description: The cause as a sentence.
+                    maxLength: 256
+                    type: string
+                required:
+                - byFleet
+                - epoch
+                - message
+                type: object
               size:
                 description: The rounded size, updated at most once a minute.
                 maxLength: 16

@@ -176,6 +176,14 @@ groups:
       summary: A group on {{ $labels.instance }} has taken over the databases of another group.
       runbook_url: docs/operate/alert-runbook.md#oriontakeover
 
+  - alert: OrionFleetFillingUp
+    expr: min by (namespace, job) (orion_fleet_days_until_full) < 14
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: At its present growth, the fleet of {{ $labels.job }} is full in {{ $value | humanize }} days.
+      runbook_url: docs/operate/alert-runbook.md#orionfleetfillingup
+
   - alert: OrionCertificateExpiring
     expr: orion_peer_certificate_expires_seconds < 7 * 86400
     for: 15m

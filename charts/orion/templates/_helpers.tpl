@@ -86,7 +86,7 @@ fetches only the metadata of all other Secrets. */}}
   verbs: [get, list, watch, patch]
 - apiGroups: [orion-db.dev]
   resources: [placementmoves]
-  verbs: [get, list, watch, delete]
+  verbs: [get, list, watch, create, delete]
 - apiGroups: [orion-db.dev]
   resources: [replicationgroups/status, databases/status, placementmoves/status]
   verbs: [patch]

@@ -6,10 +6,12 @@ mod status;
 
 pub use migrations::{MigrationSource, MigrationSummary};
 pub use source::{BranchOf, Restore, Source, SqlDump};
-pub use status::{DatabaseStatus, Phase, StandbyState, StandbyStatus, reason, type_ as condition};
+pub use status::{
+    DatabaseStatus, Phase, PlacementStatus, StandbyState, StandbyStatus, reason, type_ as condition,
+};
 
 use crate::group::DeletionPolicy;
-use crate::reference::GroupRef;
+use crate::reference::{FleetRef, GroupRef};
 use crate::schema::{Rule, rule};
 use crate::{Duration, Quantity};
 use kube::CustomResource;
@@ -63,7 +65,11 @@ const SECRET_RULES: [Rule; 1] = [rule(
     "a Secret's name must contain only a to z, 0 to 9, '-' and '.', and begin and end with a letter or digit",
 )];
 
-const RULES: [Rule; 2] = [
+const RULES: [Rule; 3] = [
+    rule(
+        "has(self.groupRef) != has(self.fleet)",
+        "set exactly one of groupRef and fleet",
+    ),
     rule(
         "has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)",
         "name: cannot change",
@@ -98,7 +104,12 @@ const RULES: [Rule; 2] = [
 pub struct DatabaseSpec {
     /// The group that hosts the database. A change moves the database to the new group. A group in another
     /// object-store root copies it.
-    pub group_ref: GroupRef,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group_ref: Option<GroupRef>,
+    /// In place of `groupRef`: the fleet that chooses a group for the database, and may move it later. The
+    /// Secret then names the fleet's Service, and stays the same through moves and failovers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fleet: Option<FleetRef>,
     /// Whether the database moves back to `groupRef` after a PlacementMove or a drain has moved it away.
     #[serde(default)]
     pub placement: Placement,

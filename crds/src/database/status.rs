@@ -36,6 +36,9 @@ pub struct DatabaseStatus {
     /// drain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupRef>,
+    /// Why the database is in that group. Present only if the group is in a fleet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub placement: Option<PlacementStatus>,
     /// The `spec.groupRef` that was last applied. Only a different value starts a move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handled_group_ref: Option<GroupRef>,
@@ -85,6 +88,23 @@ pub struct DatabaseStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub standbys: Vec<StandbyStatus>,
+}
+
+/// Why a database is in its group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PlacementStatus {
+    /// The cause in one word, such as `placed`, `load` or `failover`. Absent if none was recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32))]
+    pub cause: Option<String>,
+    /// The cause as a sentence.
+    #[schemars(length(max = 256))]
+    pub message: String,
+    /// The epoch that this describes.
+    pub epoch: i64,
+    /// Whether the spec left the choice to the fleet. Otherwise the database was pinned to its group.
+    pub by_fleet: bool,
 }
 
 /// A one-word summary of a database's state.

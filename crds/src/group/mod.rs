@@ -1,12 +1,14 @@
 //! The ReplicationGroup resource: a Raft group of nodes and the databases that it hosts.
 
 mod features;
+mod fleet;
 mod members;
 mod settings;
 mod status;
 mod store;
 
 pub use features::{Audit, Buckets, Dialect, Insights, Mcp, Protocols, Traces};
+pub use fleet::{Fleet, Rebalance};
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
 pub use settings::{
     AllowedNamespaces, Auth, AuthMode, Automation, Bootstrap, BootstrapPolicy, Cache, Failover, From,
@@ -26,7 +28,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Rules over the whole object.
-pub(crate) const ROOT_RULES: [Rule; 3] = [
+pub(crate) const ROOT_RULES: [Rule; 4] = [
     // Of new objects only: one that is older than the rule could not be let go.
     rule(
         "has(self.status) || self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
@@ -39,6 +41,10 @@ pub(crate) const ROOT_RULES: [Rule; 3] = [
     rule(
         "!has(oldSelf.status) || !has(oldSelf.status.groupId) || self.spec.bootstrap == oldSelf.spec.bootstrap",
         "bootstrap: cannot change once the group exists; create a new group",
+    ),
+    rule(
+        "!has(oldSelf.status) || !has(oldSelf.status.fleet) || (has(self.spec.fleet) && self.spec.fleet.name == oldSelf.status.fleet)",
+        "fleet: a group cannot leave its fleet, because other groups send it their requests; drain and delete it",
     ),
 ];
 
@@ -111,6 +117,9 @@ pub struct ReplicationGroupSpec {
     pub member_sets: Vec<MemberSet>,
     /// The object store that durably holds all data.
     pub object_store: ObjectStore,
+    /// The fleet that the group joins. Its groups serve each other's databases behind one Service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fleet: Option<Fleet>,
     /// Whether the group starts empty or is recovered from the object store.
     #[serde(default)]
     pub bootstrap: Bootstrap,
@@ -129,7 +138,8 @@ pub struct ReplicationGroupSpec {
     /// Whether Databases may be created here, and whether databases may move here.
     #[serde(default = "yes")]
     pub schedulable: bool,
-    /// Moves all databases to `failover.standbyGroups`, and keeps new databases out.
+    /// Moves all databases to `failover.standbyGroups`, or else to the rest of its fleet, and keeps new
+    /// databases out.
     #[serde(default)]
     pub drain: bool,
     /// Stops all pods. The volumes and the data in the object store are kept.
@@ -229,6 +239,11 @@ impl ReplicationGroup {
     pub fn has_begun(&self) -> bool {
         let status = self.status.as_ref();
         status.is_some_and(|status| status.group_id.is_some())
+    }
+
+    /// The fleet that the group has joined.
+    pub fn fleet(&self) -> Option<&str> {
+        self.status.as_ref()?.fleet.as_deref()
     }
 }
 

@@ -370,7 +370,7 @@ impl Default for GroupLimits {
 }
 
 fn databases() -> u32 {
-    10_000
+    100_000
 }
 
 fn moves() -> u32 {

@@ -28,6 +28,10 @@ pub struct ReplicationGroupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     pub group_id: Option<String>,
+    /// The fleet that the group has joined.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 30))]
+    pub fleet: Option<String>,
     /// The number of ready and desired members, such as `3/3`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 const SOURCE: &str =
     "source: set exactly one of sqlDump, branchOf and restore; omit source for an empty database";
+const PLACE: &str = "set exactly one of groupRef and fleet";
 const DUMP: &str = "sqlDump: set exactly one of url, secret and configMap";
 const PLAIN: &str = "sqlDump: an http:// URL requires sha256; set it, or use https://";
 const NAME: &str = "name: must be a DNS label, because its Service has this name";
@@ -30,7 +31,12 @@ async fn databases_are_accepted_or_refused_with_a_message() {
         (json!({}), None),
         (json!({"metadata": {"name": "1st"}}), Some(NAME)),
         (json!({"metadata": {"name": "a.b"}}), Some(NAME)),
-        (spec(json!({"groupRef": null})), Some("groupRef: Required value")),
+        (spec(json!({"groupRef": null})), Some(PLACE)),
+        (spec(json!({"fleet": {"name": "all"}})), Some(PLACE)),
+        (
+            spec(json!({"groupRef": null, "fleet": {"name": "all", "region": "eu"}})),
+            None,
+        ),
         (spec(json!({"groupRef": {"name": ""}})), Some("groupRef.name")),
         (spec(json!({"name": "app.v2_x"})), None),
         (

@@ -44,6 +44,8 @@ from_json!(
     admin::Database,
     admin::DatabaseChecksum,
     admin::DatabaseList,
+    admin::Explanation,
+    admin::Fleet,
     admin::Grant,
     admin::Group,
     admin::GroupList,

@@ -8,9 +8,10 @@ use axum::response::{Html, IntoResponse, Response};
 use maud::{DOCTYPE, Markup, html};
 use orion_api::DatabaseName;
 
-const SECTIONS: [(&str, &str); 5] = [
+const SECTIONS: [(&str, &str); 6] = [
     ("Overview", ""),
     ("Databases", "databases"),
+    ("Fleet", "fleet"),
     ("Groups", "groups"),
     ("Moves", "moves"),
     ("Standbys", "standbys"),

@@ -34,7 +34,7 @@ use orion_api::NodeId;
 use orion_api::admin::Operation;
 use orion_api::client::Client;
 use pages::{
-    database, databases, editor, groups, insights, login, moves, overview, restore, schema, standbys,
+    database, databases, editor, fleet, groups, insights, login, moves, overview, restore, schema, standbys,
     start_move,
 };
 use std::collections::BTreeMap;
@@ -50,6 +50,8 @@ pub const ROOT: &str = "/_orion/console";
 pub trait Host: Send + Sync {
     /// Whether the server requires tokens.
     fn needs_tokens(&self) -> bool;
+    /// Whether the server is in a fleet.
+    fn is_in_fleet(&self) -> bool;
     /// Clients without a token for the other members of this node's groups.
     fn peers(&self) -> BTreeMap<NodeId, Client>;
     /// The recorded moves of all databases, oldest first. The console shows them only to administrators.
@@ -79,6 +81,7 @@ pub fn router(client: Client, host: Arc<dyn Host>) -> Router {
     });
     let routes = Router::new()
         .route("/", get(overview::show))
+        .route("/fleet", get(fleet::show))
         .route("/groups", get(groups::show))
         .route("/moves", get(moves::show))
         .route("/standbys", get(standbys::show))

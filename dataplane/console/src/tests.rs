@@ -79,6 +79,10 @@ impl Host for Mock {
         true
     }
 
+    fn is_in_fleet(&self) -> bool {
+        false
+    }
+
     fn peers(&self) -> BTreeMap<NodeId, Client> {
         BTreeMap::new()
     }

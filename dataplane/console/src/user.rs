@@ -50,6 +50,11 @@ impl User {
         }
     }
 
+    /// Whether the pages cover a whole fleet. Only the admin API does that.
+    pub(crate) fn sees_fleet(&self) -> bool {
+        self.scope == Scope::Admin && self.host.is_in_fleet()
+    }
+
     /// Clients that reach the other nodes with the user's token.
     pub(crate) fn peers(&self) -> BTreeMap<NodeId, Client> {
         let mut peers = self.host.peers();

@@ -14,6 +14,7 @@ use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
 use orion_core::{durable, entry, error_chain};
 use orion_engine::node::{FileImport, Hosted, ImportError, LifecycleError, Node};
 use orion_http::http::admin::{Error, ImportAdmin};
+use orion_placement::pinned_at_creation;
 use orion_sqlite::sql::{self, FileError};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
@@ -69,6 +70,7 @@ struct Job {
     hosted: Arc<Hosted>,
     name: DatabaseName,
     limits: entry::Limits,
+    policy: Option<entry::Policy>,
     file: Arc<File>,
     path: TempPath,
 }
@@ -175,7 +177,7 @@ impl Imports {
             id: upload.state.borrow().id,
             name: job.name.clone(),
             limits: job.limits,
-            policy: None,
+            policy: job.policy,
             token_keys: None,
             file: Arc::clone(&job.file),
             extent,
@@ -275,6 +277,7 @@ impl ImportAdmin for Imports {
         });
         self.all.lock().insert(id, Arc::clone(&upload));
         let job = Job {
+            policy: database.group.and_then(|_| pinned_at_creation(&hosted, None)),
             hosted,
             name: database.name,
             limits,

@@ -50,7 +50,7 @@ impl Control {
             url,
             ..
         } = self;
-        let manifests = Arc::new(Manifests::new(Arc::clone(&node)));
+        let manifests = Arc::new(Manifests::new(Arc::clone(&node), Arc::clone(&placement)));
         let admin: Arc<dyn Admin> = Arc::new(NodeAdmin::new(
             Arc::clone(&node),
             url.clone(),

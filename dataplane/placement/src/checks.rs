@@ -21,6 +21,7 @@ impl Placement {
         request: &'a StartMove,
     ) -> BoxFuture<'a, Result<MovePlan, Error>> {
         Box::pin(async move {
+            let request = &self.with_fleet_url(request).await?;
             endpoint(request)?;
             let (hosted, database) = self.departing(name, request).await?;
             self.plan_for(&hosted, &database, request).await
@@ -89,7 +90,15 @@ impl Placement {
                     .filter(|_| url.is_none())
                     .collect()
             }
-            (None, Some(url)) => self.notes_on_forwarding(database, url),
+            (None, Some(url)) => {
+                if let Some(fleet) = self.fleet().filter(|_| !request.copies) {
+                    check = fleet.check_arrival(target).await?;
+                }
+                match check {
+                    Some(_) => Vec::new(),
+                    None => self.notes_on_forwarding(database, url),
+                }
+            }
             (None, None) => {
                 let message = format!(
                     "this server has no group \"{target}\" (create it with `orion db groups create {target}`, \

@@ -1,12 +1,13 @@
-//! Drains a group: its leader moves each database to the first standby target that has capacity for it.
+//! Drains a group: its leader moves each database to the first standby target that has capacity for it. In a
+//! fleet, the placer chooses among those, or without any among the other groups of the region.
 
 use super::Placement;
 use super::checks::check_capacity;
 use super::driver::wait_for_record;
 use futures::{StreamExt, stream};
 use orion_api::GroupName;
-use orion_api::admin::{DrainStatus, OperationId, Refusal, StartMove};
-use orion_engine::node::{Hosted, Node};
+use orion_api::admin::{DrainStatus, FleetGroup, OperationId, PlacementCause, Refusal, StartMove};
+use orion_engine::node::Hosted;
 use orion_group::group::Database;
 use orion_group::group::moves::{Side, Stage};
 use std::sync::Arc;
@@ -54,11 +55,16 @@ async fn move_out(placement: &Placement, hosted: &Hosted, database: &Database) {
         Some(running) => running.id,
         None if !hosted.placement().drain || !database.is_active() => return,
         None => {
-            let Ok(target) = choose_target(&placement.node, hosted) else {
+            if let Some(fleet) = placement.fleet() {
+                // Without reports there is no target.
+                let _ = fleet.groups(Duration::from_secs(1)).await;
+            }
+            let Ok(target) = choose_target(placement, hosted) else {
                 return;
             };
             let request = StartMove {
                 database_id: Some(database.id),
+                cause: Some(PlacementCause::Drain),
                 ..StartMove::to(target)
             };
             match placement
@@ -76,8 +82,20 @@ async fn move_out(placement: &Placement, hosted: &Hosted, database: &Database) {
 }
 
 /// The first standby target that takes a database now, or why there is none.
-fn choose_target(node: &Node, hosted: &Hosted) -> Result<GroupName, String> {
-    let (name, targets) = (&hosted.group.name, hosted.placement().standby_targets);
+fn choose_target(placement: &Placement, hosted: &Hosted) -> Result<GroupName, String> {
+    let (node, name, targets) = (
+        &placement.node,
+        &hosted.group.name,
+        hosted.placement().standby_targets,
+    );
+    if let Some(fleet) = placement.fleet() {
+        let region = placement.summary(fleet, hosted).region;
+        let is_target = |group: &FleetGroup| match targets.is_empty() {
+            true => group.name != *name && group.region == region,
+            false => targets.contains(&group.name),
+        };
+        return fleet.choose(None, is_target);
+    }
     if targets.is_empty() {
         return Err(format!(
             "group \"{name}\" has no standby targets; name them with --standby-targets, or with \
@@ -99,7 +117,7 @@ fn choose_target(node: &Node, hosted: &Hosted) -> Result<GroupName, String> {
 }
 
 /// The progress of a group's drain, if it has one. Any member can tell.
-pub fn status(node: &Node, hosted: &Hosted) -> Option<DrainStatus> {
+pub fn status(placement: &Placement, hosted: &Hosted) -> Option<DrainStatus> {
     if !hosted.placement().drain {
         return None;
     }
@@ -130,7 +148,7 @@ pub fn status(node: &Node, hosted: &Hosted) -> Option<DrainStatus> {
         ))
     };
     let waiting = match remaining > 0 && moving == 0 {
-        true => choose_target(node, hosted)
+        true => choose_target(placement, hosted)
             .err()
             .or_else(damaged)
             .or_else(last_failure),

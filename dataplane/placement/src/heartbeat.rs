@@ -3,7 +3,7 @@
 
 use super::{ClientTransport, HANDOVER_TIMEOUT_MS, Placement};
 use orion_api::Code;
-use orion_api::admin::{FAILOVER_MS_MIN, MOVE_FORMAT, StartMove};
+use orion_api::admin::{FAILOVER_MS_MIN, MOVE_FORMAT, PlacementCause, StartMove};
 use orion_core::entry::Kind;
 use orion_engine::node::Hosted;
 use orion_group::group::standby::Profile;
@@ -124,6 +124,7 @@ async fn hand_over(placement: &Placement, hosted: &Hosted, request: Handover) ->
         target_url: Some(request.url),
         target_ca: request.ca,
         timeout_ms: Some(HANDOVER_TIMEOUT_MS),
+        cause: Some(PlacementCause::Failover),
         ..StartMove::to(request.target)
     };
     match placement.start(&database.name, request.operation, &start).await {

@@ -35,6 +35,7 @@ mod copy;
 mod drain;
 mod driver;
 mod failover;
+mod fleet;
 mod heartbeat;
 mod probe;
 mod promotion;
@@ -52,7 +53,8 @@ use axum::body::Body;
 use driver::Signals;
 use futures::future::BoxFuture;
 use orion_api::admin::{
-    Arrival, ArrivalCheck, Operation, OperationId, Refusal, RemoteTenant, RepairOperation, StartMove,
+    Arrival, ArrivalCheck, Operation, OperationId, PlacementCause, Refusal, RemoteTenant, RepairOperation,
+    StartMove,
 };
 use orion_api::client::{Relay, Trust};
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
@@ -71,6 +73,7 @@ use std::sync::atomic::Ordering;
 use tokio::sync::{Semaphore, watch};
 
 pub use drain::status as drain_status;
+pub use fleet::{Fleet, FleetLive, FleetSettings, pinned_at_creation};
 pub use probe::probe_forwarding;
 
 const DEFAULT_DRAIN_TIMEOUT_MS: u64 = 5_000;
@@ -108,6 +111,7 @@ pub struct Placement {
     /// Held while a copy from another root is written or deleted.
     copying: NameLocks,
     refreshing: Semaphore,
+    fleet: std::sync::OnceLock<Arc<Fleet>>,
 }
 
 /// How a server talks to its clients.
@@ -136,6 +140,7 @@ impl Placement {
             sessions: copy::Sessions::default(),
             copying: NameLocks::default(),
             refreshing: Semaphore::new(REFRESHES_AT_ONCE),
+            fleet: std::sync::OnceLock::new(),
         })
     }
 
@@ -150,6 +155,7 @@ impl Placement {
             if let Some(started) = self.started_before(name, id, request) {
                 return started;
             }
+            let request = &self.with_fleet_url(request).await?;
             let endpoint = endpoint(request)?;
             let (hosted, database) = self.departing(name, request).await?;
             let group = &hosted.group;
@@ -161,6 +167,8 @@ impl Placement {
                     .started_before(name, id, request)
                     .unwrap_or_else(|| Err(refused(name, &refusals)));
             }
+            let cause = request.cause.unwrap_or(PlacementCause::Named);
+            self.note_move(&hosted, &database, cause).await?;
             let terms = MoveTerms {
                 name: name.to_string(),
                 epoch: database.epoch.0,

@@ -1,7 +1,7 @@
 //! Keeps one task running for each move, drain, takeover and other duty of the groups that this node leads.
 
 use super::driver::Driver;
-use super::{Placement, copy, drain, failover, heartbeat, takeover, target, tenants};
+use super::{Placement, copy, drain, failover, fleet, heartbeat, takeover, target, tenants};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use orion_api::DatabaseId;
@@ -21,6 +21,9 @@ const AFTER_PANIC: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Job {
     Move(OperationId),
+    Announce(OperationId),
+    Report,
+    Rebalance,
     Drain,
     Heartbeat,
     Handovers,
@@ -93,6 +96,13 @@ impl Placement {
             for record in due(hosted, settings.concurrent_moves as usize) {
                 let driver = || Driver::new(Arc::clone(self), Arc::clone(hosted), &record);
                 tasks.ensure(Job::Move(record.id), || driver().run().boxed());
+                let is_to_others = record.endpoint.is_some() && !record.copies;
+                if self.fleet().is_some() && is_to_others && record.stage == Stage::Planned {
+                    let job = Job::Announce(record.id);
+                    tasks.ensure(job, || {
+                        fleet::announce(Arc::clone(self), Arc::clone(hosted), record).boxed()
+                    });
+                }
             }
             for (source, record) in self.unanswered(hosted) {
                 let job = Job::Move(record.id);
@@ -110,7 +120,13 @@ impl Placement {
     /// Starts the tasks that the group's settings call for. Each ends by itself when they no longer do.
     fn ensure_duties(self: &Arc<Placement>, tasks: &mut Tasks, hosted: &Arc<Hosted>) {
         type Duty = fn(Arc<Placement>, Arc<Hosted>) -> BoxFuture<'static, ()>;
-        let duties: [(Job, bool, Duty); 5] = [
+        let duties: [(Job, bool, Duty); 7] = [
+            (Job::Report, self.fleet().is_some(), |it, of| {
+                fleet::report(it, of).boxed()
+            }),
+            (Job::Rebalance, self.fleet().is_some(), |it, of| {
+                fleet::rebalance(it, of).boxed()
+            }),
             (Job::Drain, hosted.placement().drain, |it, of| {
                 drain::run(it, of).boxed()
             }),

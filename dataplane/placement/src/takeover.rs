@@ -5,7 +5,7 @@
 //! 2. Seal the archive, unless it has grown. Up to here, a source that shows up again is left alone.
 //! 3. End the source's incarnation with the `taken` record. Of several takers, only the first goes on.
 //! 4. Wait until any lease of the source has expired.
-//! 5. Inherit the dropped databases. Store each other database in its next epoch, write its offer, and record
+//! 5. Inherit the source's own unfinished takeovers, and its dropped databases. Store each other database in its next epoch, write its offer, and record
 //!    a move that only has to claim the epoch and attach it (`target.rs`). The database is served from then
 //!    on.
 //! 6. Prepare the source's next, empty incarnation.
@@ -15,7 +15,8 @@
 use super::driver::wait_for_record;
 use super::promotion::DEAD_AFTER;
 use super::{Error, Placement, failed, failover, manifest_objects, shortened};
-use futures::{FutureExt, StreamExt, stream};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use orion_api::admin::{OperationId, OperationStatus, Takeover as Shown};
 use orion_api::{DatabaseId, GroupName};
 use orion_core::clock::now_ms;
@@ -29,6 +30,7 @@ use orion_group::group::standby::TakeoverRecord;
 use orion_group::group::{self, Database, lease_expiry};
 use orion_storage::owner::{self, Incarnation, Taking};
 use orion_storage::store::Error as StoreError;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, sleep_until};
@@ -41,6 +43,9 @@ const SLOW_WRITE: Duration = Duration::from_secs(2);
 
 /// LIMIT: the databases that are taken at the same time. Each needs about seventy sequential requests.
 const AT_ONCE: usize = 32;
+
+/// LIMIT: the further databases that are taken at that time because requests wait for them.
+const WANTED_AT_ONCE: usize = 96;
 
 /// Why an attempt ended early.
 #[derive(Debug, thiserror::Error)]
@@ -144,6 +149,12 @@ pub(super) async fn run(placement: Arc<Placement>, target: Arc<Hosted>, record: 
                 sleep(RETRY_AFTER).await;
             }
         }
+        if let Some(fleet) = job.placement.fleet()
+            && job.record.takeover.status == OperationStatus::Completed
+            && let Err(error) = fleet.forget(job.source()).await
+        {
+            tracing::warn!(source = %job.source(), %error, "cannot remove a lost group from the fleet; run `orion db fleet --forget`");
+        }
         if job.record.takeover.status != OperationStatus::Running {
             follower.refresh().await;
             return;
@@ -244,6 +255,7 @@ impl Job {
         }
         let complete_until_ms = takeover.replayed.complete_until_ms;
         self.record.takeover.complete_until_ms = (complete_until_ms > 0).then_some(complete_until_ms);
+        self.continue_takeovers(&takeover).await?;
         self.inherit(&takeover, &takeover.replayed.state.databases())
             .await?;
         // An attempt that failed in the last step has marked the databases as moved, so they are not counted.
@@ -344,17 +356,42 @@ impl Job {
         }
     }
 
-    /// Step 5. Returns how many databases this group has taken. One that fails does not delay the others.
+    /// Step 5. Returns how many databases this group has taken. One that fails does not delay the others,
+    /// and one that a request waits for goes first.
     async fn take_all(&self, takeover: &Takeover<'_>) -> Result<u64, Stop> {
         let objects = manifest_objects(takeover.replayed.state.catalog());
-        let each = takeover.databases().into_iter().map(|database| {
-            let object = objects.get(&database.id).map(|object| object.name.clone());
-            self.take(takeover, database, object).boxed()
-        });
-        let results: Vec<_> = stream::iter(each.collect::<Vec<_>>())
-            .buffer_unordered(AT_ONCE)
-            .collect()
-            .await;
+        let mut waiting = BTreeMap::from_iter(takeover.databases().into_iter().map(|it| (it.id, it)));
+        let wanted = &self.placement.node.databases.standbys.wanted;
+        let (mut changes, mut running, mut results) =
+            (wanted.subscribe(), FuturesUnordered::new(), Vec::new());
+        while !waiting.is_empty() || !running.is_empty() {
+            let first = changes
+                .borrow_and_update()
+                .iter()
+                .copied()
+                .find(|id| waiting.contains_key(id));
+            let next = match first {
+                Some(id) if running.len() < AT_ONCE + WANTED_AT_ONCE => waiting.remove(&id),
+                _ if running.len() < AT_ONCE => waiting.pop_first().map(|(_, database)| database),
+                _ => None,
+            };
+            if let Some(database) = next {
+                let (id, object) = (database.id, objects.get(&database.id).map(|it| it.name.clone()));
+                running.push(
+                    self.take(takeover, database, object)
+                        .map(move |taken| (id, taken))
+                        .boxed(),
+                );
+                continue;
+            }
+            tokio::select! {
+                Some((id, taken)) = running.next() => {
+                    wanted.send_if_modified(|wanted| wanted.remove(&id));
+                    results.push(taken);
+                }
+                _ = changes.changed() => {}
+            }
+        }
         results.into_iter().map(|taken| taken.map(u64::from)).sum()
     }
 
@@ -438,6 +475,44 @@ impl Job {
             .target
             .inherit(databases, |own| self.keys_here(takeover, own));
         Ok(inherited.await?)
+    }
+
+    /// Takes on the takeovers that the source was carrying out when it died.
+    ///
+    /// INVARIANT: a taker claims a database only after its archive has the takeover's record, so the databases
+    /// that it had not claimed yet are not left behind. Tested by `the_heir_of_a_taker_continues_its_work`.
+    async fn continue_takeovers(&self, takeover: &Takeover<'_>) -> Result<(), Stop> {
+        let (group, chains) = (&self.target.group, &self.target.chains);
+        for mut record in takeover.replayed.state.catalog().settings::<TakeoverRecord>() {
+            let Shown {
+                source_group: first,
+                source_incarnation,
+                status,
+                id,
+                ..
+            } = record.takeover.clone();
+            let id = OperationId::from_u128(id.as_u128() ^ self.record.takeover.id.as_u128());
+            let own = group.catalog.setting::<TakeoverRecord>(first.as_str());
+            if status != OperationStatus::Running
+                || first == group.name
+                || own.is_some_and(|it| it.takeover.id == id)
+            {
+                continue;
+            }
+            if let Some(taking) = chains.taken(&first, Incarnation(source_incarnation)).await? {
+                chains
+                    .replace_successor(&taking, self.source(), &group.name)
+                    .await?;
+            }
+            if running(&self.target)
+                .iter()
+                .all(|it| it.takeover.source_group != first)
+            {
+                (record.takeover.id, record.takeover.reason, record.requested) = (id, None, None);
+                group.set_setting(None, first.as_str(), Some(&record)).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Takes on the deletion of the bases that databases left behind when they moved to another root.

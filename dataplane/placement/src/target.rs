@@ -4,7 +4,7 @@
 //! its successor had withdrawn, and no group would serve the database.
 
 use super::driver::{Driver, StepError, wait_for_record};
-use super::{ClientTransport, Placement};
+use super::{ClientTransport, Error, Placement};
 use orion_api::Code;
 use orion_api::admin::Arrival;
 use orion_core::entry::{self, MoveStep, Offer};
@@ -47,7 +47,15 @@ impl Placement {
 
 /// Records or refuses, at its target, a move that another group of this node has begun.
 pub(super) async fn accept(placement: Arc<Placement>, source: Arc<Hosted>, record: Arc<MoveRecord>) {
-    let arrival = Arrival {
+    let arrival = arrival_of_record(&placement, &source, &record);
+    if let Err(error) = placement.expect(&record.peer, record.id, &arrival).await {
+        settle_answer(&placement, &source, &record, Err(error)).await;
+    }
+}
+
+/// Describes a move that `source` has begun to its target.
+pub(super) fn arrival_of_record(placement: &Placement, source: &Hosted, record: &MoveRecord) -> Arrival {
+    Arrival {
         database_id: record.database,
         database: record.name.clone(),
         source_group: source.group.name.clone(),
@@ -56,17 +64,26 @@ pub(super) async fn accept(placement: Arc<Placement>, source: Arc<Hosted>, recor
         uses_tls: placement.clients == ClientTransport::Tls,
         timeout_ms: record.timeout.as_millis() as u64,
         source: None,
-    };
-    let Err(error) = placement.expect(&record.peer, record.id, &arrival).await else {
-        return;
-    };
-    let mailbox = source.chains.mailbox(record.database, record.epoch, record.id);
-    if error.code == Code::MoveRefused && mailbox.put_answer(&Answer::Refused(error.message)).await.is_ok() {
-        placement.signals.of(record.id).send_replace(());
-        wait_for_record(&source.group, record.id, |now| now.stage != Stage::Planned).await;
-    } else {
-        sleep(RETRY_AFTER).await;
     }
+}
+
+/// Passes a target's refusal on to the source. Returns when the source has gone on, or it is time to ask again.
+pub(super) async fn settle_answer(
+    placement: &Placement,
+    source: &Hosted,
+    record: &MoveRecord,
+    told: Result<(), Error>,
+) {
+    if let Err(error) = told {
+        let mailbox = source.chains.mailbox(record.database, record.epoch, record.id);
+        if error.code != Code::MoveRefused
+            || mailbox.put_answer(&Answer::Refused(error.message)).await.is_err()
+        {
+            return sleep(RETRY_AFTER).await;
+        }
+        placement.signals.of(record.id).send_replace(());
+    }
+    wait_for_record(&source.group, record.id, |now| now.stage != Stage::Planned).await;
 }
 
 impl Driver {

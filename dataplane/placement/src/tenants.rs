@@ -5,7 +5,7 @@
 
 use super::{Placement, manifest_objects};
 use orion_api::DatabaseId;
-use orion_api::admin::{OperationId, PlacementMode, RemoteTenant, StartMove};
+use orion_api::admin::{OperationId, PlacementCause, PlacementMode, RemoteTenant, StartMove};
 use orion_core::clock::now_ms;
 use orion_engine::node::Hosted;
 use std::collections::{HashMap, HashSet};
@@ -131,6 +131,7 @@ async fn move_local(placement: &Placement, hosted: &Hosted) {
         };
         let request = StartMove {
             database_id: Some(tenant.database_id),
+            cause: Some(PlacementCause::Region),
             ..StartMove::to(target)
         };
         let (database, region) = (&tenant.database, &tenant.region);

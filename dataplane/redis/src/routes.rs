@@ -19,12 +19,15 @@ pub(crate) const PUBLISH: &str = "/_orion/redis/v1/publish";
 /// Does the same for the subscribers on this node only.
 pub(crate) const DELIVER: &str = "/_orion/redis/v1/deliver";
 
+/// Acts on the proxy of a subscriber that is connected to another group.
+pub(crate) const PROXY: &str = "/_orion/redis/v1/proxy";
+
 /// Parsing a larger body would delay the other tasks of its thread.
 const LARGE_BYTES: usize = 256 << 10;
 
 impl Endpoints for Server {
     fn routes(&self) -> &'static [&'static str] {
-        &[BATCH, PUBLISH, DELIVER]
+        &[BATCH, PUBLISH, DELIVER, PROXY]
     }
 
     fn answer<'a>(
@@ -36,6 +39,14 @@ impl Endpoints for Server {
         Box::pin(async move {
             if route == BATCH {
                 return self.run_batch(request, &body).await;
+            }
+            if route == PROXY {
+                if let elsewhere @ Some(_) = request.database().remote_leader() {
+                    let error = orion_session::Error::new(Code::NotLeader, "the leader keeps the proxies");
+                    return Err(orion_session::Error { elsewhere, ..error });
+                }
+                let reply = pubsub::remote::answer(self, request, &body).await;
+                return Ok(Output::Bytes(reply.map_err(invalid)?));
             }
             let message = Message::decode(&body).map_err(invalid)?;
             let receivers = match route {

@@ -2,6 +2,7 @@
 //! are in progress.
 
 use crate::auth::{self, AuthError, Grant, SharedAuth};
+use crate::directory::{Asker, Directory, Need, relay_to};
 use crate::hrana::{Answer, ConnectionPermit, ConnectionPermits, Databases, Service, Target};
 use crate::names::{self, Meant};
 use crate::observe::current;
@@ -12,6 +13,7 @@ use orion_core::memory_pool::MemoryPool;
 use orion_engine::database::{
     Admission, CodeLabel, Error, ForwardTo, Purpose, Recheck, RequestOptions, ViewScope,
 };
+use orion_raft::peer::Redirect;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use std::sync::Arc;
@@ -21,6 +23,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub struct Sessions<D: Databases = NodeDatabases> {
     /// Finds databases by name.
     pub databases: D,
+    /// Finds the databases of the other servers, in a fleet.
+    pub directory: Option<Arc<Directory>>,
     /// Runs pipelines. The owner must call its `expire` every few seconds.
     pub service: Service<D::Database>,
     /// Verifies tokens.
@@ -72,7 +76,13 @@ impl<D: Databases> Sessions<D> {
     /// `a_token_for_one_database_does_not_tell_which_others_there_are`.
     pub async fn admit(&self, caller: &Caller, purpose: Purpose) -> Result<Admitted<D::Database>, Error> {
         let token = caller.token.as_deref();
-        let meant = Meant::of(caller).map(|meant| meant.or_token(|| self.database_of_token(token)));
+        let meant = Meant::of(caller).map(|meant| match (meant, caller.id) {
+            // The node that has relayed the request knows only the id from the token.
+            (Meant::Named(name), Some(id)) if name.parse().is_ok_and(|named| id == named) => {
+                Meant::Named(self.databases.name_of(id).unwrap_or(name))
+            }
+            (meant, _) => meant.or_token(|| self.database_of_token(token)),
+        });
         let found = match &meant {
             // A dry run does not catch up: the first attempt did, and the leader may be down by now.
             Ok(meant) if purpose == Purpose::Look => self.find_here(meant, caller).await,
@@ -81,7 +91,8 @@ impl<D: Databases> Sessions<D> {
         };
         // Only the database's next owner knows the keys to verify the token with.
         if let Err(error) = &found
-            && matches!(error.elsewhere, Some(ForwardTo::Moving | ForwardTo::Moved(_)))
+            && (matches!(error.elsewhere, Some(ForwardTo::Moving | ForwardTo::Moved(_)))
+                || self.directory.is_some() && matches!(error.code, Code::Overloaded | Code::Unavailable))
         {
             return Err(error.clone());
         }
@@ -248,12 +259,84 @@ impl<D: Databases> Sessions<D> {
     /// requests for the databases of all groups.
     async fn find(&self, meant: &Meant, caller: &Caller) -> Found<D> {
         let was_current = self.databases.is_current();
-        let found = self.find_here(meant, caller).await;
-        if was_current || !self.is_in_doubt(meant, &found, caller) {
-            return found;
+        let mut found = self.find_here(meant, caller).await;
+        // The fleet comes first, so that its databases do not depend on this node's leaders.
+        let mut unsure = None;
+        if let Some(directory) = &self.directory
+            && let missing @ [_, ..] = &self.not_here(meant, &found, caller)[..]
+        {
+            match Box::pin(self.find_in_fleet(directory, meant, missing, caller)).await {
+                Ok(Some(redirect)) => return Err(relay_to(redirect)),
+                Ok(None) => {}
+                Err(error) => unsure = Some(error),
+            }
         }
-        self.databases.catch_up().await?;
-        self.find_here(meant, caller).await
+        // During the lookup in the fleet, the database may have arrived.
+        let is_late = self.directory.is_some() && found.is_err();
+        if (is_late || !was_current) && self.is_in_doubt(meant, &found, caller) {
+            self.databases.catch_up().await?;
+            found = self.find_here(meant, caller).await;
+        } else if is_late {
+            found = self.find_here(meant, caller).await;
+        }
+        let has_route = found.as_ref().is_err_and(|error| error.elsewhere.is_some());
+        match unsure.filter(|_| !has_route && !self.not_here(meant, &found, caller).is_empty()) {
+            Some(error) => Err(error),
+            None => found,
+        }
+    }
+
+    /// The candidate names that another server of the fleet may have, in order.
+    fn not_here<'a>(&'a self, meant: &'a Meant, found: &Found<D>, caller: &Caller) -> Vec<&'a String> {
+        let default = self.default_database.iter().filter(|_| meant.has_default());
+        let candidates = meant.names().iter().chain(default);
+        match found {
+            // A standby serves only the clients that ask for stale reads.
+            Ok((_, database)) if database.is_standby() && !accepts_stale(caller) => candidates.collect(),
+            Ok((name, _)) => candidates.take_while(|candidate| *candidate != name).collect(),
+            Err(error) if matches!(error.elsewhere, Some(ForwardTo::Moving | ForwardTo::Leader(_))) => {
+                Vec::new()
+            }
+            Err(_) => candidates.collect(),
+        }
+    }
+
+    async fn find_in_fleet(
+        &self,
+        directory: &Directory,
+        meant: &Meant,
+        names: &[&String],
+        caller: &Caller,
+    ) -> Result<Option<Redirect>, Error> {
+        let grant = match self.auth.verify(caller.token.as_deref()) {
+            Err(AuthError::Missing | AuthError::Invalid(_)) => return Ok(None),
+            grant => grant.ok(),
+        };
+        let default = self.default_database.as_ref().filter(|_| meant.has_default());
+        let last = default.or(meant.names().last());
+        for name in names {
+            let need = match caller.id {
+                Some(id) => {
+                    directory.expect(name, id);
+                    Need::Recent
+                }
+                None if Some(*name) == last => Need::Known,
+                None => Need::Guess,
+            };
+            let is_trusted = grant.as_ref().is_some_and(|grant| grant.may_miss(name).is_ok());
+            let asker = if is_trusted {
+                Asker::Trusted
+            } else {
+                Asker::Unknown
+            };
+            if let Some(redirect) = directory.route(name, need, asker).await? {
+                return match caller.id.filter(|id| *id != redirect.id) {
+                    Some(id) => Err(names::other_database(name, id)),
+                    None => Ok(Some(redirect)),
+                };
+            }
+        }
+        Ok(None)
     }
 
     /// Whether the lookup missed a name that justifies catching up for this request.
@@ -317,6 +400,11 @@ impl<D: Databases> Sessions<D> {
             None => Err(names::not_found(name)),
         }
     }
+}
+
+fn accepts_stale(caller: &Caller) -> bool {
+    let policy = caller.preferences.as_ref().ok().and_then(|it| it.read_policy);
+    policy.is_some_and(|policy| !policy.is_linearizable())
 }
 
 fn refused(error: AuthError) -> Error {

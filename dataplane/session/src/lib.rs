@@ -20,6 +20,7 @@ mod authorized;
 mod caller;
 pub mod cancel;
 pub mod cohort;
+pub mod directory;
 pub mod fair_queue;
 pub mod forward;
 pub mod hrana;

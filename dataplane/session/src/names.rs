@@ -47,6 +47,11 @@ impl Meant {
         }
     }
 
+    /// Whether the default database is the last candidate.
+    pub(crate) fn has_default(&self) -> bool {
+        matches!(self, Meant::Host(_) | Meant::Unsaid)
+    }
+
     /// Returns the names to look up, in order, without the default database.
     pub(crate) fn names(&self) -> &[String] {
         match self {

@@ -12,6 +12,7 @@ mod auth;
 mod cluster;
 mod defaults;
 mod error;
+mod fleet;
 mod http;
 mod memory;
 mod raw;
@@ -62,6 +63,8 @@ pub struct Config {
     pub group: GroupName,
     /// The other groups of which the node is a member.
     pub more_groups: Vec<GroupName>,
+    /// The fleet that the node's groups are part of.
+    pub fleet: Option<orion_placement::FleetSettings>,
     /// Where the node runs.
     pub topology: orion_api::admin::Topology,
     /// The URL prefixes from which a database's initial SQL script may be downloaded.
@@ -115,6 +118,8 @@ pub struct Live {
     pub missing_key_files: Vec<PathBuf>,
     /// The maximum number of databases in a group.
     pub databases: usize,
+    /// The rebalancer's mode, and the CAs of the fleet's other groups.
+    pub fleet: orion_placement::FleetLive,
 }
 
 /// The default limits of a database, and the limits of the node.

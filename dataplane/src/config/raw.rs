@@ -35,6 +35,7 @@ pub(super) struct Config {
     group: Option<String>,
     more_groups: Vec<String>,
     topology: RawTopology,
+    fleet: super::fleet::RawFleet,
     source_urls: Vec<String>,
     object_store: ObjectStore,
     #[serde(deserialize_with = "super::size::size")]
@@ -252,6 +253,7 @@ impl Config {
             databases: self.limits.databases()?,
             missing_key_files: self.auth.take_missing_files(),
             auth: self.auth.check()?,
+            fleet: self.fleet.check_live()?,
         })
     }
 
@@ -281,6 +283,7 @@ impl Config {
         let http = self.http.check(node_wide, limits.result_bytes)?;
         Ok(super::Config {
             listen,
+            fleet: self.fleet.check(listen, http.base_url.as_deref())?,
             postgres_listen: self
                 .postgres
                 .listen

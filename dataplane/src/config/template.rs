@@ -296,6 +296,20 @@ insights:
   # The fraction of statements that query insights record, from 0 to 1. Use 0 to disable them.
   sample_rate: 0
 
+# Groups of one object-store root that name the same fleet serve each other's databases.
+fleet:
+  # The name of the fleet. Without one, the server's groups are in none.
+  # name: main
+  # The URL at which other groups reach this group. The default is http.base_url, or else the listen address.
+  # url: http://group1.example.com:8091
+  # A file with additional CA certificates to trust for other groups. It is reloaded while the server runs.
+  # ca: /etc/orion/ca.pem
+  # What the groups do with the rebalancer's plan: off, plan (only show it) or auto (carry it out). It is reloaded
+  # while the server runs. The Kubernetes operator sets `operator`, and then starts the moves itself.
+  rebalance: plan
+  # The time between two reports of a group. Load is averaged over 30 of them. Give all groups the same value.
+  interval_ms: 10000
+
 # PostgreSQL's wire protocol, for its drivers and tools.
 postgres:
   # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.

@@ -119,6 +119,7 @@ fn every_commented_key_of_the_template_is_known() {
         .map(|line| match line.trim_start().strip_prefix("# ") {
             // It needs the files that the lines below it name.
             Some(rest) if rest.starts_with("tls:") => String::new(),
+            Some("ca: /etc/orion/ca.pem") => String::new(),
             // `# key: value` is an example of a key; a sentence has a space before its colon.
             Some(rest)
                 if rest.split(':').next().is_some_and(|key| !key.contains(' ')) && rest.contains(": ") =>

@@ -4,6 +4,7 @@
 //! operation, an area or an error code. No label names a database.
 
 mod archive;
+mod fleet;
 mod group;
 pub(crate) mod json;
 mod standby;
@@ -16,6 +17,7 @@ use orion_engine::database::Databases;
 use orion_engine::node::Node;
 use orion_http::http::Http;
 use orion_listener::connections::Connections;
+use orion_placement::Fleet;
 use orion_storage::store::{Area, Operation};
 use orion_telemetry::Telemetry;
 use orion_telemetry::audit::AuditLog;
@@ -35,8 +37,12 @@ pub(crate) fn router(
     http: Arc<Http<Arc<Databases>>>,
     connections: Arc<Connections>,
     telemetry: &Telemetry,
+    fleet: Option<Arc<Fleet>>,
 ) -> Router {
     let mut registry = Registry::default();
+    if let Some(fleet) = fleet {
+        registry.register_collector(Box::new(fleet::Growth(fleet)));
+    }
     let counters = Arc::clone(node.databases.counters());
     let histograms = [
         (

@@ -21,6 +21,7 @@ pub(super) fn router(node: &Arc<Node>, http: &Arc<Http<Arc<Databases>>>, client:
     let host = NodeHost {
         node: Arc::clone(node),
         auth: http.auth.clone(),
+        is_in_fleet: http.sessions.directory.is_some(),
     };
     http.guard_pages(orion_console::router(client, Arc::new(host)))
         .route("/", get(root))
@@ -42,11 +43,16 @@ async fn root(headers: HeaderMap) -> Response {
 struct NodeHost {
     node: Arc<Node>,
     auth: SharedAuth,
+    is_in_fleet: bool,
 }
 
 impl orion_console::Host for NodeHost {
     fn needs_tokens(&self) -> bool {
         self.auth.needs_tokens()
+    }
+
+    fn is_in_fleet(&self) -> bool {
+        self.is_in_fleet
     }
 
     fn peers(&self) -> BTreeMap<NodeId, Client> {

@@ -14,16 +14,24 @@ const DEFAULT_WAIT: Duration = Duration::from_secs(1);
 
 /// INVARIANT: a failure to create the default database does not keep other databases from being served.
 /// Tested by `a_node_starts_though_its_default_database_cannot_be_made_again`.
-pub(super) async fn ensure(node: &Arc<Node>, name: String, tasks: &Tasks) -> Result<(), LifecycleError> {
+pub(super) async fn ensure(
+    node: &Arc<Node>,
+    name: String,
+    is_in_fleet: bool,
+    tasks: &Tasks,
+) -> Result<(), LifecycleError> {
     if is_default_settled(node, &name) {
         return Ok(());
     }
     let (is_uncontended, catalog) = (node.peers().is_none(), &node.home.group.catalog);
     if is_uncontended && catalog.served() == 0 && !catalog.has_ended() && !node.databases.exists(&name) {
         let made = node.create(None, &name, orion_core::entry::Limits::default(), None);
-        return made.await.map(drop);
+        return match made.await {
+            Err(LifecycleError::Exists(_)) if is_in_fleet => Ok(()),
+            made => made.map(drop),
+        };
     }
-    let making = tasks.spawn(make_default(Arc::clone(node), name));
+    let making = tasks.spawn(make_default(Arc::clone(node), name, is_in_fleet));
     // In a cluster the future leader creates it, so startup does not wait.
     if is_uncontended {
         let _ = tokio::time::timeout(DEFAULT_WAIT, making).await;
@@ -36,8 +44,8 @@ fn is_default_settled(node: &Node, name: &str) -> bool {
     node.home.placement().drain || node.named(name).iter().any(|info| info.moved_at_ms.is_some())
 }
 
-/// Creates the default database, if it does not exist, when this node first leads.
-async fn make_default(node: Arc<Node>, name: String) {
+/// Creates the default database, if it does not exist, when this node first leads. A fleet has only one.
+async fn make_default(node: Arc<Node>, name: String, is_in_fleet: bool) {
     let home = Arc::clone(&node.home);
     let mut changes = home.group.leadership_changes();
     loop {
@@ -50,6 +58,7 @@ async fn make_default(node: Arc<Node>, name: String) {
                 .await
             {
                 Ok(_) => return,
+                Err(LifecycleError::Exists(_)) if is_in_fleet => return,
                 Err(error) => tracing::warn!(
                     database = name,
                     error = error_chain::text(&error),

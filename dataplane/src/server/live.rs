@@ -1,5 +1,5 @@
 //! Reloads part of the configuration while the server runs: the token keys, so that they can be rotated
-//! without a restart, and the limit on the number of databases.
+//! without a restart, the limit on the number of databases, and a part of `fleet`.
 
 use crate::config::{self, Live};
 use orion_core::error_chain;

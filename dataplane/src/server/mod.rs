@@ -23,7 +23,7 @@ use orion_engine::node::{self, Node};
 use orion_engine::views;
 use orion_listener::Port;
 use orion_listener::connections::{Connections, Loops};
-use orion_placement::{ClientTransport, Placement};
+use orion_placement::{ClientTransport, Fleet, Placement};
 use orion_session::auth::{Auth, SharedAuth};
 use orion_session::observe::Observer;
 use orion_session::{Gateway, Members};
@@ -136,9 +136,13 @@ where
     }
     let node = Arc::clone(&server.node);
     let (auth, takes) = (server.auth.clone(), Arc::clone(&node));
+    let fleet = server.fleet.clone();
     let take = move |live: Live| {
         let are_others = auth.replace(live.auth)?;
         takes.set_databases_max(live.databases);
+        if let Some(fleet) = &fleet {
+            fleet.reload(live.fleet);
+        }
         Ok(are_others)
     };
     server.tasks.spawn(live::keep(take, load, stop.clone()));
@@ -165,6 +169,7 @@ pub struct Server {
     /// Base URL for clients.
     url: String,
     auth: SharedAuth,
+    fleet: Option<Arc<Fleet>>,
     tasks: Tasks,
     /// Kept until the node has stopped, because the node may wait for tasks that requests started on them.
     loops: Arc<Loops>,
@@ -202,25 +207,30 @@ impl Server {
             node.wait_for_secrets().await;
         }
         if let Some(name) = &config.default_database {
-            default_database::ensure(&node, name.to_string(), &tasks).await?;
+            default_database::ensure(&node, name.to_string(), config.fleet.is_some(), &tasks).await?;
         }
         let url = match config.public_url {
             Some(_) => config.client_url(),
             None => config.url_of(address),
         };
         views::install(&node, &url);
-        let http = routes::shared_state(&node, &config, most, &tasks);
+        let fleet = config.fleet.clone();
+        let fleet = fleet.map(|settings| Arc::new(Fleet::new(&node, settings, config.url_of(address))));
+        let http = routes::shared_state(&node, &config, fleet.as_deref(), most, &tasks);
         let auth = http.auth.clone();
         let clients = match config.certificate {
             Some(_) => ClientTransport::Tls,
             None => ClientTransport::Plain,
         };
         let placement = Placement::new(Arc::clone(&node), auth.clone(), clients, url.clone());
+        if let Some(fleet) = &fleet {
+            placement.join(Arc::clone(fleet));
+        }
         tasks.spawn_to_its_end(Arc::clone(&placement).run(tasks.stop_token().clone()));
         let control = Control {
             node: Arc::clone(&node),
             sessions: Arc::clone(&http.sessions),
-            placement,
+            placement: Arc::clone(&placement),
             url: url.clone(),
             is_url_stable: config.public_url.is_some() || node.peers().is_none(),
             source_urls: config.source_urls.clone(),
@@ -240,6 +250,7 @@ impl Server {
             config: &config,
             url: &url,
             admin: control.start(&tasks),
+            placement: &placement,
             front_ends: front_ends.router(&http),
             http,
             gateway,
@@ -263,6 +274,7 @@ impl Server {
             address,
             url,
             auth,
+            fleet,
             tasks,
             loops,
             telemetry,

@@ -10,6 +10,7 @@ use orion_engine::node::Node;
 use orion_http::http::admin::Admin;
 use orion_http::http::{self, Http, HttpSettings, Loopback, Readiness};
 use orion_listener::connections::Connections;
+use orion_placement::{Fleet, Placement};
 use orion_session::auth::SharedAuth;
 use orion_session::hrana::{ConnectionPermits, Service, StreamLimits};
 use orion_session::{Gateway, NodeDatabases, Sessions};
@@ -27,6 +28,7 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) fn shared_state(
     node: &Arc<Node>,
     config: &Config,
+    fleet: Option<&Fleet>,
     connections_max: usize,
     tasks: &Tasks,
 ) -> Arc<Http<NodeDatabases>> {
@@ -50,6 +52,7 @@ pub(super) fn shared_state(
     let largest_body = settings.body_bytes_max as u64 + GRAIN;
     let sessions = Arc::new(Sessions {
         databases: Arc::clone(&node.databases),
+        directory: fleet.map(|fleet| Arc::clone(&fleet.directory)),
         service: Service::new(node.id(), streams, replies),
         auth: SharedAuth::new(config.auth.clone()),
         bodies: MemoryPool::new(config.http.body_bytes_total, largest_body, MEMORY_WAIT),
@@ -69,7 +72,11 @@ pub(super) fn shared_state(
     Arc::new(Http {
         sessions,
         liveness: liveness(Arc::clone(node), config.limits.stuck_threads),
-        readiness: readiness(Arc::clone(node), settings.default_database.clone()),
+        // In a fleet, another group may have the default database.
+        readiness: readiness(
+            Arc::clone(node),
+            settings.default_database.clone().filter(|_| fleet.is_none()),
+        ),
         settings,
     })
 }
@@ -115,6 +122,7 @@ pub(super) struct Routes<'a> {
     pub(super) http: Arc<Http<NodeDatabases>>,
     pub(super) gateway: Gateway,
     pub(super) admin: Arc<dyn Admin>,
+    pub(super) placement: &'a Arc<Placement>,
     /// The routes of the other protocols.
     pub(super) front_ends: Router,
     pub(super) connections: &'a Arc<Connections>,
@@ -133,16 +141,27 @@ impl Routes<'_> {
         } = self;
         let loopback = Loopback::new();
         let transfers = http::admin::transfer_router(Arc::clone(&self.admin));
-        let admin =
-            http::admin::router(self.admin).merge(metrics::json::router(node, Arc::clone(&shared), self.url));
+        let admin = http::admin::router(Arc::clone(&self.admin));
+        let admin = (self.placement.cover_fleet(self.admin, admin)).merge(metrics::json::router(
+            node,
+            Arc::clone(&shared),
+            self.url,
+        ));
         let connections = Arc::clone(self.connections);
-        let metrics = metrics::router(Arc::clone(node), Arc::clone(&shared), connections, self.telemetry);
+        let metrics = metrics::router(
+            Arc::clone(node),
+            Arc::clone(&shared),
+            connections,
+            self.telemetry,
+            self.placement.fleet().cloned(),
+        );
         let metrics = match config.metrics_public {
             true => metrics,
             false => shared.guard_admin(metrics),
         };
         let add_ons = add_ons::router(node, config, loopback.client(), self.connections_max, self.stop);
         let others = (shared.guard_admin(admin).merge(metrics).merge(transfers))
+            .merge(self.placement.fleet_router())
             .merge(self.front_ends)
             .merge(shared.guard_pages(add_ons))
             .merge(console::router(node, &shared, loopback.client()));

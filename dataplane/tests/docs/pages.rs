@@ -57,14 +57,15 @@ async fn request(address: SocketAddr, head: &str, body: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_metrics_reference_is_current() {
-    // Some metrics exist only on a node with peer certificates, and others only after the first error.
+    // Some metrics exist only on a node with peer certificates, and others only after the first error,
+    // or in a fleet that grows.
     let (dir, authority) = (tempfile::tempdir().expect("a folder"), Authority::new());
     let own = authority.certify("orion-peer", 2100);
     authority::write(dir.path(), "node", Some(authority.pem()), Some(&own));
     let files = ["authority", "certificate", "key"];
     let files = files.map(|key| format!("{key}: '{}/node-{key}.pem'", dir.path().display()));
     let cluster = format!(
-        "cluster: {{listen: '{}', tls: {{{}}}}}",
+        "cluster: {{listen: '{}', tls: {{{}}}}}\nfleet: {{name: main, interval_ms: 50}}",
         free_address(),
         files.join(", ")
     );
@@ -74,7 +75,16 @@ async fn the_metrics_reference_is_current() {
     let query = r#"{"requests":[{"type":"execute","stmt":{"sql":"SELECT 1"}}]}"#;
     request(server.address(), too_new, query).await;
     request(server.address(), "POST /v2/pipeline HTTP/1.1", "no JSON").await;
-    let table = reference::metrics(&request(server.address(), "GET /metrics HTTP/1.1", "").await);
+    let scrape = || request(server.address(), "GET /metrics HTTP/1.1", "");
+    for number in 0..200 {
+        let create = "POST /_orion/v1/databases HTTP/1.1\r\ncontent-type: application/json";
+        request(server.address(), create, &format!(r#"{{"name":"d{number}"}}"#)).await;
+        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        if scrape().await.contains("orion_fleet_") {
+            break;
+        }
+    }
+    let table = reference::metrics(&scrape().await);
     server.stop().await;
 
     for file in std::fs::read_dir(at_root("dataplane/src/metrics")).expect("the source") {

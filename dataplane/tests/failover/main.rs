@@ -8,6 +8,8 @@
 mod automatic;
 mod crashes;
 mod dropped;
+mod fleet;
+mod many;
 mod mixed;
 mod partition;
 #[path = "../support/postgres.rs"]

@@ -190,6 +190,18 @@ impl Process {
         }
     }
 
+    /// The resident memory in MiB.
+    pub fn memory(&self) -> u64 {
+        let pid = self.child.as_ref().expect("it runs").id();
+        let pages = std::fs::read_to_string(format!("/proc/{pid}/statm")).expect("Linux");
+        pages
+            .split(' ')
+            .nth(1)
+            .and_then(|it| it.parse::<u64>().ok())
+            .expect("a number")
+            / 256
+    }
+
     pub fn signal(&self, signal: Signal) {
         let child = self.child.as_ref().expect("it runs");
         kill_process(Pid::from_child(child), signal).expect("signalled");

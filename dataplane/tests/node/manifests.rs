@@ -427,7 +427,7 @@ async fn an_invalid_manifest_is_refused_with_a_message() {
     let mut outdented = database("app", json!({}));
     outdented["deletionPolicy"] = "Delete".into();
     let cases = [
-        (with("/spec", json!({})), "spec.groupRef: Required value"),
+        (with("/spec", json!({})), "set exactly one of groupRef and fleet"),
         (
             with("/spec/groupRef", json!({"name": "main"})),
             "there is no group \"main\"",

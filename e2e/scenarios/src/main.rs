@@ -38,6 +38,7 @@ const SCENARIOS: &[Scenario] = scenarios![
     install::the_chart_installs,
     restores::a_database_is_restored_and_branched,
     failover::an_application_outlasts_the_loss_of_its_group,
+    fleet::an_application_keeps_its_secret_and_its_pod_in_a_fleet,
     group::a_group_is_ready_in_time,
     group::columns_tell_what_there_is,
     group::rw_leads_to_the_leader_and_ro_to_the_others,

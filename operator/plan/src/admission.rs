@@ -26,6 +26,9 @@ impl Planner<'_> {
         let name = present_group(&self.observed.database).name;
         let is_new = self.known_id().is_none();
         let pending = |reason, message| Some((Phase::Pending, reason, message));
+        if let Some(obstacle) = &self.observed.placement.fleet.unplaced {
+            return pending(obstacle.reason, obstacle.message.clone());
+        }
         let (is_ready, is_schedulable, is_deleting) = match self.observed.group {
             GroupSeen::Missing => {
                 return pending(

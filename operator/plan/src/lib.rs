@@ -53,12 +53,12 @@ pub use limits::{note_limits, shown_size};
 pub use load::{Load, refused_script, script_of};
 pub use mode::{Located, mode_finding};
 pub use moves::{
-    MoveAction, MoveObserved, MoveStep, PromotionSeen, PromotionSubject, REPAIR_STEP, SubjectSeen,
+    MoveAction, MoveObserved, MoveStep, PromotionSeen, PromotionSubject, REBALANCE, REPAIR_STEP, SubjectSeen,
     is_finished, operation_of, plan_move, promotion_id, target_of,
 };
 pub use obstacle::{Obstacle, TargetSeen};
 pub use place::{group_of, name_in_group, possible_names, present_group, qualified, relocated, wants_move};
-pub use placement::PlacementSeen;
+pub use placement::{FleetSeen, PlacementSeen};
 pub use restore::{
     HISTORY_AGE_MAX, Origin, OriginSeen, RemoteVersion, RestoreAttempts, RestoreOutcome, RestoreSeen,
     names_point, needs_origin, origin_id,

@@ -16,9 +16,20 @@ pub fn qualified(group: &GroupRef, namespace: Option<&str>) -> GroupRef {
     }
 }
 
-/// The group that the spec names, with its namespace filled in.
+/// The group that the spec names, with its namespace filled in. With `spec.fleet` it is the group in the
+/// status, and has an empty name until one is chosen.
 pub fn group_of(database: &Database) -> GroupRef {
-    qualified(&database.spec.group_ref, database.metadata.namespace.as_deref())
+    let chosen = database.status.as_ref().and_then(|status| status.group.as_ref());
+    let unchosen = GroupRef {
+        name: String::new(),
+        namespace: database
+            .spec
+            .fleet
+            .as_ref()
+            .and_then(|fleet| fleet.namespace.clone()),
+    };
+    let named = database.spec.group_ref.as_ref().or(chosen).unwrap_or(&unchosen);
+    qualified(named, database.metadata.namespace.as_deref())
 }
 
 /// The group that holds the database, as far as the status knows. It is the spec's group only until the

@@ -7,7 +7,7 @@ use crate::place::{group_of, present_group, wants_move};
 use crate::planner::Planner;
 use crate::{DatabaseAction, Seen, is_loaded};
 use orion_api::admin::{Database as DatabaseInfo, Operation, StartMove};
-use orion_crds::database::{Phase, condition, reason};
+use orion_crds::database::{Phase, PlacementStatus, condition, reason};
 use orion_crds::placement_move::reason as move_reason;
 
 /// What is known about moves of a database. A reconciler fills it in only while [`wants_move`] holds or a
@@ -20,6 +20,19 @@ pub struct PlacementSeen {
     pub operations: Seen<Vec<Operation>>,
     /// Why the groups have just refused to start the move.
     pub refusal: Option<Obstacle>,
+    /// What the fleet says. A reconciler always fills this in.
+    pub fleet: FleetSeen,
+}
+
+/// What is known about a database in a fleet.
+#[derive(Clone, Debug, Default)]
+pub struct FleetSeen {
+    /// Why the fleet that the spec names has not chosen a group.
+    pub unplaced: Option<Obstacle>,
+    /// Whether the spec names a fleet that the present group is not in.
+    pub is_outside: bool,
+    /// Why the database is in its group, if the group was just asked.
+    pub explained: Option<PlacementStatus>,
 }
 
 impl Default for PlacementSeen {
@@ -28,6 +41,7 @@ impl Default for PlacementSeen {
             target: TargetSeen::Missing,
             operations: Seen::Unknown,
             refusal: None,
+            fleet: FleetSeen::default(),
         }
     }
 }
@@ -40,11 +54,22 @@ impl Planner<'_> {
         let (named, present) = (group_of(database), present_group(database));
         let (reason, message) = match actual {
             Some(actual) if actual.operation.is_some() => (move_reason::MOVING, self.watch_move(actual)),
+            _ if named.name.is_empty() => return,
+            _ if self.observed.placement.fleet.is_outside => (
+                reason::MOVED,
+                format!(
+                    "the database is in {}, which is not in the fleet; move it to a group of the fleet with a PlacementMove",
+                    present.name
+                ),
+            ),
             _ if named == present => {
                 if actual.is_some() {
                     self.moving_to = None;
                 }
-                let message = "the database is in the group that the spec names";
+                let message = match database.spec.fleet {
+                    Some(_) => "the database is in the fleet that the spec names",
+                    None => "the database is in the group that the spec names",
+                };
                 return self.set_condition(
                     condition::PLACEMENT_MATCHES_SPEC,
                     true,

@@ -36,6 +36,8 @@ pub struct Surroundings {
     pub lacks_archive: bool,
     /// Whether it is about to be stopped. A standby would take that for its death.
     pub is_stopping: bool,
+    /// What keeps `spec.fleet` from being carried out in full.
+    pub fleet_problems: Vec<String>,
 }
 
 /// Compares a spec with the settings that its group reports. `settings` is None if the group does not answer,
@@ -133,7 +135,7 @@ fn why_not_automatic(group: &ReplicationGroup, around: &Surroundings) -> Option<
 
 fn unsupported(group: &ReplicationGroup, around: &Surroundings) -> Vec<String> {
     let spec = &group.spec;
-    let mut all = Vec::new();
+    let mut all = around.fleet_problems.clone();
     if let Some(remedy) = why_not_automatic(group, around).filter(|_| spec.failover.automatic) {
         all.push(format!("failover.automatic stays off: {remedy}"));
     }

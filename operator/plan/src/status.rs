@@ -106,7 +106,14 @@ impl Planner<'_> {
                 None => before.handled_group_ref,
             },
             moving_to: self.moving_to.take(),
-            group: Some(group),
+            group: Some(group).filter(|group| !group.name.is_empty()),
+            placement: self
+                .observed
+                .placement
+                .fleet
+                .explained
+                .clone()
+                .or(before.placement),
             token_key_id: self.token_key(actual).unwrap_or(before.token_key_id),
             limits: match actual {
                 Some(actual) => limits_named(database, &actual.limits),

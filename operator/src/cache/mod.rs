@@ -11,7 +11,7 @@ mod lenient;
 mod store;
 mod watches;
 
-pub use store::{Content, Entry, ObjectKey, Store, version};
+pub use store::{Content, Entry, ObjectKey, Store, owner_of, version};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
@@ -258,6 +258,24 @@ impl Caches {
         self.removed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The groups of a namespace that name a fleet, oldest first. Not all of them may have joined it.
+    pub fn groups_naming(&self, fleet: &ObjectKey) -> Vec<Arc<ReplicationGroup>> {
+        let named = self.groups.all(|key, group| {
+            key.namespace == fleet.namespace
+                && group.spec.fleet.as_ref().is_some_and(|it| it.name == fleet.name)
+        });
+        let mut groups = Vec::from_iter(named.into_iter().map(|(_, group)| group));
+        groups.sort_by_key(|it| (it.metadata.creation_timestamp.clone(), it.metadata.name.clone()));
+        groups
+    }
+
+    /// The groups that have joined a fleet, oldest first.
+    pub fn groups_in(&self, fleet: &ObjectKey) -> Vec<Arc<ReplicationGroup>> {
+        let mut groups = self.groups_naming(fleet);
+        groups.retain(|group| group.fleet().is_some());
+        groups
+    }
+
     /// Databases that are in a group, or are to be.
     pub fn databases_of(&self, group: &ObjectKey) -> Vec<(ObjectKey, Arc<Database>)> {
         let group = (group.namespace.as_str(), group.name.as_str());
@@ -289,8 +307,11 @@ pub(crate) fn home_of(database: &Database) -> ObjectKey {
 fn home(database: &Database) -> (&str, &str) {
     let status = database.status.as_ref();
     let handled = status.and_then(|status| status.handled_group_ref.as_ref());
-    let located = handled.map(|handled| status.and_then(|status| status.group.as_ref()).unwrap_or(handled));
-    let present = located.unwrap_or(&database.spec.group_ref);
+    let recorded = status.and_then(|status| status.group.as_ref());
+    let located = handled.map(|handled| recorded.unwrap_or(handled));
+    let Some(present) = located.or(database.spec.group_ref.as_ref()).or(recorded) else {
+        return ("", "");
+    };
     let namespace = present
         .namespace
         .as_ref()

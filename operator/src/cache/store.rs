@@ -8,7 +8,7 @@
 //! watch events. If the response to a write arrives after the object's deletion and a complete later list,
 //! the object reappears until the next list.
 
-use crate::names::{DATABASE, GROUP};
+use crate::names::{DATABASE, FLEET, GROUP, owner_id};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::runtime::watcher::Event;
 use std::collections::{HashMap, HashSet};
@@ -76,13 +76,11 @@ pub struct Entry<T> {
 impl<T> Entry<T> {
     /// Of an object's metadata.
     pub fn new(metadata: &ObjectMeta, value: T) -> Entry<T> {
-        let owners = metadata.owner_references.iter().flatten();
-        let mut owners = owners.filter(|owner| owner.controller == Some(true));
         let label = |name: &str| metadata.labels.as_ref()?.get(name).cloned();
         Entry {
             uid: metadata.uid.clone().unwrap_or_default(),
             version: version(metadata),
-            owner: owners.next().map(|owner| owner.uid.clone()),
+            owner: owner_of(metadata),
             group: label(GROUP),
             database: label(DATABASE),
             is_terminating: metadata.deletion_timestamp.is_some(),
@@ -100,6 +98,17 @@ impl<T> Entry<T> {
     fn is_replaced_by(&self, other: &Entry<T>) -> bool {
         self.version < other.version || self.version == 0
     }
+}
+
+/// The owner of an object, as [`owner_id`] names it.
+pub fn owner_of(metadata: &ObjectMeta) -> Option<String> {
+    let mut owners = metadata.owner_references.iter().flatten();
+    let controller = owners.find(|owner| owner.controller == Some(true));
+    let fleet = metadata.labels.as_ref().and_then(|labels| labels.get(FLEET));
+    owner_id(
+        controller.map(|owner| owner.uid.as_str()),
+        fleet.map(String::as_str),
+    )
 }
 
 /// The server's version as a number. It grows with each write of the whole cluster.

@@ -219,7 +219,7 @@ impl Controller {
 #[derive(Default)]
 struct Terms(Mutex<BTreeMap<ObjectKey, GroupTerms>>);
 
-type GroupTerms = (AllowedNamespaces, Auth, Option<Protocols>);
+type GroupTerms = (AllowedNamespaces, Auth, Option<Protocols>, Option<String>);
 
 impl Terms {
     /// Notes them; true if they are not what they were, or the group is gone.
@@ -233,6 +233,7 @@ impl Terms {
             group.spec.allowed_namespaces.clone(),
             group.spec.auth.clone(),
             group.spec.protocols,
+            group.fleet().map(str::to_owned),
         );
         known.insert(key.clone(), now.clone()) != Some(now)
     }

@@ -113,7 +113,7 @@ impl Clients {
         }
         let token = key.map(|key| key.admin_token(unix_now()));
         let client = Client::trusting(&url, token.as_deref(), &trust)?;
-        let client = client.within(REPLY).taking(REPLY_BYTES_MAX);
+        let client = client.local().within(REPLY).taking(REPLY_BYTES_MAX);
         let created = Kept {
             url,
             key: public,

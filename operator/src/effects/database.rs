@@ -7,7 +7,9 @@ use super::database_keys::OwnKeys;
 use super::home::{namespace_of, node_of, see_group};
 use super::keys::Key;
 use super::objects::{Ensured, Objects, title};
-use super::{Error, Shared, database_standbys, locate, now, secrets, source, status, unix_now};
+use super::{
+    Error, Shared, database_fleet, database_standbys, locate, now, secrets, source, status, unix_now,
+};
 use crate::cache::{ObjectKey, Owned, home_of};
 use crate::metrics;
 use crate::plan::{
@@ -50,7 +52,8 @@ const AGAIN_SQL: Duration = Duration::from_secs(1);
 /// How often one reconcile writes the Secret of keys after a move: to create it, and to fill it.
 const INHERIT_WRITES: usize = 2;
 
-/// While it waits for another script behind a URL, which is read as a whole each time.
+/// While it waits for another script behind a URL, which is read as a whole each time, or for its group to
+/// restart into a fleet.
 const AGAIN_FAR: Duration = Duration::from_secs(60);
 
 /// Observes, plans, applies the actions and writes the status. Returns the longest time until the next
@@ -67,6 +70,20 @@ pub async fn reconcile_database(shared: &Shared, database: &Database) -> Result<
 async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Error> {
     let api: Api<Database> =
         Api::namespaced(shared.client.clone(), &database.namespace().unwrap_or_default());
+    let choice = database_fleet::choose(shared, database).await?;
+    if let Some(Ok(group)) = &choice {
+        let status = DatabaseStatus {
+            group: Some(group.clone()),
+            ..database.status.clone().unwrap_or_default()
+        };
+        // CRASH: the status names the group before the database is created there.
+        if let Some(written) =
+            status::write(&api, &shared.writes, database, database.status.as_ref(), &status).await?
+        {
+            shared.caches.wrote_database(written);
+            return Ok(Duration::ZERO);
+        }
+    }
     let arrival = locate::arrived(shared, database).await?;
     let (located, known) = arrival
         .as_ref()
@@ -86,6 +103,7 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
         }
         reconciler = Reconciler::new(shared, reconciler.database, reconciler.actual().cloned()).await?;
     }
+    reconciler.observed.placement.fleet.unplaced = choice.and_then(Result::err);
     reconciler.see_placement().await?;
     reconciler.ask_standbys().await?;
     reconciler.see_restore().await?;
@@ -117,6 +135,7 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
     }
     // The status must include what the actions revealed, because an unchanged status triggers no further
     // reconcile.
+    reconciler.explain().await?;
     reconciler.observed.rotation = reconciler.rotation();
     reconciler.observed.endpoint = reconciler.endpoint();
     reconciler.note_read_endpoints();
@@ -161,6 +180,7 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
     };
     let earlier = [
         reconciler.waits,
+        reconciler.is_unexplained().then_some(AGAIN_FAR),
         awaits_sql(&status).then_some(AGAIN_SQL),
         database_standbys::again(&status),
         (reconciler.observed.earliest_ms == Seen::Known(None))
@@ -193,6 +213,8 @@ pub(super) struct Reconciler<'a> {
     pub(super) observed: DatabaseObserved,
     /// Until its tokens may be signed by another key.
     waits: Option<Duration>,
+    /// The Service of its fleet, if applications connect to that.
+    fleet_service: Option<String>,
     /// The standby groups that answer its reads.
     pub(super) readers: Vec<database_standbys::Reader>,
 }
@@ -259,8 +281,12 @@ impl<'a> Reconciler<'a> {
                 standbys: Vec::new(),
             },
             waits: None,
+            fleet_service: None,
             readers: Vec::new(),
         };
+        reconciler.fleet_service = reconciler.fleet_service();
+        reconciler.observed.placement.fleet.is_outside =
+            database.spec.fleet.is_some() && reconciler.group.is_some() && reconciler.fleet_service.is_none();
         reconciler.locate_standbys().await?;
         reconciler.observed.actual = match known {
             Some(actual) => Seen::Known(Some(actual)),
@@ -424,8 +450,17 @@ impl<'a> Reconciler<'a> {
                 }
                 Ok(())
             }
-            (DatabaseAction::Create(request), Some(node)) => {
+            (DatabaseAction::Create(mut request), Some(node)) => {
                 writes.next()?;
+                // In a fleet, a create that names its group pins the database there.
+                if self.group.as_ref().is_some_and(|group| group.fleet().is_some()) {
+                    request.group = self
+                        .database
+                        .spec
+                        .group_ref
+                        .as_ref()
+                        .and_then(|it| it.name.parse().ok());
+                }
                 let answer = node.create_database(&request).await;
                 self.take(answer).await
             }
@@ -568,11 +603,12 @@ impl<'a> Reconciler<'a> {
     fn home(&self) -> Option<Home<'_>> {
         let group = self.group.as_ref()?;
         Some(Home {
-            group: group.metadata.name.as_deref()?,
+            group: self.fleet_service.as_deref().or(group.metadata.name.as_deref())?,
             namespace: group.metadata.namespace.as_deref()?,
             domain: &self.shared.domain,
             authority: self.transport.authority(),
-            own_service: service_name(self.database).filter(|name| self.owns_service(name)),
+            own_service: service_name(self.database)
+                .filter(|name| self.fleet_service.is_none() && self.owns_service(name)),
             protocols: group.spec.protocols,
         })
     }

@@ -2,9 +2,10 @@
 //! and starts the moves.
 
 use super::catalogs::Catalog;
+use super::failover::standbys_of;
 use super::group::Reconciler;
 use super::moves::{Move, operations, see_target};
-use super::{Error, Shared, now};
+use super::{Error, Shared, fleet, now};
 use crate::cache::{ObjectKey, group_ref, key_of_group};
 use crate::metrics::Kind;
 use crate::plan::{
@@ -13,12 +14,13 @@ use crate::plan::{
 };
 use futures::future::try_join_all;
 use kube::{Resource, ResourceExt};
-use orion_api::admin::{Group, StartMove};
+use orion_api::admin::{Group, PlacementCause, StartMove};
 use orion_api::client::Client;
 use orion_crds::ReplicationGroup;
 use orion_crds::database::Placement;
 use orion_crds::group::{DeletionPolicy, reason as group_reason};
 use orion_crds::placement_move::reason;
+use orion_crds::reference::GroupRef;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -100,7 +102,16 @@ pub(super) async fn observe(
     let key = ObjectKey::of(&group.metadata);
     let settings = answer.and_then(|answer| answer.placement.clone());
     let is_draining = group.spec.drain || settings.as_ref().is_some_and(|settings| settings.drain);
+    let fleet = fleet::key_of(group);
+    let is_in_fleet = |standby: &GroupRef| {
+        let object = shared.caches.groups.get(&key_of_group(standby));
+        object.is_some_and(|object| fleet::key_of(&object) == fleet)
+    };
+    let stays_in_fleet = fleet.is_some() && standbys_of(group).iter().all(is_in_fleet);
     let mut seen = DrainSeen {
+        in_fleet: answer
+            .filter(|_| stays_in_fleet)
+            .and_then(|answer| answer.drain.clone()),
         settings,
         remote_tenants: answer
             .map(|answer| answer.remote_tenants.clone())
@@ -226,8 +237,15 @@ impl Reconciler<'_> {
             name: &actual.name,
             operation,
         };
+        let cause =
+            match self.observed.drain.settings.as_ref().is_some_and(|it| it.drain) || self.group.spec.drain {
+                true => PlacementCause::Drain,
+                false => PlacementCause::Region,
+            };
         let request = StartMove {
             database_id: Some(actual.id),
+            // Nodes of an older release reject the field.
+            cause: self.group.fleet().map(|_| cause),
             ..StartMove::to(target_name)
         };
         self.shared.metrics.acts(Kind::Group, "StartMove");

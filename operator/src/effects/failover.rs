@@ -48,6 +48,10 @@ pub(super) async fn observe(shared: &Shared, group: &ReplicationGroup) -> Result
             standby_for: Some(sources_of(shared, &own).await?),
             heartbeats: Some(!declared.is_empty()),
             other_roots,
+            fleet_problems: Vec::from_iter(crate::plan::fleet_problem(
+                group,
+                &super::fleet::naming(shared, group),
+            )),
             ..Surroundings::default()
         },
         followers,

@@ -8,8 +8,8 @@ use super::key_ring::KeyRing;
 use super::nodes::{NodeReports, Nodes};
 use super::objects::{Ensured, Objects, title};
 use super::{
-    Error, Shared, drain, failover, following, forwarding, home, locate, machines, now, observe, rotation,
-    secrets, status,
+    Error, Shared, drain, failover, fleet, following, forwarding, home, locate, machines, now, observe,
+    rotation, secrets, status,
 };
 use crate::cache::{NamespaceSeen, ObjectKey, Target, key_of_group};
 use crate::names::{self, MemberName};
@@ -17,7 +17,7 @@ use crate::plan::{
     Credentials, DatabasesSeen, GroupSeen, MemberSeen, Notice, Observed, Plan, Seen, configured,
     group_notices, is_finished, lint, plan_group, shown_size, target_of, voters_now,
 };
-use crate::render::{Context, TEMPLATE_REVISION, group_objects};
+use crate::render::{Context, TEMPLATE_REVISION, fleet_service, group_objects};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::DeleteParams;
 use kube::{Api, Resource, ResourceExt};
@@ -48,6 +48,9 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         && let Some(written) = status::finalize(&api, &shared.writes, group, true).await?
     {
         shared.caches.wrote_group(written);
+    }
+    if fleet::join(shared, &api, group).await? {
+        return Ok(Duration::from_millis(500));
     }
     let key = ObjectKey::of(&group.metadata);
     let mut reconciler = Reconciler::new(shared, group).await?;
@@ -88,6 +91,7 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         true => reconciler.carry_out_drain(&plan.drain).await?,
         false => Some(drain::AGAIN_WAITING),
     };
+    reconciler.rebalance().await?;
     let ready = plan.status.conditions.first();
     let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
     let is_only_refused =
@@ -133,6 +137,8 @@ pub(super) struct Reconciler<'a> {
     image: String,
     /// With the version of its Secret.
     pub(super) ring: Option<(KeyRing, u64)>,
+    /// The same of its fleet.
+    pub(super) fleet_ring: Option<(KeyRing, u64)>,
     public_keys: Vec<String>,
     /// Whether its own Secrets could be read and made.
     has_secrets: bool,
@@ -194,6 +200,11 @@ impl<'a> Reconciler<'a> {
         let mut public_keys = keys.map_or_else(Vec::new, KeyRing::public);
         // Without its own key a group is not begun.
         if !public_keys.is_empty() {
+            let of_fleet = own
+                .fleet_ring
+                .iter()
+                .flat_map(|(ring, _)| [ring.public(), ring.inherited.clone()].concat());
+            public_keys.extend(Vec::from_iter(of_fleet.filter(|key| !public_keys.contains(key))));
             public_keys.extend(trusted);
         }
         let credentials = match secrets::credentials(shared, group).await {
@@ -236,6 +247,7 @@ impl<'a> Reconciler<'a> {
             group,
             image,
             ring,
+            fleet_ring: own.fleet_ring,
             public_keys,
             has_secrets,
             observed,
@@ -322,6 +334,7 @@ impl<'a> Reconciler<'a> {
             || kind == "ServiceAccount"
             || *name == format!("{group}-peers")
             || (kind == "Service" && *name == group)
+            || object["metadata"]["labels"][names::FLEET].is_string()
             || (kind == "NetworkPolicy" && is_open)
     }
 
@@ -342,7 +355,15 @@ impl<'a> Reconciler<'a> {
         }
         let members = configured(&self.observed, &plan.actions);
         let voters = voters_now(&self.observed, &plan.actions);
-        let objects = group_objects(&self.context(), &members, voters);
+        let mut objects = group_objects(&self.context(), &members, voters);
+        if let Some(key) =
+            fleet::key_of(self.group).filter(|_| self.group.metadata.deletion_timestamp.is_none())
+        {
+            objects.wanted.push(fleet_service(
+                &key,
+                &fleet::members_with(self.shared, &key, self.group),
+            ));
+        }
         for object in &objects.wanted {
             match self.objects().ensure(object).await {
                 Ok(Ensured::Right) => {}

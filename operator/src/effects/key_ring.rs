@@ -1,4 +1,4 @@
-//! The token signing keys of a group or a Database, as stored in their Secret.
+//! The token signing keys of a group, a fleet or a Database, as stored in their Secret.
 //!
 //! A [`KeyRing`] holds the current key and, during a rotation, the next or the previous one.
 //! `plan::plan_keys` decides when it changes. `rotation` and `database_keys` write it.
@@ -42,8 +42,9 @@ pub(super) struct KeyRing {
     pub(super) next: Option<(Key, i64)>,
     /// It did: what checks its tokens.
     pub(super) old: Option<(String, OldKey)>,
-    /// Keys of the groups that a Database has moved away from. They are trusted for as long as `old` is.
-    inherited: Vec<String>,
+    /// Keys of the groups that a Database has moved away from, or that groups had when they joined a fleet. They
+    /// are dropped together with `old`.
+    pub(super) inherited: Vec<String>,
     /// The value of the rotation annotation for which the newest key was created.
     pub(super) asked: Option<String>,
 }

@@ -8,6 +8,7 @@ mod catalogs;
 mod certificates;
 mod clients;
 mod database;
+mod database_fleet;
 mod database_keys;
 mod database_moves;
 mod database_restores;
@@ -17,6 +18,8 @@ mod drain;
 mod error;
 mod events;
 mod failover;
+mod fleet;
+mod fleet_secrets;
 mod following;
 mod forwarding;
 mod group;
@@ -180,6 +183,7 @@ pub(crate) struct Kept {
     departures: forwarding::Departures,
     following: following::Reports,
     arrivals: locate::Arrivals,
+    fleets: fleet::Fleets,
 }
 
 /// Counts writes to the API server and to nodes, and lets none pass while the Gate is closed.

@@ -8,7 +8,7 @@
 
 use super::{Error, Shared, Writes};
 use crate::cache::{Caches, Content, Identity, ObjectKey, Owned};
-use crate::names::MANAGER;
+use crate::names::{FLEET, MANAGER, owner_id};
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Api, Client, ResourceExt};
@@ -48,10 +48,14 @@ fn key(object: &Value) -> ObjectKey {
     ObjectKey::new(text(&object["metadata"]["namespace"]), name(object))
 }
 
-pub(super) fn owner(object: &Value) -> Option<&str> {
-    let owners = object["metadata"]["ownerReferences"].as_array()?;
-    let controller = owners.iter().find(|owner| owner["controller"] == true)?;
-    controller["uid"].as_str()
+pub(super) fn owner(object: &Value) -> Option<String> {
+    let mut owners = object["metadata"]["ownerReferences"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let controller = owners.find(|owner| owner["controller"] == true);
+    let fleet = object["metadata"]["labels"][FLEET].as_str();
+    owner_id(controller.and_then(|owner| owner["uid"].as_str()), fleet)
 }
 
 fn content(wanted: &Value) -> Content {
@@ -62,7 +66,7 @@ fn content(wanted: &Value) -> Content {
 
 /// The same for all contents of one object of one owner.
 fn identity(object: &Value) -> Identity {
-    (owner(object).map(str::to_owned), title(object))
+    (owner(object), title(object))
 }
 
 impl<'a> Objects<'a> {
@@ -90,7 +94,7 @@ impl<'a> Objects<'a> {
     /// Whether the caches show that the object is up to date.
     pub(crate) fn is_right(&self, wanted: &Value) -> bool {
         match self.caches.lookup(text(&wanted["kind"]), &key(wanted)) {
-            Owned::There(entry) => entry.owner.as_deref() == owner(wanted) && entry.holds(&content(wanted)),
+            Owned::There(entry) => entry.owner == owner(wanted) && entry.holds(&content(wanted)),
             Owned::Unwatched => self.caches.was_right(content(wanted)) && !self.was_removed(wanted),
             Owned::Missing => false,
         }
@@ -102,7 +106,7 @@ impl<'a> Objects<'a> {
             return Ok(Ensured::Right);
         }
         let found = match self.caches.lookup(text(&wanted["kind"]), &key(wanted)) {
-            Owned::There(entry) if entry.owner.as_deref() != owner(wanted) => return Ok(Ensured::Foreign),
+            Owned::There(entry) if entry.owner != owner(wanted) => return Ok(Ensured::Foreign),
             Owned::There(_) | Owned::Unwatched => self.get(wanted).await?,
             Owned::Missing => None,
         };
@@ -231,7 +235,7 @@ impl<'a> Objects<'a> {
     pub(crate) async fn remove(&self, object: &Value, parameters: &DeleteParams) -> Result<bool, Error> {
         match self.caches.lookup(text(&object["kind"]), &key(object)) {
             Owned::Missing => return Ok(false),
-            Owned::There(entry) if entry.is_terminating || entry.owner.as_deref() != owner(object) => {
+            Owned::There(entry) if entry.is_terminating || entry.owner != owner(object) => {
                 return Ok(false);
             }
             Owned::There(_) | Owned::Unwatched => {}

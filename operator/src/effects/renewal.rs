@@ -1,8 +1,9 @@
 //! Writes the Secrets of a group's peer CA and certificate. They are created in the first reconcile, and
 //! renewed in the steps of `plan::plan_certificates`. Nodes reload the files while they run, so no pod
-//! restarts.
+//! restarts. With client TLS, the groups of a fleet share the CA's Secret, and any of them may renew it.
 
 use super::certificates::{self, Maker, Peers};
+use super::fleet_secrets::{FOUNDER, FleetSecret};
 use super::objects::Objects;
 use super::secrets::{named, read};
 use super::{Error, Shared};
@@ -39,17 +40,18 @@ pub(super) async fn certificates(
         .annotations()
         .get(names::PAUSED)
         .is_some_and(|value| value == "true");
-    let (name, lifetimes) = (group.name_any(), &shared.lifetimes);
-    let maker = Maker {
-        group: &name,
-        names: certificate_names(group, &shared.domain),
-    };
+    let (of_fleet, lifetimes) = (FleetSecret::authority(shared, group), &shared.lifetimes);
     let is_deleting = group.metadata.deletion_timestamp.is_some();
     let keys = [named(group, "authority"), named(group, "peers")];
     for _ in 0..STEPS_MAX {
-        let [authority, peers] = [read(shared, &keys[0]).await?, read(shared, &keys[1]).await?];
+        let authority = match &of_fleet {
+            Some(secret) => secret.read().await?,
+            None => read(shared, &keys[0]).await?,
+        };
+        let peers = read(shared, &keys[1]).await?;
         let foreign: Vec<String> = [(&keys[0], &authority), (&keys[1], &peers)]
             .into_iter()
+            .skip(usize::from(of_fleet.is_some()))
             .filter(|(_, seen)| seen.as_ref().is_some_and(|seen| seen.owner != group.metadata.uid))
             .map(|(key, _)| format!("Secret {}", key.name))
             .collect();
@@ -59,6 +61,15 @@ pub(super) async fn certificates(
         if !foreign.is_empty() || is_paused || is_going {
             return Ok(foreign);
         }
+        let founder = authority.as_ref().and_then(|seen| seen.data.get(FOUNDER));
+        let name = founder.map_or_else(
+            || group.name_any(),
+            |name| String::from_utf8_lossy(name).into_owned(),
+        );
+        let maker = Maker {
+            group: &name,
+            names: certificate_names(group, &shared.domain),
+        };
         let before = peers.as_ref().map(|seen| &seen.data);
         let found = Peers::of(&maker, authority.as_ref().map(|seen| &seen.data), before);
         let now = Timestamp::now().as_second();
@@ -68,10 +79,14 @@ pub(super) async fn certificates(
         tracing::info!(group = group.name_any(), ?step, "updating peer certificates");
         shared.metrics.acts(Kind::Group, step.name());
         let (wanted, there) = match step {
-            Step::Authority => (
-                authority_secret(context, &certificates::authority(&name, lifetimes, now)?),
-                authority,
-            ),
+            Step::Authority => {
+                let files = certificates::authority(&name, lifetimes, now)?;
+                let wanted = match &of_fleet {
+                    Some(secret) => secret.render(&[files, vec![(FOUNDER, name.clone())]].concat()),
+                    None => authority_secret(context, &files),
+                };
+                (wanted, authority)
+            }
             _ => (
                 peers_secret(context, &found.after(step, before, &maker, lifetimes, now)?),
                 peers,

@@ -8,7 +8,7 @@ use super::{Error, Shared, unix_now};
 use crate::cache::{ObjectKey, Target};
 use crate::metrics::Kind;
 use crate::names::{MemberName, ROTATE_TOKEN};
-use crate::plan::{Behind, KeyTimes, KeysSeen, MemberSeen, NextKey, OldKey, key_notice, plan_keys};
+use crate::plan::{Behind, KeyStep, KeyTimes, KeysSeen, MemberSeen, NextKey, OldKey, key_notice, plan_keys};
 use crate::render::keys_secret;
 use kube::ResourceExt;
 use orion_crds::condition::find;
@@ -141,16 +141,27 @@ impl Reconciler<'_> {
     /// INVARIANT: the Secret is replaced only at the version that was read, so only one of two operators
     /// changes the keys. Tested by `a_secret_is_replaced_only_as_it_was_read`.
     pub(super) async fn rotate(&mut self) -> Result<bool, Error> {
-        let Some(seen) = self.observed.keys.clone().filter(|_| self.may_write()) else {
+        let Some(mut seen) = self.observed.keys.clone().filter(|_| self.may_write()) else {
             return Ok(false);
         };
         let (shared, now) = (self.shared, unix_now());
+        let begins = plan_keys(&seen, &times(self.group), now) == Some(KeyStep::Announce);
+        if self.update_fleet_keys(begins).await? {
+            return Ok(true);
+        }
+        let of_fleet = self.fleet_ring.as_ref().map(|(ring, _)| ring.key.clone());
+        if let Some((wanted, (ring, _))) = of_fleet.as_ref().zip(self.ring.as_ref()) {
+            seen.is_asked |= wanted.public() != ring.key.public();
+        }
         if let Some(step) = plan_keys(&seen, &times(self.group), now)
             && let Some((mut ring, version)) = self.ring.take()
         {
             tracing::info!(group = self.group.name_any(), ?step, "rotating token keys");
             shared.metrics.acts(Kind::Group, step.name());
             ring.take(step, rotation_request(self.group), now)?;
+            if let Some(key) = of_fleet.filter(|_| step == KeyStep::Announce) {
+                ring.next = Some((key, now));
+            }
             let wanted = keys_secret(&self.context(), &ring.to_data());
             // If another writer was first, the next reconcile sees its version.
             if self.objects().replace(&wanted, version).await? {

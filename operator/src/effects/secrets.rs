@@ -5,8 +5,8 @@ use super::clients::Transport;
 use super::key_ring::{KeyRing, PUBLIC};
 use super::objects::{Objects, owner};
 use super::rotation::rotation_request;
-use super::{Error, Shared, keys, renewal, unix_now, validity};
-use crate::cache::{Caches, ObjectKey, version};
+use super::{Error, Shared, fleet_secrets, keys, renewal, unix_now, validity};
+use crate::cache::{Caches, ObjectKey, owner_of, version};
 use crate::names;
 use crate::plan::{Certificates, Credentials};
 use crate::render::{Context, TEMPLATE_REVISION, keys_secret};
@@ -26,6 +26,8 @@ pub(super) struct SecretSeen {
     pub(super) version: u64,
     /// Identity of its controller.
     pub(super) owner: Option<String>,
+    /// The uids of all its owners.
+    pub(super) owners: Vec<String>,
     /// The Certificate of cert-manager that it was made for.
     pub(super) certificate: Option<String>,
     /// Its data, decoded.
@@ -69,18 +71,15 @@ pub(super) async fn read(shared: &Shared, key: &ObjectKey) -> Result<Option<Arc<
     }
 }
 
-async fn ask(shared: &Shared, key: &ObjectKey) -> Result<Option<Arc<SecretSeen>>, Error> {
+pub(super) async fn ask(shared: &Shared, key: &ObjectKey) -> Result<Option<Arc<SecretSeen>>, Error> {
     let api = Api::<Secret>::namespaced(shared.client.clone(), &key.namespace);
     let Some(found) = api.get_opt(&key.name).await? else {
         return Ok(None);
     };
-    let mut owners = found
-        .owner_references()
-        .iter()
-        .filter(|owner| owner.controller == Some(true));
     let seen = Arc::new(SecretSeen {
         version: version(&found.metadata),
-        owner: owners.next().map(|owner| owner.uid.clone()),
+        owner: owner_of(&found.metadata),
+        owners: Vec::from_iter(found.owner_references().iter().map(|owner| owner.uid.clone())),
         certificate: found.annotations().get(names::CERTIFICATE).cloned(),
         data: found
             .data
@@ -117,7 +116,7 @@ async fn once(
         None if group.metadata.deletion_timestamp.is_some() => None,
         None => {
             let wanted = make()?;
-            debug_assert_eq!(owner(&wanted), group.metadata.uid.as_deref());
+            debug_assert_eq!(owner(&wanted), group.metadata.uid);
             Objects::of(shared).create(&wanted).await?;
             ask(shared, key).await?
         }
@@ -150,6 +149,8 @@ pub(super) fn named(group: &ReplicationGroup, what: &str) -> ObjectKey {
 pub(super) struct Own {
     /// The keys, with the version of their Secret.
     pub(super) ring: Option<(KeyRing, u64)>,
+    /// The same of its fleet.
+    pub(super) fleet_ring: Option<(KeyRing, u64)>,
     /// The Secrets that have another owner.
     pub(super) foreign: Vec<String>,
     /// Why one cannot be made or used.
@@ -172,8 +173,12 @@ pub(super) async fn of_group(
         revision: TEMPLATE_REVISION,
     };
     let mut foreign = Vec::new();
+    let fleet_ring = fleet_secrets::keys(shared, group).await?;
     let make_key = || {
-        let ring = KeyRing::first(rotation_request(group), unix_now())?;
+        let mut ring = KeyRing::first(rotation_request(group), unix_now())?;
+        if let Some((fleet, _)) = &fleet_ring {
+            ring.key = fleet.key.clone();
+        }
         Ok(keys_secret(&context, &ring.to_data()))
     };
     let key = match once(shared, group, &named(group, "keys"), make_key).await? {
@@ -186,6 +191,7 @@ pub(super) async fn of_group(
     };
     let mut own = Own {
         ring: key,
+        fleet_ring,
         foreign,
         refused: None,
     };

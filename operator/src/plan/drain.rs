@@ -1,6 +1,6 @@
 //! The moves that a group asks for: those of a drain, and those of the mode FollowTheTenant. On Kubernetes
-//! each group has its own pods, so the group's leader cannot reach the standby groups, and the operator
-//! starts the moves.
+//! each group has its own pods, so the group's leader cannot reach standby groups outside its fleet, and the
+//! operator starts the moves.
 
 use orion_api::DatabaseId;
 use orion_api::admin::{Database as DatabaseInfo, DrainStatus, GroupPlacement, RemoteTenant};
@@ -28,6 +28,9 @@ pub struct DrainSeen {
     pub remote_tenants: Vec<RemoteTenant>,
     /// The `home.region` of each standby group that has one.
     pub regions: BTreeMap<GroupRef, String>,
+    /// The progress of a drain that the group's leader carries out itself, because all its targets are in its
+    /// fleet.
+    pub in_fleet: Option<DrainStatus>,
 }
 
 /// A database in a group that databases are to leave.
@@ -96,6 +99,10 @@ pub fn plan_drain(group: &ReplicationGroup, seen: &DrainSeen, around: &Surroundi
     };
     if !plan.settings.is_draining {
         plan.departures = follow_tenants(group, seen);
+        return plan;
+    }
+    if let Some(status) = &seen.in_fleet {
+        plan.finding = Some(drain_finding(status));
         return plan;
     }
     let Some(residents) = &seen.residents else {

@@ -20,6 +20,7 @@ mod certificates;
 mod disks;
 mod drain;
 mod failover;
+mod fleet;
 mod forwarding;
 mod group;
 mod health;
@@ -42,6 +43,7 @@ pub use action::{Action, Restart};
 pub use certificates::{Lifetimes, PeersSeen, Roots, Shown, Span, Step, plan_certificates};
 pub use drain::{Departure, DrainPlan, DrainRefusal, DrainSeen, Resident, plan_drain};
 pub use failover::FailoverSeen;
+pub use fleet::{Joining, fleet_problem, plan_joining, shares_authority};
 pub use group::{Plan, configured, is_to_run, plan_group, voters_now};
 pub use keys::{Behind, KeyStep, KeyTimes, KeysSeen, NextKey, OldKey, plan_keys};
 pub use lint::lint;
@@ -65,4 +67,5 @@ pub use orion_plan::{
     shown_size, standby_groups, target_of, text_of, wants_move,
 };
 pub use recovery::RecoverySeen;
+pub(crate) use status::EARLIER_DATABASES;
 pub use trust::authoritative_answer;

@@ -25,6 +25,9 @@ use orion_plan::{Finding, shortened, timed};
 /// Most names of unmanaged databases that a status holds.
 const SAMPLE_MAX: usize = 100;
 
+/// The default of `limits.databases` before format level 6.
+pub(crate) const EARLIER_DATABASES: u32 = 10_000;
+
 /// What a status is made from.
 pub(super) struct Report<'a> {
     pub(super) observed: &'a Observed,
@@ -83,6 +86,7 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
         group_id: before
             .group_id
             .or_else(|| has_begun.then(|| group.metadata.uid.clone()).flatten()),
+        fleet: before.fleet,
         ready: Some(format!(
             "{}/{}",
             ready_count(report),
@@ -168,7 +172,7 @@ fn unsupported(report: &Report<'_>) -> Option<Finding> {
         ),
         (spec.failover.automatic, MOVE_FORMAT, "failover.automatic"),
         (
-            spec.limits.databases != databases,
+            ![databases, EARLIER_DATABASES].contains(&spec.limits.databases),
             POLICY_FORMAT,
             "limits.databases",
         ),

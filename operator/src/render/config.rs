@@ -1,10 +1,10 @@
 //! Renders the configuration file of one node. The group's ConfigMap holds one file per member, under the
 //! member's name.
 
-use super::{Context, Protocol};
+use super::{Context, Protocol, group_url};
 use crate::names::{HTTP_PORT, MemberName, PEER_PORT};
-use orion_api::admin::POLICY_FORMAT;
-use orion_crds::group::{AuthMode, Automation, GroupLimits, Log, TlsPolicy};
+use orion_api::admin::{FLEET_FORMAT, POLICY_FORMAT};
+use orion_crds::group::{AuthMode, Automation, GroupLimits, Log, Rebalance, TlsPolicy};
 use orion_crds::schema::yaml;
 use orion_crds::{Duration, Quantity, ReplicationGroupSpec};
 use serde_json::{Map, Value, json};
@@ -44,6 +44,14 @@ pub fn config_text(context: &Context<'_>, node: NodeConfig<'_>, peers: &[MemberN
     if auth.mode == AuthMode::Token && auth.require_scope == Some(true) {
         config["auth"]["require_scope"] = json!(true);
     }
+    if let Some(fleet) = context.group.fleet().and(context.group.spec.fleet.as_ref()) {
+        // Nodes reload this key.
+        config["fleet"]["rebalance"] = json!(match fleet.rebalance {
+            Rebalance::Off => "off",
+            Rebalance::Plan => "plan",
+            Rebalance::Auto => "operator",
+        });
+    }
     // This default is not in the restart hash, because a change of the resources restarts the pod anyway.
     if config.get("page_cache_bytes").is_none()
         && let Some(bytes) = page_cache_without_limit(context, node.member)
@@ -60,8 +68,12 @@ pub fn config_text(context: &Context<'_>, node: NodeConfig<'_>, peers: &[MemberN
 fn databases(context: &Context<'_>) -> Option<u32> {
     let status = context.group.status.as_ref()?;
     let most = context.group.spec.limits.databases;
-    let is_known = status.format_version.is_some_and(|level| level >= POLICY_FORMAT);
-    (is_known && most != GroupLimits::default().databases).then_some(most)
+    let level = status.format_version.filter(|level| *level >= POLICY_FORMAT)?;
+    let default = match level >= FLEET_FORMAT {
+        true => GroupLimits::default().databases,
+        false => crate::plan::EARLIER_DATABASES,
+    };
+    (most != default).then_some(most)
 }
 
 /// Hash of what a node reads at its start only. The peers' addresses are not in it: a node that was in the
@@ -170,6 +182,14 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
         config["auth"] = json!({ "public_keys": context.public_keys });
         if !spec.auth.audience.is_empty() {
             config["auth"]["audience"] = json!(spec.auth.audience);
+        }
+    }
+    if let Some(name) = context.group.fleet() {
+        let ca = (spec.tls.clients == TlsPolicy::Required).then(|| format!("{PEERS}/ca.crt"));
+        let url = group_url((context.name(), context.namespace()), ca.as_deref());
+        config["fleet"] = json!({ "name": name, "url": url });
+        if let Some(ca) = ca {
+            config["fleet"]["ca"] = json!(ca);
         }
     }
     add_features(&mut config, spec);

@@ -30,7 +30,7 @@ pub struct DatabaseObjects {
 /// Where applications find a group.
 #[derive(Clone, Copy, Debug)]
 pub struct Home<'a> {
-    /// Its name.
+    /// The name of its Service, or of its fleet's.
     pub group: &'a str,
     /// Its namespace.
     pub namespace: &'a str,

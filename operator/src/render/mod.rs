@@ -10,6 +10,7 @@
 
 mod config;
 mod database;
+mod fleet;
 mod group;
 mod protocol;
 mod recovery;
@@ -21,6 +22,7 @@ pub use database::{
     DatabaseObjects, Home, TokenSecret, database_keys_secret, database_object, database_objects, group_url,
     read_service, read_service_name, service_name,
 };
+pub use fleet::{fleet_secret, fleet_service};
 pub use group::{GroupObjects, authority_secret, claim_growth, group_objects, keys_secret, peers_secret};
 pub(crate) use protocol::Protocol;
 pub use recovery::{recovery_hash, recovery_pod};

@@ -35,13 +35,17 @@ pub(super) fn services(context: &Context<'_>, has_followers: bool) -> Vec<Value>
     ]
 }
 
+/// The target is a name, so during a rolling restart a new port leads only to the pods that have it.
+pub(super) fn service_ports(ports: impl Iterator<Item = (&'static str, u16)>) -> Value {
+    Value::from_iter(
+        ports
+            .map(|(name, port)| json!({ "name": name, "port": port, "targetPort": name, "protocol": "TCP" })),
+    )
+}
+
 fn for_clients(context: &Context<'_>, name: &str, spec: &ServiceSettings, narrower: Value) -> Value {
     let mut selector = context.selector();
     merge(&mut selector, narrower);
-    // The target is a name, so during a rolling restart a new port leads only to the pods that have it.
-    let ports = context
-        .client_ports()
-        .map(|(name, port)| json!({ "name": name, "port": port, "targetPort": name, "protocol": "TCP" }));
     let mut service = context.object(
         "v1",
         "Service",
@@ -49,7 +53,7 @@ fn for_clients(context: &Context<'_>, name: &str, spec: &ServiceSettings, narrow
         json!({"spec": {
             "type": spec.type_,
             "selector": selector,
-            "ports": Value::from_iter(ports)
+            "ports": service_ports(context.client_ports())
         }}),
     );
     if !spec.annotations.is_empty() {
@@ -115,15 +119,10 @@ pub fn certificate_names(group: &ReplicationGroup, domain: &str) -> Vec<String> 
     if group.spec.tls.clients == TlsPolicy::Required {
         let name = group.metadata.name.as_deref().unwrap_or_default();
         let namespace = group.metadata.namespace.as_deref().unwrap_or_default();
-        for service in ["", "-rw", "-ro"] {
-            let short = format!("{name}{service}");
-            let full = format!("{short}.{namespace}.svc");
-            all.extend([
-                short,
-                format!("{name}{service}.{namespace}"),
-                format!("{full}.{domain}"),
-                full,
-            ]);
+        let own = ["", "-rw", "-ro"].map(|service| format!("{name}{service}"));
+        for short in own.into_iter().chain(group.fleet().map(names::fleet_service)) {
+            let (middle, full) = (format!("{short}.{namespace}"), format!("{short}.{namespace}.svc"));
+            all.extend([short, middle, format!("{full}.{domain}"), full]);
         }
         all.push("localhost".into());
     }

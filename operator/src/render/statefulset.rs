@@ -128,6 +128,9 @@ fn revision_1(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     merge(&mut labels, context.labels());
     merge(&mut labels, member_labels(member));
     labels[names::MEMBER] = json!(member.member.statefulset(context.name()));
+    if let Some(fleet) = context.group.fleet() {
+        labels[names::FLEET] = json!(fleet);
+    }
     let mut annotations = json!(set.pod.annotations);
     annotations["orion-db.dev/config"] = json!(restart_hash(context, node));
     // The pod has the annotation too, because it is all that remains while its StatefulSet is recreated.

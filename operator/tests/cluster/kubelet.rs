@@ -19,6 +19,7 @@ pub type Urls = Arc<Mutex<BTreeMap<String, String>>>;
 
 struct Running {
     node: NodeId,
+    cluster: Cluster,
     server: JoinHandle<()>,
 }
 
@@ -74,7 +75,7 @@ pub async fn run(machine: Machine) {
             let stays = there.get(uid).is_some_and(|pod| !is_dead(pod));
             if !stays {
                 node.server.abort();
-                cluster.lock().expect("no panic").stop(node.node);
+                node.cluster.lock().expect("no panic").stop(node.node);
                 urls.lock().expect("no panic").remove(uid);
             }
             stays
@@ -90,6 +91,8 @@ pub async fn run(machine: Machine) {
                 continue;
             }
             let group = pod.labels().get(names::GROUP).cloned().unwrap_or_default();
+            let neighbour = cluster.lock().expect("no panic").neighbours.get(&group).cloned();
+            let cluster = neighbour.unwrap_or_else(|| Arc::clone(&cluster));
             let name = pod.name_any();
             let mishap = cluster.lock().expect("no panic").mishap.clone();
             if let Some(status) = mishap.as_ref().and_then(blocked) {
@@ -120,7 +123,14 @@ pub async fn run(machine: Machine) {
             });
             let (url, server) = serve(node, Arc::clone(&cluster), listen).await;
             urls.lock().expect("no panic").insert(uid.clone(), url);
-            running.insert(uid, Running { node, server });
+            running.insert(
+                uid,
+                Running {
+                    node,
+                    cluster,
+                    server,
+                },
+            );
             let status = json!({"status": {
                 "phase": "Running",
                 "podIP": address, "podIPs": address.iter().map(|ip| json!({ "ip": ip })).collect::<Vec<_>>(),

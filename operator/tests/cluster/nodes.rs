@@ -62,6 +62,10 @@ pub struct Shared {
     pub sql: crate::node_sql::Sql,
     /// How often the group has started a new incarnation.
     pub restarts: u64,
+    /// Set for a group that writes a format level with fleets.
+    pub fleet: Option<crate::node_fleet::Member>,
+    /// Other groups in the same namespace, by name.
+    pub neighbours: BTreeMap<String, Cluster>,
 }
 
 /// What a kubelet or the scheduler says of a pod that does not run.
@@ -161,14 +165,15 @@ impl Shared {
         if let Some(there) = there.filter(|there| there.state != DatabaseState::Dropped) {
             return (self.keys.get(&key) == Some(&there.id)).then(|| there.clone());
         }
-        let id: DatabaseId = format!("67e55044-10b1-426f-9247-{:012x}", self.keys.len())
+        let of_group = self.fleet.as_ref().map_or(0, |it| it.name.len() << 16);
+        let id: DatabaseId = format!("67e55044-10b1-426f-9247-{:012x}", of_group + self.keys.len())
             .parse()
             .expect("an id");
         let made = Database {
             id,
             name: desired.name,
             state: DatabaseState::Active,
-            group: "main".parse().expect("a name"),
+            group: (self.fleet.as_ref().map_or("main", |it| it.name).parse()).expect("a name"),
             epoch: Epoch(1),
             version: Version(0),
             size_bytes: 4096,
@@ -207,7 +212,11 @@ impl Shared {
             applied_index: index,
             snapshot_index: index,
             purged_index: index,
-            format_level: self.moves.as_ref().map_or(TOKEN_KEYS_FORMAT, |_| MOVE_FORMAT),
+            format_level: match (&self.fleet, &self.moves) {
+                (Some(_), _) => orion_api::admin::FLEET_FORMAT,
+                (None, Some(_)) => MOVE_FORMAT,
+                (None, None) => TOKEN_KEYS_FORMAT,
+            },
             databases: 0,
             troubles: self.problems.clone(),
             token_keys: self.token_keys.get(&own).cloned(),
@@ -271,6 +280,7 @@ pub async fn serve(
             "/_orion/v1/databases/{name}",
             get(one).patch(change).delete(drop_one),
         )
+        .merge(crate::node_fleet::routes())
         .merge(crate::node_moves::routes())
         .merge(crate::node_restores::routes())
         .merge(crate::node_standbys::routes())
@@ -332,6 +342,7 @@ async fn list(State(node): Own, Query(query): Query<ListDatabases>) -> Answer {
         query.include_deleted || !matches!(database.state, DatabaseState::Dropped | DatabaseState::Released)
     });
     ok(&DatabaseList {
+        missing_groups: Vec::new(),
         databases: live.cloned().collect(),
         next: None,
     })

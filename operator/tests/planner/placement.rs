@@ -35,7 +35,12 @@ fn settled() -> DatabaseObserved {
 }
 
 fn name_group(seen: &mut DatabaseObserved, name: &str) {
-    seen.database.spec.group_ref.name = name.to_owned();
+    seen.database
+        .spec
+        .group_ref
+        .as_mut()
+        .expect("it names a group")
+        .name = name.to_owned();
     *seen.database.metadata.generation.get_or_insert(1) += 1;
 }
 

@@ -162,7 +162,12 @@ fn a_tenant_restores_only_what_was_made_for_its_namespace() {
             request(&seen).is_some(),
             "the group's namespace may restore {name:?}"
         );
-        seen.database.spec.group_ref.namespace = Some("data".to_owned());
+        seen.database
+            .spec
+            .group_ref
+            .as_mut()
+            .expect("it names a group")
+            .namespace = Some("data".to_owned());
         assert_eq!(request(&seen).is_some(), is_allowed, "{name:?} {key}");
     }
 }
@@ -208,7 +213,7 @@ fn an_attempt_is_recalled_only_for_its_group_and_until_a_retry() {
     let mut seen = restoring(json!({}), origin());
     let (mut changed, mut moved) = (seen.database.clone(), seen.database.clone());
     changed.metadata.generation = Some(2);
-    moved.spec.group_ref.name = "eu".to_owned();
+    moved.spec.group_ref.as_mut().expect("it names a group").name = "eu".to_owned();
     seen.database.metadata.generation = Some(1);
     let is_recalled = |object: &Database, seconds| {
         attempts

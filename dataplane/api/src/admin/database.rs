@@ -278,6 +278,9 @@ pub struct CreateDatabase {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub group: Option<GroupName>,
+    /// In a fleet and without `group`: the region in which the placer chooses a group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
 }
 
 impl CreateDatabase {
@@ -288,6 +291,7 @@ impl CreateDatabase {
             idempotency_key: None,
             limits: Limits::default(),
             group: None,
+            region: None,
         }
     }
 }
@@ -306,6 +310,35 @@ pub struct ListDatabases {
     /// Maximum number of databases to return. The server may return fewer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
+    /// Return only databases whose names start with this text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prefix: Option<String>,
+    /// In a fleet: list only the databases of this server's groups.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub local: bool,
+    /// In a fleet: if groups do not answer, name them in `missing_groups` instead of failing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
+}
+
+impl ListDatabases {
+    /// The path of the request, below [`ROOT`](super::ROOT).
+    pub fn path(&self) -> String {
+        let flag = |is_set: bool| is_set.then(|| "true".to_owned());
+        let all = [
+            ("include_deleted", flag(self.include_deleted)),
+            ("after", self.after.clone()),
+            ("limit", self.limit.map(|limit| limit.to_string())),
+            ("prefix", self.prefix.clone()),
+            ("local", flag(self.local)),
+            ("partial", flag(self.partial)),
+        ];
+        let set = all.into_iter().filter_map(|(name, value)| Some((name, value?)));
+        let query = url::form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(set)
+            .finish();
+        format!("/databases?{query}")
+    }
 }
 
 /// Query of `PATCH` and `DELETE /databases/{name}`.
@@ -328,6 +361,10 @@ pub struct DatabaseList {
     /// The value to pass as `after` for the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
+    /// With `partial`: the groups of the fleet whose databases this page lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<String>)]
+    pub missing_groups: Vec<GroupName>,
 }
 
 #[cfg(test)]

@@ -6,12 +6,14 @@
 
 mod database;
 mod deprecated;
+mod fleet;
 mod history;
 mod import;
 mod metrics;
 mod moves;
 mod object;
 mod placement;
+mod placer;
 mod standby;
 mod token_keys;
 mod topology;
@@ -23,6 +25,10 @@ pub use database::{
 };
 #[allow(deprecated, reason = "re-exports the former names")]
 pub use deprecated::{Trouble, TroubleKind};
+pub use fleet::{
+    ChangePin, DatabaseLoad, Explanation, FLEET_FORMAT, Fleet, FleetGroup, LOCAL_HEADER, PlacementCause,
+    PlannedMove, Rebalance,
+};
 pub use history::{GetHistory, History, Job, JobPhase, RestoreSource, StartRestore};
 pub use import::{IMPORT_FORMAT, IMPORT_PART_BYTES, Import, ImportPart, ImportPhase, StartImport};
 pub use metrics::{BlobMetrics, IdempotencyMetrics, Metrics, PlacementMetrics, RaftMetrics, StorageMetrics};
@@ -36,6 +42,7 @@ pub use placement::{
     CONCURRENT_MOVES_MAX, ChangePlacement, CreateGroup, DrainStatus, GroupPlacement, MemberSettings,
     PlacementMode, REGION_BYTES_MAX, Topology,
 };
+pub use placer::place;
 pub use standby::{
     DEFAULT_MAX_STALENESS_MS, DeclareStandby, FAILOVER_MS_MIN, FailoverSettings, FollowedGroup, Promotion,
     RemoteTenant, STANDBY_SOURCES_MAX, Standby, StandbyList, StandbyState, StartPromotion, Takeover,

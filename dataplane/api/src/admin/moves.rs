@@ -27,7 +27,7 @@ pub struct StartMove {
     #[schema(value_type = Option<String>, format = "uuid")]
     pub database_id: Option<DatabaseId>,
     /// The client URL of the target group, to which the source forwards requests after the move. Required
-    /// unless the source's nodes are members of the target group.
+    /// unless the source's nodes are members of the target group, or both groups are in one fleet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_url: Option<String>,
     /// Additional CA certificates (PEM) that the source trusts for `target_url`.
@@ -43,6 +43,9 @@ pub struct StartMove {
     /// `POST /groups/{name}/arrivals/check` tells.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub copies: bool,
+    /// In a fleet: why the database moves. Without a cause a person moves it, which pins it to the target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<super::PlacementCause>,
     /// For [`Client::start_move`](crate::client::Client::start_move): how a target in another root reaches the
     /// source. It is not sent to the source.
     #[serde(skip)]
@@ -71,6 +74,7 @@ impl StartMove {
             drain_timeout_ms: None,
             timeout_ms: None,
             copies: false,
+            cause: None,
             copy: CopyOptions::default(),
         }
     }

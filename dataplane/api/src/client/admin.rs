@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::{HeaderMap, Method};
 use serde_json::Value;
-use url::form_urlencoded::{self, Serializer};
+use url::form_urlencoded;
 
 use super::{Client, Error, parsed};
 use crate::admin::{
@@ -15,23 +15,31 @@ use crate::{Code, DatabaseId, DatabaseName, GroupName, Kind, NodeId};
 impl Client {
     /// One page of the databases.
     pub async fn list_databases(&self, query: &ListDatabases) -> Result<DatabaseList, Error> {
-        self.get(&list_path(query)).await
+        self.get(&query.path()).await
     }
 
     /// All databases, page by page. Together the pages may be as large as one reply ([`Client::taking`]).
     pub async fn all_databases(&self, include_deleted: bool) -> Result<Vec<Database>, Error> {
-        let mut query = ListDatabases {
+        let query = ListDatabases {
             include_deleted,
             ..ListDatabases::default()
         };
-        let mut all = Vec::new();
+        Ok(self.all_pages(query).await?.databases)
+    }
+
+    /// All pages of a list as one, within the same limit.
+    pub async fn all_pages(&self, mut query: ListDatabases) -> Result<DatabaseList, Error> {
+        let mut all = DatabaseList::default();
         let mut bytes_left = self.reply_bytes_max;
         loop {
-            let path = format!("{ROOT}{}", list_path(&query));
+            let path = format!("{ROOT}{}", query.path());
             let text = self.clone().taking(bytes_left).text(&path).await?;
             bytes_left -= text.len();
             let page: DatabaseList = parsed(text.as_bytes())?;
-            all.extend(page.databases);
+            all.databases.extend(page.databases);
+            all.missing_groups
+                .retain(|group| !page.missing_groups.contains(group));
+            all.missing_groups.extend(page.missing_groups);
             if page.next.is_none() || page.next == query.after {
                 return Ok(all);
             }
@@ -246,18 +254,4 @@ fn object_path(kind: &str, name: &str) -> String {
         text.replace('+', "%20")
     };
     format!("/objects/{}/{}", encoded(kind), encoded(name))
-}
-
-fn list_path(query: &ListDatabases) -> String {
-    let mut parameters = Serializer::new(String::new());
-    if query.include_deleted {
-        parameters.append_pair("include_deleted", "true");
-    }
-    if let Some(after) = &query.after {
-        parameters.append_pair("after", after);
-    }
-    if let Some(limit) = query.limit {
-        parameters.append_pair("limit", &limit.to_string());
-    }
-    format!("/databases?{}", parameters.finish())
 }

@@ -34,6 +34,7 @@ impl Client {
             patience: REQUEST_TIMEOUT,
             reply_bytes_max: REPLY_BYTES_MAX,
             follows_base_url: false,
+            is_local: false,
         }
     }
 

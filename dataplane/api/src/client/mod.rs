@@ -6,6 +6,7 @@
 mod admin;
 mod download;
 mod error;
+mod fleet;
 mod history;
 mod import;
 mod in_process;
@@ -77,6 +78,8 @@ pub struct Client {
     reply_bytes_max: usize,
     /// Whether a stream continues at the `base_url` that the server names.
     follows_base_url: bool,
+    /// Whether requests of the admin API stay with the server's own groups.
+    is_local: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -120,6 +123,7 @@ impl Client {
             patience: REQUEST_TIMEOUT,
             reply_bytes_max: REPLY_BYTES_MAX,
             follows_base_url: true,
+            is_local: false,
         })
     }
 
@@ -253,6 +257,10 @@ impl Client {
                 .headers_mut()
                 .entry(header::CONTENT_TYPE)
                 .or_insert(HeaderValue::from_static("application/json"));
+        }
+        if self.is_local {
+            let yes = HeaderValue::from_static("true");
+            request.headers_mut().insert(crate::admin::LOCAL_HEADER, yes);
         }
         if let Some(authorization) = &self.authorization {
             request

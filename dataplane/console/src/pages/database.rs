@@ -39,8 +39,15 @@ pub(crate) async fn show(user: User, database: Database) -> Result<Page, Error> 
     let recent = Vec::from_iter(operations.into_iter().rev().take(RECENT_MOVES));
     let standbys = client.list_standbys(name).await?.standbys;
     let summary = summary(&user, &database).await?;
+    let explanation = match user.sees_fleet() {
+        true => Some(client.explain(name).await?),
+        false => None,
+    };
     let content = html! {
         (summary)
+        @if let Some(explanation) = explanation {
+            p.hint { (explanation.reason) @if explanation.pinned { " It is pinned to its group." } }
+        }
         (card("Recent moves", moves::list(&recent)))
         (card("Standbys", standbys::list(&standbys)))
     };
@@ -52,6 +59,8 @@ pub(crate) async fn show(user: User, database: Database) -> Result<Page, Error> 
 async fn summary(user: &User, Database { name, client }: &Database) -> Result<Markup, Error> {
     let catalog = match user.scope {
         Scope::Databases(_) => Catalog::of_views(client),
+        // Only the database's own servers have it in their views.
+        _ if user.sees_fleet() => Catalog::of_views(client),
         Scope::Admin | Scope::AllDatabases => Catalog::of_views(&user.views),
     };
     let [entries, placement] = ["database_catalog", "database_placement"].map(|name| catalog.view(name));

@@ -1,4 +1,5 @@
-//! The list of databases. The system view does the searching, sorting and paging.
+//! The list of databases. The system view does the searching, sorting and paging. It knows only this server's
+//! groups, so a fleet's list comes from the admin API, by name and by prefix.
 
 use crate::catalog::{Catalog, NOT_DROPPED};
 use crate::error::Error;
@@ -6,10 +7,11 @@ use crate::extract::Form;
 use crate::layout::Page;
 use crate::session::Scope;
 use crate::user::User;
-use crate::widgets::{Pager, card, database_link, database_url, options, state, table};
+use crate::widgets::{Pager, Tone, card, database_link, database_url, notice, options, query, state, table};
 use crate::{ROOT, format};
 use maud::{Markup, html};
 use orion_api::DatabaseName;
+use orion_api::admin::ListDatabases;
 use serde::Deserialize;
 
 /// The sort orders: the value in the query, the label, and the SQL.
@@ -26,6 +28,8 @@ pub(crate) struct Filter {
     group: String,
     order: String,
     page: Option<usize>,
+    /// Where a page of a fleet's list begins.
+    after: Option<String>,
 }
 
 /// A row of `database_catalog`.
@@ -57,9 +61,50 @@ pub(crate) async fn show(user: User, Form(filter): Form<Filter>) -> Result<Page,
                 table(&["Name", "#Open"], rows, "Your token names no database."),
             )
         }
+        _ if user.sees_fleet() && filter.group.is_empty() => list_fleet(&user, &filter).await?,
         Scope::Admin | Scope::AllDatabases => search(&Catalog::of_views(&user.views), &filter).await?,
     };
     Ok(Page::new("Databases", content))
+}
+
+async fn list_fleet(user: &User, filter: &Filter) -> Result<Markup, Error> {
+    let prefix = filter.search.trim().to_lowercase();
+    let request = ListDatabases {
+        prefix: Some(prefix.clone()).filter(|prefix| !prefix.is_empty()),
+        after: filter.after.clone(),
+        limit: Some(Pager::ROWS as u32),
+        partial: true,
+        ..ListDatabases::default()
+    };
+    let list = user.client.list_databases(&request).await?;
+    let entries = Vec::from_iter(list.databases.into_iter().map(|database| {
+        Entry {
+            database_id: database.id.to_string(),
+            state: serde_json::to_value(database.state)
+                .unwrap_or_default()
+                .as_str()
+                .unwrap_or_default()
+                .to_owned(),
+            group: database.group.into(),
+            name: database.name,
+            size_bytes: database.size_bytes,
+            created_at_ms: database.created_at_ms,
+            error: None,
+        }
+    }));
+    Ok(html! {
+        form.toolbar role="search" action={ (ROOT) "/databases" } {
+            input type="search" name="search" value=(filter.search) placeholder="Start of the name" aria-label="Name";
+            button { "Search" }
+        }
+        @for group in &list.missing_groups {
+            (notice(Tone::Warn, format!("The list lacks the databases of the group {group}.")))
+        }
+        (card("Databases of the fleet", entry_table(&entries)))
+        @if let Some(after) = &list.next {
+            nav.pager aria-label="Pages" { a.button href=(query(&[("search", &prefix), ("after", after)])) { "Next" } }
+        }
+    })
 }
 
 async fn search(catalog: &Catalog, filter: &Filter) -> Result<Markup, Error> {

@@ -3,6 +3,7 @@
 pub(crate) mod database;
 pub(crate) mod databases;
 pub(crate) mod editor;
+pub(crate) mod fleet;
 pub(crate) mod groups;
 pub(crate) mod insights;
 pub(crate) mod login;

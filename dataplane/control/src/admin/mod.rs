@@ -14,7 +14,8 @@ use orion_api::admin::{
     AppliedObject, BlobMetrics, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers,
     CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, Group, GroupList,
     IdempotencyMetrics, Limits, ListDatabases, Member, Metrics, Node as NodeObject, NodeList, ObjectList,
-    PlacementMetrics, RaftMetrics, RaftState, Role, StorageMetrics, TOKEN_KEYS_MAX, TokenKeys,
+    PlacementCause, PlacementMetrics, RaftMetrics, RaftState, Role, StorageMetrics, TOKEN_KEYS_MAX,
+    TokenKeys,
 };
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, LogIndex, NodeId};
 use orion_core::clock::now_ms;
@@ -26,7 +27,9 @@ use orion_engine::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
 use orion_group::group;
 use orion_group::group::standby::TakeoverRecord;
 use orion_group::group::{NameLocks, place, to_its_end};
-use orion_http::http::admin::{Admin, Copy, Created, Error, HistoryAdmin, ImportAdmin, PlacementAdmin};
+use orion_http::http::admin::{
+    Admin, Copy, Created, Error, FleetAdmin, HistoryAdmin, ImportAdmin, PlacementAdmin,
+};
 use orion_placement::{Placement, drain_status};
 use orion_session::auth::{PublicKey, SharedAuth};
 use orion_storage::store::{Area, Operation};
@@ -124,6 +127,7 @@ impl NodeAdmin {
     async fn find_in_all_groups(&self, name: &DatabaseName) -> Result<(), Error> {
         if self.node.get(name.as_str()).is_err() {
             self.node.databases.catch_up().await?;
+            self.node.databases.check_is_not_being_taken(name.as_str())?;
         }
         let groups = &self.node.groups;
         match (groups.is_claiming(name.as_str()), groups.find(name.as_str())) {
@@ -252,7 +256,7 @@ impl NodeAdmin {
             token_keys: self.auth.public_keys(),
             ended: hosted.is_empty(),
             placement: Some(hosted.placement()),
-            drain: drain_status(&self.node, hosted),
+            drain: drain_status(&self.placement, hosted),
             following: self.placement.following(hosted),
             takeovers: takeovers.map(|record| record.takeover).collect(),
             remote_tenants: self.placement.remote_tenants(hosted),
@@ -277,10 +281,11 @@ impl Admin for NodeAdmin {
             Some(name) if !name.contains(',') => format!("{name},~"),
             after => after.unwrap_or_default(),
         };
-        let page = self
-            .node
-            .after(&after, query.include_deleted, limit + 1)
-            .into_iter();
+        let prefix = query.prefix.unwrap_or_default();
+        let page = (self.node).after(after.as_str().max(&prefix), query.include_deleted, limit + 1);
+        let page = page
+            .into_iter()
+            .filter(|info| place(&info.name, info.id).starts_with(&prefix));
         let mut databases: Vec<Database> = page.map(|info| self.database(info)).collect();
         let has_more = databases.len() > limit;
         databases.truncate(limit);
@@ -288,13 +293,26 @@ impl Admin for NodeAdmin {
             .last()
             .filter(|_| has_more)
             .map(|last| place(&last.name, last.id));
-        Ok(DatabaseList { databases, next })
+        Ok(DatabaseList {
+            databases,
+            next,
+            missing_groups: Vec::new(),
+        })
     }
 
     async fn create_database(&self, wish: CreateDatabase) -> Result<Created, Error> {
-        let hosted = match &wish.group {
-            None => self.node.default_group(),
-            Some(group) => self.hosted(group)?,
+        let (hosted, cause) = match (&wish.group, wish.region.as_deref()) {
+            (None, region) => (
+                self.placement.group_for(&wish.name, region)?,
+                PlacementCause::Placed,
+            ),
+            (Some(group), None) => (self.hosted(group)?, PlacementCause::Named),
+            (Some(_), Some(_)) => {
+                return Err(Error::new(
+                    Code::InvalidRequest,
+                    "name a group or a region, not both",
+                ));
+            }
         };
         let group = &hosted.group.name;
         limits::check(&wish.limits)?;
@@ -325,10 +343,16 @@ impl Admin for NodeAdmin {
             return existing;
         }
         let (node, in_group, name) = (Arc::clone(&self.node), group.clone(), wish.name.clone());
+        let placement = Arc::clone(&self.placement);
         let created = to_its_end(async move {
             let _guard = turn;
-            node.create(Some(&in_group), name.as_str(), limits, operation)
-                .await
+            let info = node
+                .create(Some(&in_group), name.as_str(), limits, operation)
+                .await?;
+            if let Err(error) = placement.note_created(&name, info.id, cause).await {
+                tracing::warn!(database = %name, %error, "cannot record why a database is in its group");
+            }
+            Ok(info)
         });
         match created.await {
             Ok(info) => Ok(Created::New(self.database(info))),
@@ -654,6 +678,10 @@ impl Admin for NodeAdmin {
 
     fn placement(&self) -> Option<&dyn PlacementAdmin> {
         Some(self)
+    }
+
+    fn fleet(&self) -> Option<&dyn FleetAdmin> {
+        Some(&*self.placement)
     }
 }
 

@@ -16,7 +16,6 @@ async fn start(dir: &Path) -> (Arc<Node>, Arc<NodeAdmin>) {
 async fn start_with(options: Options) -> (Arc<Node>, Arc<NodeAdmin>) {
     let node = Node::start(options).await.expect("starts");
     node.wait_for_secrets().await;
-    let manifests = Arc::new(Manifests::new(Arc::clone(&node)));
     let auth = SharedAuth::new(Auth::Disabled);
     let placement = Placement::new(
         Arc::clone(&node),
@@ -24,6 +23,7 @@ async fn start_with(options: Options) -> (Arc<Node>, Arc<NodeAdmin>) {
         orion_placement::ClientTransport::Plain,
         "http://here".into(),
     );
+    let manifests = Arc::new(Manifests::new(Arc::clone(&node), Arc::clone(&placement)));
     let admin = NodeAdmin::new(
         Arc::clone(&node),
         "http://here".into(),

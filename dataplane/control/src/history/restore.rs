@@ -176,7 +176,10 @@ impl Histories {
             (source.info.as_ref()).filter(|_| matches!(request.source, RestoreSource::Dropped(_)));
         let with_keys = undropped.or(source.info.as_ref().filter(|_| keys == Keys::OfSource));
         let (policy, token_keys) = (
-            undropped.map(|it| it.policy),
+            match (undropped.map(|it| it.policy), &request.database.group) {
+                (policy, Some(_)) => orion_placement::pinned_at_creation(hosted, policy),
+                (policy, None) => policy,
+            },
             with_keys.and_then(|it| it.token_keys.clone()),
         );
         running.enter(JobPhase::Checking, 0);

@@ -26,13 +26,14 @@ mod standbys;
 
 use object::Manifest;
 use orion_api::admin::{AppliedObject, ObjectList, Outcome};
-use orion_api::{Code, GroupName};
+use orion_api::{Code, DatabaseName, GroupName};
 use orion_core::entry::{Kind as Command, SetObject};
 use orion_crds::admission::{Admission, Kind};
 use orion_engine::node::{Hosted, LifecycleError, Node};
 use orion_group::group::moves::Side;
 use orion_group::group::{self, Change, Group, Object, ObjectKey};
 use orion_http::http::admin::Error;
+use orion_placement::Placement;
 use orion_plan::{MigrationSummaries, RestoreAttempts, SqlAttempts};
 use orion_raft::raft::Refused;
 use restores::EarliestTimes;
@@ -64,6 +65,7 @@ const OBJECT_BYTES_MAX: u64 = 64 << 20;
 /// Validates, stores and returns the objects of manifests.
 pub(super) struct Manifests {
     node: Arc<Node>,
+    placement: Arc<Placement>,
     /// Built on first use, because most servers never receive a manifest.
     admission: OnceLock<Admission>,
     restores: RestoreAttempts,
@@ -76,9 +78,10 @@ pub(super) struct Manifests {
 }
 
 impl Manifests {
-    pub(super) fn new(node: Arc<Node>) -> Manifests {
+    pub(super) fn new(node: Arc<Node>, placement: Arc<Placement>) -> Manifests {
         Manifests {
             node,
+            placement,
             admission: OnceLock::new(),
             restores: RestoreAttempts::default(),
             earliest: Arc::default(),
@@ -157,7 +160,7 @@ impl Manifests {
             .map_err(|why| invalid(why.to_string()))?;
         if let Some(old) = old.as_ref().filter(|_| key.kind == DATABASES)
             && old["status"]["databaseId"].is_null()
-            && new["spec"]["groupRef"]["name"] != group.name.as_str()
+            && (new["spec"]["groupRef"]["name"].as_str()).is_some_and(|named| named != group.name.as_str())
         {
             return Err(invalid(format!(
                 "spec.groupRef: {} is still to be created in the group {}; delete it, and apply it \
@@ -343,6 +346,19 @@ impl Manifests {
         let database = manifest.moved_database().map(database_key);
         let found = match &database {
             Some(key) => self.find_newest(key).await?.map(|(hosted, _)| hosted),
+            None if let Some((name, region)) = manifest.for_placer() => {
+                // Without a fleet, the same manifest must work on a single server.
+                let region = region.filter(|_| self.placement.fleet().is_some());
+                if let Some(fleet) = self.placement.fleet().filter(|it| it.name() != manifest.fleet()) {
+                    let message = format!("spec.fleet.name: this server is in the fleet {:?}", fleet.name());
+                    return Err(invalid(message));
+                }
+                self.check_is_here(Some(&name), "").await?;
+                Some(match self.node.get(name.as_str()) {
+                    Ok(_) => self.node.of(name.as_str()),
+                    Err(_) => self.placement.group_for(&name, region)?,
+                })
+            }
             None if kind.plural == CONFIG_MAPS => hosted.first().cloned(),
             None => hosted
                 .iter()
@@ -360,12 +376,24 @@ impl Manifests {
                 title(&key)
             )));
         }
+        self.check_is_here(None, manifest.group()).await?;
         let names: Vec<&str> = hosted.iter().map(|hosted| hosted.group.name.as_str()).collect();
         Err(invalid(format!(
             "there is no group {:?}; create it with `orion db groups create`, or name one of: {}",
             manifest.group(),
             names.join(", ")
         )))
+    }
+
+    /// Each server keeps the manifests of its own groups, so it refuses one for another server of the fleet.
+    async fn check_is_here(&self, database: Option<&DatabaseName>, group: &str) -> Result<(), Error> {
+        match self.placement.elsewhere(database, group).await? {
+            Some(to) => Err(invalid(format!(
+                "this manifest is about group \"{}\", which runs on other servers of the fleet; apply it at {}",
+                to.group, to.url
+            ))),
+            None => Ok(()),
+        }
     }
 
     fn kind(&self, name: &str) -> Result<&Kind, Error> {

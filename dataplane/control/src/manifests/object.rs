@@ -1,6 +1,7 @@
 //! Objects in the JSON form of Kubernetes: the fields that a [`Manifest`] sets, and the metadata that the
 //! server maintains beside them.
 
+use orion_api::DatabaseName;
 use orion_crds::admission::Kind;
 use orion_plan::{FINALIZER, now};
 use serde_json::{Map, Value, json};
@@ -73,7 +74,7 @@ impl Manifest {
         for field in kind.content_fields() {
             content[field] = manifest[field].take();
         }
-        for field in ["groupRef", "target"] {
+        for field in ["groupRef", "fleet", "target"] {
             if let Some(group) = content
                 .pointer_mut(&format!("/spec/{field}"))
                 .and_then(Value::as_object_mut)
@@ -98,6 +99,19 @@ impl Manifest {
             .or(of_database)
             .or(of_move)
             .unwrap_or(&self.name)
+    }
+
+    /// The name and the region of a Database that leaves the choice of its group to a fleet.
+    pub(super) fn for_placer(&self) -> Option<(DatabaseName, Option<&str>)> {
+        let spec = &self.content["spec"];
+        let name = spec["name"].as_str().unwrap_or(&self.name).parse().ok()?;
+        (self.content["kind"] == "Database" && spec["fleet"].is_object())
+            .then(|| (name, spec["fleet"]["region"].as_str()))
+    }
+
+    /// The name in `spec.fleet`.
+    pub(super) fn fleet(&self) -> &str {
+        self.content["spec"]["fleet"]["name"].as_str().unwrap_or_default()
     }
 
     /// The target of a PlacementMove of type Promote, whose source may be gone.

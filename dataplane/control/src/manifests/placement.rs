@@ -8,7 +8,7 @@ use orion_crds::Database;
 use orion_crds::placement_move::reason;
 use orion_engine::node::Hosted;
 use orion_http::http::admin::Error;
-use orion_plan::{DatabaseObserved, Obstacle, PlacementSeen, Seen, TargetSeen, wants_move};
+use orion_plan::{DatabaseObserved, Obstacle, PlacementSeen, Seen, TargetSeen, group_of, wants_move};
 
 impl Reconciler {
     /// The target and the records of moves, but only while a move is wanted or running.
@@ -24,13 +24,13 @@ impl Reconciler {
         let records = hosted.group.catalog.moves.all().into_iter();
         let records = records.filter(|record| record.database == made.id);
         PlacementSeen {
-            target: self.see_target(&database.spec.group_ref.name),
+            target: self.see_target(&group_of(database).name),
             operations: Seen::Known(
                 records
                     .map(|record| record.describe(&hosted.group.name))
                     .collect(),
             ),
-            refusal: None,
+            ..PlacementSeen::default()
         }
     }
 

@@ -257,7 +257,19 @@ impl Reconciler {
             .placement
             .as_ref()
             .filter(|_| group.format_level >= MOVE_FORMAT);
+        let joined = self.placement.fleet().map(|fleet| fleet.name());
+        let unjoined = desired
+            .spec
+            .fleet
+            .iter()
+            .filter(|fleet| Some(fleet.name.as_str()) != joined);
         let around = Surroundings {
+            fleet_problems: Vec::from_iter(unjoined.map(|fleet| {
+                format!(
+                    "spec.fleet needs `fleet.name: {}` in the servers' configuration",
+                    fleet.name
+                )
+            })),
             lacks_archive: !hosted.is_archived,
             ..Surroundings::default()
         };

@@ -27,7 +27,7 @@ pub use command::{
 pub use commit::{Commit, CommitBody, PageChange, PageContent, Record};
 pub use limits::Limits;
 pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer, Progress, Promotion};
-pub use policy::Policy;
+pub use policy::{Placed, Policy};
 pub use token_keys::{Revoked, TokenKeys, keys_at_target};
 pub use tombstone::{Inherit, LastState, Tombstone};
 

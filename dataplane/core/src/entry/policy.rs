@@ -1,5 +1,7 @@
 //! Per-database policies. They override the node's defaults and move with the database.
 
+use orion_api::Epoch;
+use orion_api::admin::PlacementCause;
 use orion_api::hrana::ReadPolicy;
 use std::time::Duration;
 
@@ -20,9 +22,77 @@ pub struct Policy {
     dropped_retention_ms: Option<u64>,
     #[prost(uint32, tag = "2")]
     read_policy: u32,
+    /// Since level 6.
+    #[prost(message, optional, tag = "3")]
+    placed: Option<Placed>,
+}
+
+/// A cause's number in log entries is its index in this array plus one, so new causes must be appended.
+const CAUSES: [PlacementCause; 9] = [
+    PlacementCause::Named,
+    PlacementCause::Placed,
+    PlacementCause::Load,
+    PlacementCause::Heavy,
+    PlacementCause::Size,
+    PlacementCause::Count,
+    PlacementCause::Drain,
+    PlacementCause::Region,
+    PlacementCause::Failover,
+];
+
+/// Why a database of a fleet was last put into a group.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Placed {
+    /// See [`Placed::cause`].
+    #[prost(uint32, tag = "1")]
+    pub cause_number: u32,
+    /// The epoch that the cause explains.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    /// The leader's wall clock, in Unix milliseconds.
+    #[prost(uint64, tag = "3")]
+    pub at_ms: u64,
+    /// Whether the rebalancer must leave the database where it is.
+    #[prost(bool, tag = "4")]
+    pub is_pinned: bool,
+    /// The XXH3-64 of the name of the group that it left, or 0.
+    #[prost(fixed64, tag = "5")]
+    pub from: u64,
+}
+
+impl Placed {
+    /// A record that names no former group.
+    pub fn new(cause: PlacementCause, epoch: Epoch, at_ms: u64, is_pinned: bool) -> Placed {
+        let index = CAUSES.iter().position(|known| *known == cause);
+        Placed {
+            cause_number: index.map_or(0, |index| index as u32 + 1),
+            epoch: epoch.0,
+            at_ms,
+            is_pinned,
+            from: 0,
+        }
+    }
+
+    /// The cause, if there is one that this release knows.
+    pub fn cause(&self) -> Option<PlacementCause> {
+        CAUSES.get((self.cause_number as usize).checked_sub(1)?).copied()
+    }
 }
 
 impl Policy {
+    /// The policy with another record of its placement.
+    pub fn with_placed(self, placed: Placed) -> Policy {
+        Policy {
+            placed: Some(placed),
+            ..self
+        }
+    }
+
+    /// Why the database was last put into a group, if that was recorded.
+    pub fn placed(&self) -> Option<Placed> {
+        self.placed
+    }
+
     /// The policy with another retention.
     pub fn with_retention(self, retention: Option<Duration>) -> Policy {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);

@@ -89,14 +89,31 @@ impl Databases {
         if self.groups.is_claiming(name) {
             return Err(Error::moving());
         }
-        // A group may have attached it between the two lookups above.
+        let taken = self.check_is_not_being_taken(name);
+        // A group may have attached it between the lookups above.
         if let Some((group, entry)) = self.groups.find(name) {
             return Ok(self.open(group, &entry));
         }
         // The clients of a database that has moved away expect to write, so forwarding comes first.
         let missing = self.missing(name);
         let standby = (missing.elsewhere.is_none()).then(|| self.standbys.readable(&self.groups, name));
-        standby.flatten().map(|it| self.open_standby(it)).ok_or(missing)
+        match standby.flatten() {
+            Some(standby) => Ok(self.open_standby(standby)),
+            None => taken.and(Err(missing)),
+        }
+    }
+
+    /// Fails if a takeover has yet to bring the database of this name. It then brings that one first.
+    pub fn check_is_not_being_taken(&self, name: &str) -> Result<(), Error> {
+        match self.standbys.ask_for(&self.groups, name) {
+            Some(taker) if taker.serves() => Err(Error::moving()),
+            // Only the leader can take it ahead of the others.
+            Some(taker) => Err(Error::not_leader(
+                &taker,
+                "the database is being taken over; nothing was done",
+            )),
+            None => Ok(()),
+        }
     }
 
     /// The read-only handle of a standby. A follower that reloads its source's archive has new entries.
@@ -256,6 +273,24 @@ impl Databases {
     /// What all databases count.
     pub fn counters(&self) -> &Arc<Counters> {
         &self.counters
+    }
+
+    /// The requests and the CPU time of each database of a group since the last call, if it has had any.
+    pub fn take_usage(&self, group: &Group) -> Vec<(DatabaseId, u64, Duration)> {
+        let open: Vec<Arc<Database>> = self.open.lock().values().map(Arc::clone).collect();
+        let is_its = |it: &&Arc<Database>| {
+            group
+                .catalog
+                .get(it.id())
+                .is_some_and(|own| Arc::ptr_eq(&own, &it.entry))
+        };
+        let usage = open.iter().filter(is_its).map(|database| {
+            let (requests, cpu) = database.queue.throttle.take_usage();
+            (database.id(), requests, cpu)
+        });
+        usage
+            .filter(|(_, requests, cpu)| *requests > 0 || !cpu.is_zero())
+            .collect()
     }
 
     /// Databases that are in use.

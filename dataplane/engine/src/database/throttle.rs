@@ -83,6 +83,8 @@ pub(super) struct Throttle {
     cores: f64,
     bucket: TokenBucket,
     contention: Arc<Contention>,
+    /// The requests, and the charged microseconds, since [`Throttle::take_usage`].
+    usage: [AtomicU64; 2],
 }
 
 impl Throttle {
@@ -92,16 +94,27 @@ impl Throttle {
             cores,
             bucket: TokenBucket::new(BURST, DEBT_MAX),
             contention,
+            usage: Default::default(),
         }
+    }
+
+    /// Returns the requests and the charged CPU time since the last call.
+    pub(super) fn take_usage(&self) -> (u64, Duration) {
+        let [requests, micros] = self.usage.each_ref().map(|count| count.swap(0, Relaxed));
+        (requests, Duration::from_micros(micros))
     }
 
     /// Records a request of this database, which makes the quotas of the other databases apply.
     pub(super) fn note_request(&self) {
+        self.usage[0].fetch_add(1, Relaxed);
         self.contention.note_active(self.id, Instant::now());
     }
 
     /// Charges for CPU time. Returns how long the caller should sleep.
     pub(super) fn charge(&self, cpu: Duration, now: Instant) -> Duration {
+        if !cpu.is_zero() {
+            self.usage[1].fetch_add(cpu.as_micros() as u64, Relaxed);
+        }
         match self.cores > 0.0 && !cpu.is_zero() && self.contention.note_active(self.id, now) {
             true => self.bucket.take(cpu.div_f64(self.cores), now),
             false => Duration::ZERO,

@@ -136,6 +136,11 @@ impl Node {
             let store = Store::open(&options.store)?;
             let base = base::Options {
                 retention: options.archive.as_ref().map(|it| base::Retention(it.retention)),
+                // Their manifests then take at most about a quarter as much memory as the page cache.
+                open_max: options
+                    .base
+                    .open_max
+                    .max((options.page_cache_bytes >> 17) as usize),
                 ..options.base.clone()
             };
             let bases = Arc::new(Bases::new(store.clone(), base));

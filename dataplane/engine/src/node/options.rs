@@ -141,7 +141,7 @@ impl Options {
             cores: orion_core::cores::count(),
             drop_retention: Duration::from_secs(7 * 24 * 3600),
             default_database: None,
-            databases_max: 10_000,
+            databases_max: 100_000,
             overlay_node_bytes: materialize.node_bytes,
             flush_bytes: materialize.flush_bytes,
             flush_age: materialize.flush_age,

@@ -35,7 +35,7 @@ impl Hosted {
     pub(super) async fn forget_purged(&self, now_ms: u64) -> Result<(), LifecycleError> {
         let catalog = &self.group.catalog;
         let is_over = |at_ms| Duration::from_millis(now_ms.saturating_sub(at_ms)) >= KEPT_FOR;
-        let mut due = catalog.all();
+        let mut due = catalog.tombstones();
         due.retain(|database| database.purged_at_ms().is_some());
         due.sort_by_cached_key(|database| database.purged_at_ms());
         let over = due.partition_point(|database| database.purged_at_ms().is_some_and(is_over));

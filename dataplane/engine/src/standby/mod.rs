@@ -11,10 +11,11 @@ mod progress;
 pub use follower::Follower;
 pub use progress::{Archive, Progress};
 
-use orion_api::GroupName;
-use orion_group::group::standby::Declaration;
+use orion_api::admin::OperationStatus;
+use orion_api::{DatabaseId, GroupName};
+use orion_group::group::standby::{Declaration, TakeoverRecord};
 use orion_group::group::{Catalog, Database, Group, Groups};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
@@ -25,6 +26,8 @@ pub struct Standbys {
     pub(crate) followers: watch::Sender<BTreeMap<GroupName, Arc<Follower>>>,
     /// Whether this node requires tokens. The server sets it at startup.
     pub requires_tokens: AtomicBool,
+    /// The databases that requests wait for, and that a takeover should take first.
+    pub wanted: watch::Sender<BTreeSet<DatabaseId>>,
 }
 
 /// A standby that answers reads.
@@ -53,6 +56,30 @@ impl Standbys {
     pub fn would_expose(&self, source: &Catalog) -> bool {
         let is_protected = source.profile().is_none_or(|profile| profile.requires_tokens);
         is_protected && !self.requires_tokens.load(Ordering::Relaxed)
+    }
+
+    /// If a group is taking over the database of this name, marks it as wanted and returns that group.
+    pub(crate) fn ask_for(&self, groups: &Groups, name: &str) -> Option<Arc<Group>> {
+        self.all().into_iter().find_map(|follower| {
+            let progress = follower.progress();
+            let source = &progress.archive.as_ref()?.catalog;
+            let database = source.find(name).filter(|_| !self.would_expose(source))?;
+            groups.live().into_iter().find(|group| {
+                let record = group
+                    .catalog
+                    .setting::<TakeoverRecord>(follower.recovery.group.as_str());
+                // It may have taken the database already, and dropped or moved it since.
+                let is_due = record.is_some_and(|it| it.takeover.status == OperationStatus::Running)
+                    && group
+                        .catalog
+                        .get(database.id)
+                        .is_none_or(|own| own.epoch <= database.epoch);
+                if is_due && group.serves() {
+                    self.wanted.send_if_modified(|wanted| wanted.insert(database.id));
+                }
+                is_due
+            })
+        })
     }
 
     /// The standby that answers reads for this name, if one of the groups has one.

@@ -293,6 +293,7 @@ impl Recovery {
             next: Some(replayed.next),
             checkpoints,
             dropped: lost.into_iter().map(|lost| lost.database).collect(),
+            on_demand: false,
         };
         Ok(self.chains.plan(&self.group, new, &plan).await?)
     }
@@ -305,6 +306,14 @@ impl Recovery {
     ) -> Result<(Vec<Checkpoint>, Vec<Lost>), Error> {
         let mut active = replayed.state.databases();
         active.retain(|database| database.is_owned());
+        self.choose_for(active).await
+    }
+
+    /// Like [`Recovery::choose_all`], for some of the databases.
+    pub(super) async fn choose_for(
+        &self,
+        active: Vec<Arc<Database>>,
+    ) -> Result<(Vec<Checkpoint>, Vec<Lost>), Error> {
         let choose = |database: Arc<Database>| async move { self.choose(&database).await };
         let choices = for_each("checking their pages", active, choose).await?;
         let (mut checkpoints, mut lost) = (Vec::new(), Vec::new());
@@ -403,9 +412,16 @@ impl Recovery {
             .map(|checkpoint| (checkpoint.database, *checkpoint))
             .collect();
         let carry = |database: Arc<Database>| {
-            let from = Recovery::start_of(&database, replayed, &chosen);
-            let is_lost = plan.dropped.contains(&database.id);
+            let mut from = Recovery::start_of(&database, replayed, &chosen);
+            let mut is_lost = plan.dropped.contains(&database.id);
             async move {
+                if plan.on_demand && database.is_owned() {
+                    match self.start_on_demand(&database, plan).await? {
+                        Ok(start) => from = start,
+                        Err(lost) if self.may_drop.contains(&lost.name) => is_lost = true,
+                        Err(lost) => return Err(Error::BasesLost(vec![lost])),
+                    }
+                }
                 let carried = match database.is_owned() {
                     true if is_lost => self.give_up(&database, new, plan.operation).await,
                     true => self.carry_or_give_up(&database, from, new, plan.operation).await,
@@ -429,6 +445,30 @@ impl Recovery {
             carry,
         )
         .await
+    }
+
+    /// The checkpoint that a database's next epoch starts from under a plan on demand. The first attempt to
+    /// ask fixes it, so all attempts write the same pages. The inner error says that its pages are lost.
+    pub(super) async fn start_on_demand(
+        &self,
+        database: &Database,
+        plan: &Plan,
+    ) -> Result<Result<Option<Checkpoint>, Lost>, Error> {
+        let mailbox = self.chains.mailbox(database.id, database.epoch, plan.operation);
+        if let Some(start) = mailbox.start().await? {
+            return Ok(Ok(start));
+        }
+        let start = match self.choose(database).await? {
+            Choice::Lost(lost) => return Ok(Err(lost)),
+            Choice::From(checkpoint) => Some(checkpoint),
+            Choice::Nothing => None,
+        };
+        // Nothing is written below a database that has left or was purged.
+        let owner = self.chains.current(database.id).await?;
+        match owner.is_some_and(|owner| owner.epoch == database.epoch) {
+            true => Ok(Ok(mailbox.put_start(start).await?)),
+            false => Ok(Ok(mailbox.start().await?.unwrap_or(start))),
+        }
     }
 
     /// The checkpoint that a database's next epoch starts from, given the checkpoints of the plan.

@@ -5,6 +5,10 @@
 //! the epoch and attaches the database as the target of a move. Last, the ordinary recovery runs to its end.
 //! It finds that the databases have left, so the old group can start again as an empty incarnation.
 //!
+//! A small group's bases are all checked before its archive is sealed. Of a large group only a sample is, and
+//! the plan is *on demand*, so that the first database does not wait for thousands of others. A database whose
+//! pages turn out to be lost is left behind, and the takeover ends only once a recovery has dropped it.
+//!
 //! INVARIANT: takers and recoveries may run at the same time. They share one plan, so they write the same
 //! pages, and the owner chain gives each database to exactly one of them.
 //! CRASH: every step may be repeated.
@@ -16,6 +20,7 @@ use crate::group::{Database, Group, State};
 use crate::materialize;
 use futures::future::OptionFuture;
 use orion_api::DatabaseId;
+use orion_api::admin::FLEET_FORMAT;
 use orion_core::entry::{Offer, TokenKeys};
 use orion_storage::base::Checkpoint;
 use orion_storage::owner::{Incarnation, Location, Plan, Retained, Taking};
@@ -23,6 +28,20 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::Semaphore;
+
+/// LIMIT: the databases whose bases are checked before a takeover begins.
+const CHECKED_MAX: usize = 64;
+
+/// The databases to check first, and whether others are left to a plan on demand.
+fn sample(replayed: &Replayed) -> (Vec<Arc<Database>>, bool) {
+    let mut owned = replayed.state.databases();
+    owned.retain(|database| database.is_owned());
+    let is_large = owned.len() > CHECKED_MAX && replayed.state.catalog().format_level() >= FLEET_FORMAT;
+    if is_large {
+        owned.truncate(CHECKED_MAX);
+    }
+    (owned, is_large)
+}
 
 /// An ended incarnation whose final state is fixed.
 pub struct Takeover<'a> {
@@ -41,7 +60,7 @@ impl<'a> Takeover<'a> {
     /// Checks that a takeover could complete, without changing anything.
     pub async fn check(recovery: &Recovery, tail: &Tail) -> Result<(), Error> {
         recovery.must_be_archived(&tail.replayed)?;
-        recovery.choose_all(&tail.replayed).await.map(drop)
+        recovery.choose_for(sample(&tail.replayed).0).await.map(drop)
     }
 
     /// Seals the archive of an incarnation that `taking` has ended, reads it to its end, and fixes the plan.
@@ -50,7 +69,20 @@ impl<'a> Takeover<'a> {
         tail.chain.seal(taking.operation).await?;
         tail.audit().await?;
         moves::attach_claimed(&recovery.chains, (group, old), &tail.replayed).await?;
-        let plan = (recovery.plan(&tail.replayed, Incarnation(old.0 + 1), taking.operation)).await?;
+        let new = Incarnation(old.0 + 1);
+        let plan = match sample(&tail.replayed) {
+            (_, false) => recovery.plan(&tail.replayed, new, taking.operation).await?,
+            (_, true) => {
+                let plan = Plan {
+                    operation: taking.operation,
+                    next: Some(tail.replayed.next),
+                    checkpoints: Vec::new(),
+                    dropped: Vec::new(),
+                    on_demand: true,
+                };
+                recovery.chains.plan(group, new, &plan).await?
+            }
+        };
         if let Some(next) = plan.next.filter(|next| *next != tail.replayed.next) {
             // Another attempt wrote the plan from a shorter or longer replay.
             tail.replayed = replayed::replay(&tail.chain, Arc::clone(&tail.pages), &tail.dir, next).await?;
@@ -77,7 +109,8 @@ impl<'a> Takeover<'a> {
     }
 
     /// Stores a database in the base of its next epoch, and returns the offer that hands it over with the
-    /// manifest `object` and these token keys. Returns `None` if that epoch already has an owner.
+    /// manifest `object` and these token keys. Returns `None` if that epoch already has an owner, or if the
+    /// pages are lost.
     pub async fn offer(
         &self,
         database: &Database,
@@ -95,6 +128,10 @@ impl<'a> Takeover<'a> {
         let published = database.published.load_full();
         let from = match database.state() {
             State::Released => published.checkpoint.as_deref().copied(),
+            _ if self.plan.on_demand => match recovery.start_on_demand(database, &self.plan).await? {
+                Ok(start) => start,
+                Err(_) => return Ok(None),
+            },
             _ => Recovery::start_of(database, self.replayed, &self.chosen),
         };
         let is_large = !materialize::is_small(&published);

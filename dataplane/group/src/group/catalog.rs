@@ -26,6 +26,8 @@ pub struct Catalog {
     names: RwLock<HashMap<DatabaseName, DatabaseId>>,
     /// All databases, sorted by [`place`].
     listed: RwLock<BTreeMap<String, Arc<Database>>>,
+    /// The entries of `databases` that have given up their names. Periodic work on them must not scan all.
+    tombstones: Mutex<BTreeSet<DatabaseId>>,
     /// Databases with changes that are not in the base.
     dirty: Mutex<HashSet<DatabaseId>>,
     urgent: Mutex<HashSet<DatabaseId>>,
@@ -128,6 +130,24 @@ impl Catalog {
     /// All databases and tombstones.
     pub fn all(&self) -> Vec<Arc<Database>> {
         self.listed.read().values().cloned().collect()
+    }
+
+    /// The databases that were dropped or have moved away.
+    pub fn tombstones(&self) -> Vec<Arc<Database>> {
+        let ids = self.tombstones.lock().clone();
+        ids.into_iter().filter_map(|id| self.get(id)).collect()
+    }
+
+    fn index_tombstone(&self, database: &Database) {
+        match database.holds_name() {
+            true => self.tombstones.lock().remove(&database.id),
+            false => self.tombstones.lock().insert(database.id),
+        };
+    }
+
+    /// About how many bytes the catalog takes in a snapshot, without overlays.
+    pub(super) fn snapshot_bytes(&self) -> u64 {
+        self.databases.read().len() as u64 * 300 + self.objects.bytes()
     }
 
     /// Returns up to `most` databases whose [`place`] sorts after `place`, in that order.
@@ -259,16 +279,21 @@ impl Catalog {
         // Lock `listed` first: its readers can hold it for long, and lookups must keep working during that
         // wait. Only the state machine takes several of these locks.
         let mut listed = self.listed.write();
-        insert(
+        let is_new = insert(
             &mut self.databases.write(),
             &mut self.names.write(),
             &mut listed,
-            database,
-        )
+            Arc::clone(&database),
+        );
+        if is_new {
+            self.index_tombstone(&database);
+        }
+        is_new
     }
 
     /// The name of a dropped database may be given to another.
     pub(super) fn release_name(&self, database: &Database) {
+        self.tombstones.lock().insert(database.id);
         let mut names = self.names.write();
         if names.get(&database.name) == Some(&database.id) {
             names.remove(&database.name);
@@ -290,6 +315,7 @@ impl Catalog {
         let (mut databases, mut names) = (self.databases.write(), self.names.write());
         self.count(&database.published.load());
         self.mark(database.id, false);
+        self.index_tombstone(&database);
         if database.holds_name() {
             names.insert(database.name.clone(), database.id);
         }
@@ -323,6 +349,7 @@ impl Catalog {
             if let Some(purged) = databases.get(id).filter(|it| it.purged_at_ms().is_some()) {
                 listed.remove(&place(&purged.name, *id));
                 databases.remove(id);
+                self.tombstones.lock().remove(id);
             }
         }
     }
@@ -337,6 +364,7 @@ impl Catalog {
         let mut listed = self.listed.write();
         listed.clear();
         self.dirty.lock().clear();
+        self.tombstones.lock().clear();
         for sum in [&self.overlay_bytes, &self.excess_bytes, &self.version_index_len] {
             sum.store(0, Ordering::Relaxed);
         }
@@ -360,6 +388,7 @@ impl Catalog {
             if database.is_owned() && snapshot.changed_since.is_some() {
                 self.mark(database.id, true);
             }
+            self.index_tombstone(&database);
             insert(&mut databases, &mut names, &mut listed, database);
         }
         // A database that the snapshot lacks is gone permanently, and its open connections must see that.

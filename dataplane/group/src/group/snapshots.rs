@@ -24,7 +24,7 @@ const SNAPSHOT_AGAIN: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Bytes applied since the last local snapshot after which there is a new one; up to
-    /// [`LARGE_OVERLAYS`] times as many while the overlays that it would hold are large.
+    /// [`LARGE_OVERLAYS`] times as many while the overlays or the catalog that it would hold are large.
     pub snapshot_log_bytes: u64,
     /// Age of the last local snapshot after which there is a new one, if anything was applied.
     pub snapshot_age: Duration,
@@ -134,8 +134,8 @@ impl Group {
             let lacks_space = !self.log.is_writable();
             // A snapshot that is larger than the log that it replaces would write more than it saves.
             let least = options.snapshot_log_bytes;
-            let enough =
-                (2 * self.catalog.overlay_bytes()).clamp(least, least.saturating_mul(LARGE_OVERLAYS));
+            let size = self.catalog.overlay_bytes() + self.catalog.snapshot_bytes();
+            let enough = (2 * size).clamp(least, least.saturating_mul(LARGE_OVERLAYS));
             if since < enough && !(since > 0 && (is_old || lacks_space || self.keeps_log_of_others(newest))) {
                 continue;
             }

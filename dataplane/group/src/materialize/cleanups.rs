@@ -5,6 +5,9 @@
 //! cleanup reports whether another is needed, and when. A new leader needs no state from the previous one,
 //! because a cleanup starts from what the object store has.
 //!
+//! A base that has changed under this leader goes first. The others are *surveyed* in the order of their ids,
+//! from a point that advances with the wall clock, so a new leader continues about where the last one was.
+//!
 //! INVARIANT: a base without garbage costs each leader one listing and no write. Tested by
 //! `a_new_leader_lists_each_clean_base_once_at_a_limited_rate`.
 //! LIMIT: no base is cleaned up in a group whose leaders never last for the delay.
@@ -12,13 +15,17 @@
 use super::job::Left;
 use crate::group::{Catalog, Database};
 use orion_api::{DatabaseId, Epoch, Version};
+use orion_core::clock::now_ms;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The least time between the starts of two cleanups. With the scheduler's polls, that is two a second.
+/// The time between the starts of two cleanups in a group of up to 9,000 bases.
 const STARTS_APART: Duration = Duration::from_millis(400);
+
+/// In a larger group they start more often, so that all bases can be visited in this time.
+const ROUND: Duration = Duration::from_secs(3600);
 
 /// The longest time between two scans of the catalog.
 const SCANS_APART: Duration = Duration::from_secs(60);
@@ -37,10 +44,12 @@ const MERGES_MAX: u32 = 3;
 pub(super) struct Cleanups {
     delay: Duration,
     plans: HashMap<DatabaseId, Plan>,
-    /// The databases that were due at the last scan. The last one has waited longest.
+    /// The databases that were due at the last scan. The last one is next.
     due: Vec<DatabaseId>,
     next_scan: Instant,
     next_start: Instant,
+    /// The id at which this leader's survey begins, once it has scanned the catalog.
+    survey_from: Option<u128>,
 }
 
 struct Plan {
@@ -50,6 +59,8 @@ struct Plan {
     /// The cleanups in a row that have left something to do.
     rounds: u32,
     merges: u32,
+    /// Whether the base is as this leader found it, and has not been visited.
+    is_survey: bool,
 }
 
 /// Identifies the content of a base. A cleanup does not change it, even if it replaces the checkpoint.
@@ -80,6 +91,7 @@ impl Cleanups {
             due: Vec::new(),
             next_scan: Instant::now(),
             next_start: Instant::now(),
+            survey_from: None,
         }
     }
 
@@ -105,16 +117,28 @@ impl Cleanups {
                 && Stored::of(&database) == Some(plan.stored)
                 && !is_in_use(id)
             {
-                (plan.at, self.next_start) = (None, now + STARTS_APART);
+                (plan.at, plan.is_survey) = (None, false);
+                self.next_start = self.next_start_after(now);
                 return Some(database);
             }
         }
         None
     }
 
+    fn next_start_after(&self, now: Instant) -> Instant {
+        let apart = ROUND / self.plans.len().max(1) as u32;
+        match apart < STARTS_APART {
+            // The scheduler polls only twice a second, so several may start in one poll.
+            true => self.next_start.max(now.checked_sub(STARTS_APART).unwrap_or(now)) + apart,
+            false => now + STARTS_APART,
+        }
+    }
+
     fn scan(&mut self, catalog: &Catalog, now: Instant) {
         self.next_scan = now + SCANS_APART.min(self.delay / 4);
         let (mut before, mut due) = (std::mem::take(&mut self.plans), Vec::new());
+        let is_survey = self.survey_from.is_none();
+        let from = *self.survey_from.get_or_insert_with(|| survey_point(now_ms()));
         for database in catalog.all() {
             let Some(stored) = Stored::of(&database) else {
                 continue;
@@ -125,11 +149,17 @@ impl Cleanups {
                 at: now.checked_add(self.delay),
                 rounds: 0,
                 merges: 0,
+                is_survey,
             });
-            due.extend(plan.at.filter(|at| *at <= now).map(|at| (at, database.id)));
+            let position = u128::from_be_bytes(*database.id.as_bytes()).wrapping_sub(from);
+            due.extend(
+                plan.at
+                    .filter(|at| *at <= now)
+                    .map(|at| ((plan.is_survey, at, position), database.id)),
+            );
             self.plans.insert(database.id, plan);
         }
-        due.sort_by_key(|(at, _)| Reverse(*at));
+        due.sort_by_key(|(rank, _)| Reverse(*rank));
         self.due = due.into_iter().map(|(_, id)| id).collect();
     }
 
@@ -154,4 +184,9 @@ impl Cleanups {
             plan.merges <= MERGES_MAX
         })
     }
+}
+
+/// The point in the space of ids that a survey has reached at a time. It goes around once in a [`ROUND`].
+fn survey_point(now_ms: u64) -> u128 {
+    u128::MAX / ROUND.as_millis() * (u128::from(now_ms) % ROUND.as_millis())
 }

@@ -238,9 +238,7 @@ impl Scheduler {
             self.busy.insert(task.id(), id);
             self.places.take(task.id(), is_small, Instant::now());
         }
-        if !self.outage.is_on() {
-            self.begin_to_tidy();
-        }
+        while !self.outage.is_on() && self.begin_to_tidy().is_some() {}
     }
 
     /// Returns the most urgent due database that the concurrency limit allows.
@@ -261,16 +259,16 @@ impl Scheduler {
     }
 
     /// Starts a cleanup while few other tasks are running, because it may read all manifests of its base.
-    fn begin_to_tidy(&mut self) {
+    fn begin_to_tidy(&mut self) -> Option<()> {
         if self.tasks.len() >= self.options.large_at_once {
-            return;
+            return None;
         }
         let is_in_use = |id| {
             self.open.contains_key(&id) || self.merges.has(id) || self.busy.values().any(|busy| *busy == id)
         };
-        let Some(database) = self.cleanups.next(&self.group.catalog, is_in_use, Instant::now()) else {
-            return;
-        };
+        let database = self
+            .cleanups
+            .next(&self.group.catalog, is_in_use, Instant::now())?;
         let (id, group) = (database.id, Arc::clone(&self.group));
         self.due.retain(|due| due.id != id);
         let task = self.tasks.spawn(async move {
@@ -281,6 +279,7 @@ impl Scheduler {
             }))
         });
         self.busy.insert(task.id(), id);
+        Some(())
     }
 
     /// Handles a finished task, and returns its database.

@@ -17,7 +17,8 @@
 //! Some single steps of this model have a more detailed model next to their code: `group/read_model.rs`,
 //! `raft/lease_model.rs` in `orion_raft`, and `owner/model.rs` in `orion_storage`.
 //!
-//! A move between groups has its own model, [`moves`], and so have competing takers: [`failover`].
+//! A move between groups has its own model, [`moves`], and so have competing takers: [`failover`]. Their
+//! claims on demand are in [`on_demand`].
 //!
 //! To model a new protocol, add a file with its steps, a bound to [`Scope`], and an [`InjectedBug`] for each
 //! of its rules.
@@ -28,6 +29,7 @@ mod lease;
 mod machine;
 mod materializer;
 mod moves;
+mod on_demand;
 mod properties;
 mod store;
 mod takeover;

@@ -23,7 +23,7 @@ use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, header};
 use orion_session::Gateway;
-use orion_session::forward::{Attempts, Leaders};
+use orion_session::forward::{Attempts, Leaders, Relays};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -60,7 +60,7 @@ impl<D: Databases> Dispatcher<D> {
         let here = Here {
             routes: router,
             dry_runs: dry_runs(Arc::clone(&http)),
-            relays: Default::default(),
+            relays: Relays::new(http.directory.clone()),
         };
         let observer = gateway.observer().cloned().map(|it| Arc::new(Observer(it)));
         Arc::new(Dispatcher {

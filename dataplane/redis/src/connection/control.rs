@@ -133,7 +133,7 @@ impl Connection {
             Discard => self.discard(),
             Watch => self.watch(command).await,
             Subscribe(topic) => self.subscribe(topic, command).await,
-            Unsubscribe(topic) => Ok(self.unsubscribe(topic, command)),
+            Unsubscribe(topic) => self.unsubscribe(topic, command).await,
             Publish => self.publish(Message::new(args)?).await,
             Pubsub => self.pubsub(args).await,
             Select => Ok(Reply::OK),

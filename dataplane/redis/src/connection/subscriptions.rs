@@ -5,6 +5,7 @@ use crate::batch::Batch;
 use crate::commands::Command;
 use crate::commands::arguments::keyword;
 use crate::error::Error;
+use crate::pubsub::remote::Remote;
 use crate::pubsub::{self, Message, Subscriber, Topic};
 use crate::resp::{Reply, Version};
 use crate::{glob, number, routes};
@@ -17,24 +18,41 @@ use std::time::Duration;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Connection {
-    /// Checks the token, and that this node has the database. Other nodes get none of its messages.
-    async fn local_database(&mut self) -> Result<DatabaseId, Error> {
+    /// Checks the token. Returns the database, and whether another group of the fleet has it. Outside a fleet,
+    /// only the nodes that have a database get its messages.
+    async fn find_database(&mut self) -> Result<(DatabaseId, bool), Error> {
         let server = Arc::clone(&self.server);
         let session = self.session().await?;
         let error = match session.authorize().await {
-            Ok(authorized) => return Ok(authorized.database().id()),
+            Ok(authorized) => return Ok((authorized.database().id(), false)),
             Err(error) => error,
         };
         // An empty batch waits for a move that is in progress, and fails with any lasting error.
         let empty = Batch::new([], Version::Resp2).encode();
         session.forward(error, &*server, routes::BATCH, empty).await?;
-        let elsewhere = |_| {
-            Error::orion(
+        match session.authorize().await {
+            Ok(authorized) => Ok((authorized.database().id(), false)),
+            Err(_) if server.gateway.sessions().directory.is_some() => {
+                Ok((Remote::database(&server, session).await?, true))
+            }
+            Err(_) => Err(Error::orion(
                 Code::Moved,
                 "the database is on other nodes; connect again, to one of them",
-            )
+            )),
+        }
+    }
+
+    /// Closes the connection if a proxy does not follow, because the client's subscriptions are unknown then.
+    async fn tell_proxy(
+        subscriber: Option<&Subscriber>,
+        command: &Command,
+        names: &[Bytes],
+    ) -> Result<(), Error> {
+        let Some(remote) = subscriber.and_then(|it| it.remote.as_ref()) else {
+            return Ok(());
         };
-        Ok(session.authorize().await.map_err(elsewhere)?.database().id())
+        let told = remote.repeat(command.spec.name, names).await;
+        told.map_err(|why| Error::orion(Code::Moved, format!("the subscriptions have ended ({why})")))
     }
 
     /// Waits for input, and delivers the messages that arrive first.
@@ -55,7 +73,10 @@ impl Connection {
             return Ok(());
         };
         let (mut mail, database) = (subscriber.mailbox.take()?, subscriber.database);
-        if self.local_database().await? != database {
+        if subscriber.remote.is_some() {
+            // The poll has checked the token. It may have crossed a command that ended a subscription.
+            mail.messages.retain(|message| subscriber.wants(message));
+        } else if self.find_database().await? != (database, false) {
             return Err(Error::new("the subscriptions are for another database; connect again").into());
         }
         for message in mail.messages.drain(..) {
@@ -65,28 +86,36 @@ impl Connection {
     }
 
     pub(super) async fn subscribe(&mut self, topic: Topic, command: &Command) -> Result<Reply, Error> {
-        let database = self.local_database().await?;
-        let new = || Subscriber::new(&self.server.hub, database, self.id, self.socket.new_reservation());
-        let counts = self.subscriber.get_or_insert_with(new).add(topic, command.args());
+        if self.subscriber.is_none() {
+            let ((database, is_remote), server) = (self.find_database().await?, Arc::clone(&self.server));
+            let mut new = Subscriber::new(&server.hub, database, self.id, self.socket.new_reservation());
+            if is_remote {
+                new.remote = Some(Remote::open(&server, self.session().await?, &new).await?);
+            }
+            self.subscriber = Some(new);
+        } else if self.subscriber.as_ref().is_some_and(|it| it.remote.is_none()) {
+            self.find_database().await?;
+        }
+        let counts = (self.subscriber.as_mut()).map_or(Ok(Vec::new()), |it| it.add(topic, command.args()));
         self.subscriber.take_if(|subscriber| subscriber.count() == 0);
+        let counts = counts?;
+        Connection::tell_proxy(self.subscriber.as_ref(), command, command.args()).await?;
         let confirm = |(name, count)| confirmation(command, Some(name), count);
         Ok(Reply::Several(
-            command.args().iter().zip(counts?).map(confirm).collect(),
+            command.args().iter().zip(counts).map(confirm).collect(),
         ))
     }
 
-    pub(super) fn unsubscribe(&mut self, topic: Topic, command: &Command) -> Reply {
+    pub(super) async fn unsubscribe(&mut self, topic: Topic, command: &Command) -> Result<Reply, Error> {
         let names = match (command.args(), &self.subscriber) {
             ([], Some(subscriber)) => &subscriber.names(topic),
             (names, _) => names,
         };
         if names.is_empty() {
-            return confirmation(
-                command,
-                None,
-                self.subscriber.as_ref().map_or(0, Subscriber::count),
-            );
+            let count = self.subscriber.as_ref().map_or(0, Subscriber::count);
+            return Ok(confirmation(command, None, count));
         }
+        Connection::tell_proxy(self.subscriber.as_ref(), command, names).await?;
         let replies = Vec::from_iter(names.iter().map(|name| {
             let count = self
                 .subscriber
@@ -95,7 +124,7 @@ impl Connection {
             confirmation(command, Some(name), count)
         }));
         self.subscriber.take_if(|subscriber| subscriber.count() == 0);
-        Reply::Several(replies)
+        Ok(Reply::Several(replies))
     }
 
     pub(super) async fn publish(&mut self, message: Message) -> Result<Reply, Error> {
@@ -117,7 +146,7 @@ impl Connection {
 
     /// As in a Redis cluster, this describes the subscriptions on one node.
     pub(super) async fn pubsub(&mut self, args: &[Bytes]) -> Result<Reply, Error> {
-        let (database, hub) = (self.local_database().await?, &self.server.hub);
+        let (database, hub) = (self.find_database().await?.0, &self.server.hub);
         match (keyword(&args[0]).as_str(), &args[1..]) {
             ("channels", []) => Ok(Reply::array(hub.names(database, Topic::Channel))),
             ("channels", [pattern]) => Ok(Reply::array(hub.channels(database, glob::check(pattern)?))),

@@ -1,9 +1,11 @@
 //! The subscriptions of one node.
 
 use super::mailbox::Mailbox;
+use super::remote::Remote;
 use super::{Message, check_channel};
 use crate::error::Error;
 use crate::glob;
+use crate::resp::Reply;
 use bytes::Bytes;
 use orion_api::DatabaseId;
 use orion_core::contention::block_in_place_if;
@@ -111,6 +113,8 @@ impl Hub {
 pub(crate) struct Subscriber {
     pub(crate) database: DatabaseId,
     pub(crate) mailbox: Arc<Mailbox>,
+    /// Present if another group of the fleet has the database.
+    pub(crate) remote: Option<Remote>,
     hub: Arc<Hub>,
     client: i64,
     /// For each [`Topic`].
@@ -130,6 +134,7 @@ impl Subscriber {
         Subscriber {
             database,
             mailbox,
+            remote: None,
             hub: Arc::clone(hub),
             client,
             names: Default::default(),
@@ -144,6 +149,17 @@ impl Subscriber {
 
     pub(crate) fn names(&self, topic: Topic) -> Vec<Bytes> {
         self.names[topic as usize].iter().cloned().collect()
+    }
+
+    /// Whether a message of its mailbox still has a subscription.
+    pub(crate) fn wants(&self, message: &Reply) -> bool {
+        let Reply::Push(words) = message else { return false };
+        let (topic, name) = match &words[..] {
+            [_, Reply::Bulk(pattern), _, _] => (Topic::Pattern, pattern),
+            [_, Reply::Bulk(channel), _] => (Topic::Channel, channel),
+            _ => return false,
+        };
+        self.names[topic as usize].contains(name)
     }
 
     /// Subscribes to all names or to none. Returns the number of subscriptions after each.

@@ -15,8 +15,8 @@ const BYTES_MAX: usize = 32 << 20;
 const OVERHEAD_BYTES: usize = 6 * size_of::<Reply>();
 
 pub(crate) struct Mailbox {
-    /// `None` after an overflow.
-    mail: Mutex<Option<Mail>>,
+    /// An error once messages were lost.
+    mail: Mutex<Result<Mail, String>>,
     arrived: Notify,
 }
 
@@ -40,7 +40,7 @@ impl Mail {
 impl Mailbox {
     pub(super) fn new(reservation: Reservation) -> Mailbox {
         Mailbox {
-            mail: Mutex::new(Some(Mail::new(reservation))),
+            mail: Mutex::new(Ok(Mail::new(reservation))),
             arrived: Notify::new(),
         }
     }
@@ -48,7 +48,7 @@ impl Mailbox {
     /// Returns whether the message was accepted. `pattern` is the subscription that it matched.
     pub(super) fn put(&self, message: &Message, pattern: Option<&Bytes>) -> bool {
         let mut slot = self.mail.lock();
-        let Some(mail) = &mut *slot else { return false };
+        let Ok(mail) = &mut *slot else { return false };
         let bytes = OVERHEAD_BYTES + message.channel.len() + message.payload.len();
         if mail.bytes < BYTES_MAX && mail.reservation.try_take(bytes as u64) {
             let kind = Bytes::from(if pattern.is_some() { "pmessage" } else { "message" });
@@ -63,16 +63,21 @@ impl Mailbox {
             ));
             mail.bytes += bytes;
         } else {
-            *slot = None;
+            *slot = Err("this subscriber was too far behind".to_owned());
         }
         self.arrived.notify_one();
-        slot.is_some()
+        slot.is_ok()
+    }
+
+    /// Reports that no more messages will arrive.
+    pub(super) fn fail(&self, cause: Error) {
+        *self.mail.lock() = Err(format!("the database's group cannot deliver them ({cause})"));
+        self.arrived.notify_one();
     }
 
     pub(crate) fn take(&self) -> Result<Mail, Error> {
-        let overflow = || Error::new("messages were lost, because this subscriber was too far behind");
         let mut slot = self.mail.lock();
-        let mail = slot.as_mut().ok_or_else(overflow)?;
+        let mail = (slot.as_mut()).map_err(|why| Error::new(format!("messages were lost, because {why}")))?;
         Ok(std::mem::replace(mail, Mail::new(mail.reservation.another())))
     }
 

@@ -6,6 +6,7 @@
 mod hub;
 mod mailbox;
 mod members;
+pub(crate) mod remote;
 
 pub(crate) use hub::{Hub, Subscriber, Topic};
 pub(crate) use members::Members;

@@ -14,7 +14,8 @@
 //! idempotency key.
 
 use super::{Attempts, ForwardOutcome, Forwarder, Verdict, after_loss};
-use crate::Error;
+use crate::directory::Directory;
+use crate::{Error, fields};
 use axum::body::Body;
 use futures::future::BoxFuture;
 use http::{Request, Response};
@@ -24,6 +25,7 @@ use orion_raft::peer::{ForwardTo, Redirect};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long a request is held. A source gives a stalled move up well before that.
@@ -39,33 +41,73 @@ const RETRY: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(2
 const HOPS_MAX: u8 = 8;
 
 /// LIMIT: targets to which connections are kept.
-const RELAYS_MAX: usize = 64;
+const RELAYS_MAX: usize = 1024;
 
 /// The URL of a group, and its CA.
 type Destination = (String, Option<String>);
 
-/// Connection pools to the groups that databases have moved to.
+/// Marks the reply of a group that has relayed the request further, so that the sender corrects its route.
+const RELAYED: &str = "x-orion-relayed";
+
+/// Connection pools to other groups.
 #[derive(Default)]
-pub struct Relays(Mutex<HashMap<Destination, Relay<Body>>>);
+pub struct Relays {
+    pools: Mutex<HashMap<Destination, Relay<Body>>>,
+    /// It learns from every reply.
+    directory: Option<Arc<Directory>>,
+}
 
 impl Relays {
-    /// Sends a request once to a database's new group.
+    /// A node outside a fleet has no `directory`.
+    pub fn new(directory: Option<Arc<Directory>>) -> Relays {
+        let pools = Mutex::default();
+        Relays { pools, directory }
+    }
+
+    /// Sends a request once to another group.
     pub fn send<'a>(
         &'a self,
         to: &'a Redirect,
         request: Request<Body>,
     ) -> BoxFuture<'a, Result<Response<Body>, client::Error>> {
-        Box::pin(async move { Ok(self.to(to)?.send(request).await?.map(Body::new)) })
+        Box::pin(async move {
+            let was_relayed = request
+                .headers()
+                .get(fields::HOPS)
+                .is_some_and(|hops| hops != "1");
+            let sent = self.to(to)?.send(request).await;
+            let Some(directory) = &self.directory else {
+                return Ok(sent?.map(Body::new));
+            };
+            let mut reply = sent.inspect_err(|_| directory.note_unreachable(to))?;
+            let code = reply
+                .headers()
+                .get(fields::CODE)
+                .and_then(|code| code.to_str().ok());
+            let verdict = Verdict::of_status(reply.status().as_u16(), code.and_then(Code::from_name));
+            let is_relayed = reply.headers_mut().remove(RELAYED).is_some();
+            if directory.note_reply(to, &verdict, is_relayed).await {
+                let (url, reason) = (
+                    to.url.clone(),
+                    "the name has passed to another database".to_owned(),
+                );
+                return Err(client::Error::Url { url, reason });
+            }
+            if was_relayed {
+                reply.headers_mut().insert(RELAYED, 1.into());
+            }
+            Ok(reply.map(Body::new))
+        })
     }
 
     fn to(&self, redirect: &Redirect) -> Result<Relay<Body>, client::Error> {
         let key = (redirect.url.clone(), redirect.ca.clone());
-        if let Some(relay) = self.0.lock().get(&key) {
+        if let Some(relay) = self.pools.lock().get(&key) {
             return Ok(relay.clone());
         }
         let trust = redirect.ca.as_ref().map(|pem| Trust::with_pem(pem.as_bytes()));
         let relay = Relay::new(&redirect.url, &trust.transpose()?.unwrap_or_default())?;
-        let mut relays = self.0.lock();
+        let mut relays = self.pools.lock();
         if relays.len() >= RELAYS_MAX {
             relays.clear();
         }
@@ -128,7 +170,7 @@ async fn relay<A: Attempts>(
         Err(error) => error,
     };
     tracing::debug!(database = redirect.name, %error, "a request was not forwarded to the new owner");
-    let moved = format!("the database has moved to group \"{}\"", redirect.group);
+    let moved = format!("the database is in group \"{}\"", redirect.group);
     if matches!(error, client::Error::Lost { .. }) {
         match after_loss(request).await {
             ForwardOutcome::Unknown => {

@@ -34,6 +34,11 @@ pub trait Target: Clone + Send + Sync + 'static {
         None
     }
 
+    /// Whether it is a standby, which only answers reads.
+    fn is_standby(&self) -> bool {
+        false
+    }
+
     /// Whether a node is a member of its group.
     fn is_in_group(&self, _node: NodeId) -> bool {
         true
@@ -137,6 +142,10 @@ impl Target for Arc<database::Database> {
 
     fn version(&self) -> Option<Version> {
         Some(self.position().version)
+    }
+
+    fn is_standby(&self) -> bool {
+        database::Database::is_standby(self)
     }
 
     fn is_in_group(&self, node: NodeId) -> bool {

@@ -70,9 +70,9 @@ impl<D: Databases> Gateway<D> {
     ) -> Gateway<D> {
         let local = Arc::clone(&sessions);
         Gateway(Arc::new(Shared {
+            relays: Relays::new(sessions.directory.clone()),
             sessions,
             forwarder: Forwarder::new(leaders, move || local.databases.placement_changed()),
-            relays: Relays::default(),
             observer,
         }))
     }

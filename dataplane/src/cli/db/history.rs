@@ -217,6 +217,7 @@ pub(super) async fn ask(
     let key = placement.idempotency_key.clone();
     let request = StartRestore {
         database: CreateDatabase {
+            region: None,
             name: new.clone(),
             idempotency_key: Some(key.unwrap_or_else(|| OperationId::new_v4().to_string())),
             limits: (&placement.limits).into(),

@@ -1,6 +1,7 @@
 //! `orion db`: the admin API from the command line.
 
 mod drain;
+mod fleet;
 mod groups;
 mod history;
 mod limits;
@@ -18,7 +19,7 @@ use super::remote::Remote;
 use super::transfer;
 use anyhow::Context;
 use limits::{LimitName, LimitOptions};
-use orion_api::admin::{ChangeDatabase, CreateDatabase, Database, DatabaseState, TokenKeys};
+use orion_api::admin::{ChangeDatabase, CreateDatabase, Database, DatabaseState, ListDatabases, TokenKeys};
 use orion_api::client::Client;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{DatabaseName, GroupName};
@@ -49,6 +50,9 @@ enum Command {
         /// their data was purged.
         #[arg(long)]
         include_deleted: bool,
+        /// List only the databases whose names start with this text.
+        #[arg(long)]
+        prefix: Option<String>,
     },
     /// Create a database.
     ///
@@ -60,9 +64,13 @@ enum Command {
         /// A key that makes a retry safe, even if the database has been dropped in the meantime.
         #[arg(long)]
         idempotency_key: Option<String>,
-        /// The group to create the database in [default: the server's home group].
+        /// The group to create the database in [default: the placer's choice in a fleet, else the server's home
+        /// group].
         #[arg(long)]
         group: Option<GroupName>,
+        /// In a fleet: the region in which the placer chooses a group.
+        #[arg(long, conflicts_with = "group")]
+        region: Option<String>,
         #[command(flatten)]
         limits: LimitOptions,
     },
@@ -86,7 +94,7 @@ enum Command {
         name: DatabaseName,
         #[command(flatten)]
         source: transfer::Source,
-        /// The group to create the database in [default: the server's home group].
+        /// The group to create the database in [default: as for `create`].
         #[arg(long)]
         group: Option<GroupName>,
         #[command(flatten)]
@@ -162,6 +170,8 @@ enum Command {
     #[command(flatten)]
     Moves(moves::Command),
     #[command(flatten)]
+    Fleet(fleet::Command),
+    #[command(flatten)]
     Standbys(standbys::Command),
     #[command(flatten)]
     Observe(observe::Command),
@@ -206,20 +216,57 @@ async fn drop_database(client: &Client, name: &DatabaseName) -> anyhow::Result<D
     Ok(client.drop_database_by_id(name, found?.id).await?)
 }
 
+/// Lists what there is to list, and then fails if groups of a fleet are missing.
+async fn list(
+    client: &Client,
+    query: ListDatabases,
+    format: Format,
+    out: &mut impl Write,
+) -> anyhow::Result<()> {
+    let error = match client.all_pages(query.clone()).await {
+        Ok(all) => return format.print(&all.databases, |all| databases(all), out),
+        Err(error) => error,
+    };
+    // A server of an earlier release refuses the parameter, so only the second attempt has it.
+    if error.code() == Some(orion_api::Code::Unavailable)
+        && let Ok(some) = client
+            .all_pages(ListDatabases {
+                partial: true,
+                ..query
+            })
+            .await
+    {
+        format.print(&some.databases, |all| databases(all), out)?;
+        if some.missing_groups.is_empty() {
+            return Ok(());
+        }
+    }
+    Err(error.into())
+}
+
 async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl Write) -> anyhow::Result<()> {
     match command {
-        Command::List { include_deleted } => {
-            let all = client.all_databases(*include_deleted).await?;
-            format.print(&all, |all| databases(all), out)
+        Command::List {
+            include_deleted,
+            prefix,
+        } => {
+            let query = ListDatabases {
+                include_deleted: *include_deleted,
+                prefix: prefix.clone(),
+                ..ListDatabases::default()
+            };
+            list(client, query, format, out).await
         }
         Command::Create {
             name,
             idempotency_key,
             group,
+            region,
             limits,
         } => {
             let requested = CreateDatabase {
                 name: name.clone(),
+                region: region.clone(),
                 idempotency_key: idempotency_key.clone(),
                 limits: limits.into(),
                 group: group.clone(),
@@ -296,6 +343,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
         Command::Drop { name } => format.print(&drop_database(client, name).await?, fields, out),
         Command::History(command) => history::ask(client, command, format, out).await,
         Command::Moves(command) => moves::ask(client, command, format, out).await,
+        Command::Fleet(command) => fleet::ask(client, command, format, out).await,
         Command::Standbys(command) => standbys::ask(client, command, format, out).await,
         Command::Observe(command) => observe::ask(client, command, format, out).await,
         Command::Groups(command) => groups::ask(client, command, format, out).await,

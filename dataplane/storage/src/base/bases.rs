@@ -356,9 +356,11 @@ impl Bases {
             return slot.reader.clone();
         }
         if readers.len() >= self.0.options.open_max {
-            let oldest = readers.iter().min_by_key(|(_, slot)| slot.used);
-            if let Some(oldest) = oldest.map(|(at, _)| *at) {
-                readers.remove(&oldest);
+            // Closing a share at once spares most opens this scan.
+            let mut oldest = Vec::from_iter(readers.iter().map(|(at, slot)| (slot.used, *at)));
+            oldest.sort_unstable_by_key(|(used, _)| *used);
+            for (_, at) in oldest.iter().take(1 + oldest.len() / 32) {
+                readers.remove(at);
             }
         }
         let reader = Arc::new(OnceCell::new());

@@ -39,9 +39,32 @@ impl Chains {
         self.successors(taking).add(1, successor).await.map(drop)
     }
 
-    /// The group that takes the databases of an ended incarnation. `None` for a recovery. One request.
+    /// Makes `heir` the successor in place of a `lost` group that it has taken over.
+    pub async fn replace_successor(
+        &self,
+        taking: &Taking,
+        lost: &GroupName,
+        heir: &GroupName,
+    ) -> Result<(), Error> {
+        match self.last_successor(taking).await? {
+            Some((number, last)) if last == *lost => {
+                self.successors(taking).add(number + 1, heir).await.map(drop)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The group that takes the databases of an ended incarnation. `None` for a recovery.
     pub async fn successor(&self, taking: &Taking) -> Result<Option<GroupName>, Error> {
-        self.successors(taking).get(1).await
+        Ok(self.last_successor(taking).await?.map(|(_, group)| group))
+    }
+
+    async fn last_successor(&self, taking: &Taking) -> Result<Option<(u64, GroupName)>, Error> {
+        let (successors, mut last, mut number) = (self.successors(taking), None, 1);
+        while let Some(group) = successors.get(number).await? {
+            (last, number) = (Some((number, group)), number + 1);
+        }
+        Ok(last)
     }
 
     /// Appends a request for the leader of `source`.

@@ -94,6 +94,10 @@ pub struct Plan {
     /// Databases whose pages are lost: they become tombstones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dropped: Vec<DatabaseId>,
+    /// Whether `checkpoints` is left out, and each database's start is fixed when it is first needed. Since
+    /// level 6.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub on_demand: bool,
 }
 
 /// An incarnation that can begin.

@@ -8,10 +8,11 @@
 //! groups/<group>/successor/…        the group that takes over from a lost one; see `failover`
 //! groups/<group>/forgotten/<id>     a database that the group had, and whose tombstone has left its catalog
 //! revocations/<name>/<n>            tokens for the name that stay revoked; see `revocations`
+//! fleets/<fleet>/<group>            the last report of a group of a fleet; see `fleets`
 //! history/…                         the log archives of ended and lost groups; see `retained`
 //! ```
-//! Numbers start at 1 and have no gaps. They have 20 digits, so that listings are sorted. Objects are never
-//! modified. Only the purge of a dropped database removes its owner chain, as a whole.
+//! Numbers start at 1 and have no gaps. They have 20 digits, so that listings are sorted. Objects other
+//! than reports are never modified. Only the purge of a dropped database removes its owner chain, as a whole.
 //!
 //! INVARIANT: epochs are created only here. Each object is written by put-if-absent, so exactly one claimant
 //! of an epoch wins and all claimants learn the same winner. This holds on every object store, even if
@@ -33,6 +34,7 @@
 mod chains;
 mod deprecated;
 mod failover;
+mod fleets;
 mod forgotten;
 mod groups;
 #[cfg(test)]
@@ -53,6 +55,7 @@ pub use chains::{Chains, Created};
 #[allow(deprecated, reason = "re-exports the former names")]
 pub use deprecated::{Life, Wish};
 pub use failover::Handover;
+pub use fleets::Reports;
 pub use groups::{Founded, Founding, GroupHistory, Plan, Recovered, RecoveryRequest, Taking};
 pub use moves::{Answer, Mailbox};
 pub use names::{NameClaim, NameRelease};

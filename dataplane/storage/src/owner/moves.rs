@@ -2,18 +2,22 @@
 //!
 //! | below `db/<id>/moves/<epoch>-<operation>/` | writer | meaning |
 //! |---|---|---|
+//! | `announcement` | source | In a fleet: the target, and what it needs to know to expect the database. |
 //! | `answer` | target | It expects or refuses the database. Reading this proves a shared root. |
 //! | `offer` | source | It has released the database. This is the state that the next owner starts from. |
+//! | `start` | a takeover | With a plan on demand: the checkpoint that the next epoch starts from. |
 //! | `withdrawn` | either | It has given up, so the other group need not wait for its own deadline. |
 //!
 //! None of them decides who owns the database. Only the owner chain does.
 
 use super::{Chains, Error, record};
+use crate::base::Checkpoint;
 use crate::store::PutOutcome;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use object_store::path::Path;
-use orion_api::{DatabaseId, Epoch};
+use orion_api::admin::Arrival;
+use orion_api::{DatabaseId, Epoch, GroupName};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -51,6 +55,16 @@ impl Chains {
 }
 
 impl Mailbox {
+    /// Writes the source's announcement. An earlier one stays.
+    pub async fn announce(&self, announcement: &(GroupName, Arrival)) -> Result<(), Error> {
+        self.put("announcement", announcement).await.map(drop)
+    }
+
+    /// Reads the source's announcement, if it has written one.
+    pub async fn announcement(&self) -> Result<Option<(GroupName, Arrival)>, Error> {
+        self.get("announcement").await
+    }
+
     /// Writes the target's answer. An earlier answer stays.
     pub async fn put_answer(&self, answer: &Answer) -> Result<(), Error> {
         self.put("answer", answer).await.map(drop)
@@ -73,6 +87,17 @@ impl Mailbox {
     pub async fn offer<M: prost::Message + Default>(&self) -> Result<Option<M>, Error> {
         let text: Option<String> = self.get("offer").await?;
         text.map(|text| self.decode_offer(&text)).transpose()
+    }
+
+    /// Fixes the checkpoint that the next epoch starts from. Returns the one that counts.
+    pub async fn put_start(&self, start: Option<Checkpoint>) -> Result<Option<Checkpoint>, Error> {
+        let earlier = self.put("start", &[start]).await?;
+        Ok(earlier.map_or(start, |[earlier]| earlier))
+    }
+
+    /// The start of the next epoch, if it was fixed.
+    pub async fn start(&self) -> Result<Option<Option<Checkpoint>>, Error> {
+        Ok(self.get("start").await?.map(|[start]: [_; 1]| start))
     }
 
     /// Tells the other group that this one has given up.

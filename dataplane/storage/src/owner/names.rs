@@ -102,6 +102,19 @@ impl Chains {
         Ok(highest.and_then(|(_, entry)| entry.database))
     }
 
+    /// The last database that has had `name` and has released it. Three or four requests.
+    pub async fn last_released(&self, name: &DatabaseName) -> Result<Option<DatabaseId>, Error> {
+        let chain = self.names(name);
+        let Some((highest, last)) = chain.highest().await? else {
+            return Ok(None);
+        };
+        // Claims and releases alternate.
+        match highest.checked_sub(1 + u64::from(last.database.is_some())) {
+            Some(number @ 1..) => Ok(chain.get(number).await?.and_then(|entry| entry.database)),
+            _ => Ok(None),
+        }
+    }
+
     /// Whether `name` once referred to `database` and no longer does. Takes one request per later entry.
     pub async fn was_released(&self, name: &DatabaseName, database: DatabaseId) -> Result<bool, Error> {
         self.is_released_among(usize::MAX, name, database).await

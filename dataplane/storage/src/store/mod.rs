@@ -188,6 +188,13 @@ impl Store {
         put_if_absent::put_if_absent(self, path, content).await
     }
 
+    /// Writes or replaces an object. One request.
+    pub(crate) async fn put(&self, path: &Path, content: Bytes) -> Result<(), Error> {
+        self.bounded(path, self.objects.put(path, content.into()))
+            .await
+            .map(drop)
+    }
+
     /// Deletes these objects, and ignores missing ones. S3 deletes 1,000 per request, other stores ten at a
     /// time.
     pub async fn delete_all(&self, paths: Vec<Path>) -> Result<(), Error> {

@@ -6,15 +6,18 @@
 //! `listings` are read again and again. After each operation, `world` compares every database and every
 //! listing with the `model`.
 //!
+//! With an odd seed the servers form a fleet. Each database is then written through the server that does not have
+//! it, and the commands for all databases cover both servers.
+//!
 //! The seed decides the operations and their arguments, but not their timing. A race may need several runs.
 
-mod ledger;
+pub mod ledger;
 mod listings;
 mod model;
 mod operations;
 mod protocols;
 mod world;
-mod writers;
+pub mod writers;
 
 use futures::{FutureExt, StreamExt, stream};
 use orion_testkit::{seed, tier};
@@ -57,7 +60,7 @@ async fn failure_of(seed: u64) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mixed_operations_match_the_model() {
-    let rounds = stream::iter(seed::of_rounds(tier::pick(1, 9))).map(failure_of);
+    let rounds = stream::iter(seed::of_rounds(tier::pick(2, 9))).map(failure_of);
     let failures = rounds.buffer_unordered(ROUNDS_AT_ONCE).filter_map(async |it| it);
     let failures: Vec<String> = failures.collect().await;
     assert!(failures.is_empty(), "{}", failures.join("\n"));

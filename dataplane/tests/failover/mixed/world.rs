@@ -7,7 +7,7 @@ use super::operations::{self, Operation};
 use super::protocols::{self, Ports};
 use super::writers::{Target, Writers};
 use crate::s3::FaultRates;
-use crate::site::{Root, Site, name, value};
+use crate::site::{Root, Site, name, until, value};
 use futures::future::join_all;
 use orion_api::admin::{self, CreateGroup, DatabaseState};
 use orion_api::client::{Client, SqlOptions};
@@ -28,6 +28,8 @@ use tokio_util::sync::CancellationToken;
 /// Small enough that a round has flushes.
 const CONFIGURATION: &str = "materialize: {flush_bytes: 65536}\narchive: {interval_ms: 500}\n";
 
+const FLEET: &str = "fleet: {name: all, rebalance: plan, interval_ms: 2000}\n";
+
 /// The pause between two listings while databases move, and at other times.
 const LIST_PAUSES: [Duration; 2] = [Duration::from_millis(4), Duration::from_millis(250)];
 
@@ -36,6 +38,7 @@ pub const PAIRED: usize = 0;
 
 pub struct World {
     pub rng: SmallRng,
+    pub is_fleet: bool,
     pub model: Model,
     pub writers: Writers,
     pub servers: Vec<Server>,
@@ -57,6 +60,7 @@ pub struct World {
 
 pub struct Server {
     pub site: Site,
+    /// Its admin requests stay with this server.
     pub client: Client,
     pub ports: Ports,
     /// The home group comes first.
@@ -66,9 +70,9 @@ pub struct Server {
 }
 
 impl Server {
-    async fn start(root: &Root, groups: Vec<GroupName>) -> Server {
+    async fn start(root: &Root, groups: Vec<GroupName>, fleet: &str) -> Server {
         let ports = Ports::free();
-        let configuration = format!("{CONFIGURATION}{}", ports.configuration());
+        let configuration = format!("{CONFIGURATION}{fleet}{}", ports.configuration());
         let site = root.site_with(groups[0].as_str(), 1, &configuration, None).await;
         // Slow requests widen the gaps between the steps of an operation.
         site.store.make(FaultRates {
@@ -76,7 +80,7 @@ impl Server {
             ..FaultRates::default()
         });
         let server = Server {
-            client: site.admin(),
+            client: site.admin().local(),
             site,
             ports,
             groups,
@@ -124,8 +128,11 @@ impl World {
     pub async fn start(seed: u64) -> World {
         let (root, mut rng) = (Root::new().await, SmallRng::seed_from_u64(seed));
         let groups = [vec![name("g1"), name("g2")], vec![name("g3")]];
-        World {
-            servers: join_all(groups.map(|groups| Server::start(&root, groups))).await,
+        let is_fleet = seed % 2 == 1;
+        let fleet = if is_fleet { FLEET } else { "" };
+        let world = World {
+            servers: join_all(groups.map(|groups| Server::start(&root, groups, fleet))).await,
+            is_fleet,
             writers: Writers::start(&mut rng),
             model: Model::default(),
             draining: None,
@@ -139,7 +146,35 @@ impl World {
             root,
             rng,
             seed,
+        };
+        world.await_fleet().await;
+        world
+    }
+
+    /// Waits until the fleet has exactly the groups that run.
+    pub async fn await_fleet(&self) {
+        let groups = BTreeSet::from_iter(self.servers.iter().flat_map(|server| &server.groups));
+        let is_whole = |it: &admin::Fleet| {
+            it.groups
+                .iter()
+                .map(|group| &group.name)
+                .eq(groups.iter().copied())
+        };
+        for server in self.servers.iter().filter(|_| self.is_fleet) {
+            until(
+                "the fleet is whole",
+                async || server.client.fleet().await,
+                is_whole,
+            )
+            .await;
         }
+    }
+
+    /// The live databases that a command for all databases covers at a server.
+    pub fn covered_by(&self, server: usize) -> impl Iterator<Item = &Database> {
+        self.model
+            .live()
+            .filter(move |it| self.is_fleet || it.place.server == server)
     }
 
     pub fn note(&self, what: std::fmt::Arguments<'_>) {
@@ -180,8 +215,7 @@ impl World {
     pub async fn aim_writers(&self, wanted: impl Fn(&Database) -> bool) {
         let target = |database: &Database| Target {
             id: database.id,
-            client: self
-                .server_of(database)
+            client: self.servers[database.place.server ^ usize::from(self.is_fleet)]
                 .client
                 .with_database(database.name.as_str()),
             ledger: Arc::clone(&database.ledger),
@@ -209,6 +243,13 @@ impl World {
             }
             let all = server.client.all_databases(true).await.expect("a listing");
             self.compare_with_tombstones(index, &all);
+            let listed = server.site.admin().all_databases(false).await.expect("a listing");
+            let mut ids = Vec::from_iter(listed.iter().map(|it| it.id));
+            ids.sort();
+            assert_eq!(
+                ids,
+                Vec::from_iter(BTreeSet::from_iter(self.covered_by(index).map(|it| it.id)))
+            );
         }
     }
 
@@ -318,7 +359,9 @@ impl World {
     pub async fn replace_server(&mut self, index: usize) {
         let count = self.servers[index].groups.len();
         let groups = Vec::from_iter((0..count).map(|_| self.new_group_name()));
-        self.servers[index] = Server::start(&self.root, groups).await;
+        let fleet = if self.is_fleet { FLEET } else { "" };
+        self.servers[index] = Server::start(&self.root, groups, fleet).await;
+        self.await_fleet().await;
     }
 }
 

@@ -38,7 +38,10 @@ async fn alerts_and_dashboard_use_only_metrics_and_labels_that_exist() {
     replica.stop().await;
     leader.stop().await;
     assert!(exposition.contains("orion_group_leader{group=\"default\"} 1"));
-    check_queries(&exposition, |metric| !metric.starts_with("orion_operator_"));
+    // The fleet's metric exists only while a fleet grows. `a_growing_fleet_says_when_it_is_full` covers it.
+    check_queries(&exposition, |metric| {
+        !metric.starts_with("orion_operator_") && !metric.starts_with("orion_fleet_")
+    });
 }
 
 #[test]

@@ -4,6 +4,7 @@ pub mod clean_install;
 pub mod deletion;
 pub mod failover;
 pub mod failures;
+pub mod fleet;
 pub mod group;
 pub mod install;
 pub mod members;

@@ -26,7 +26,7 @@ use crate::place::qualified;
 use crate::time::{length_ms, unix_ms};
 use orion_api::admin::{
     BANDWIDTH_MIN, Database as DatabaseInfo, DatabaseState, MovePhase, Operation, OperationId,
-    OperationStatus, RepairOperation, StartMove, StartPromotion,
+    OperationStatus, PlacementCause, RepairOperation, StartMove, StartPromotion,
 };
 use orion_api::{DatabaseName, GroupName};
 use orion_crds::placement_move::{Phase, RepairPhase, reason};
@@ -34,6 +34,10 @@ use orion_crds::reference::GroupRef;
 use orion_crds::{PlacementMove, PlacementMoveStatus, Quantity};
 use report::Report;
 use std::time::Duration;
+
+/// The label of a PlacementMove that the rebalancer has planned. Its value is the cause. Any other
+/// PlacementMove pins its database to the target.
+pub const REBALANCE: &str = "orion-db.dev/rebalance";
 
 /// How soon a move that has just started is observed again. Most moves end within a second.
 const POLL_JUST_STARTED: Duration = Duration::from_millis(200);
@@ -311,8 +315,15 @@ fn check(observed: &MoveObserved) -> Result<(&GroupRef, &DatabaseInfo, StartMove
     {
         return Err(obstacle);
     }
+    let label = observed
+        .object
+        .metadata
+        .labels
+        .as_ref()
+        .and_then(|labels| labels.get(REBALANCE));
     let request = StartMove {
         database_id: Some(actual.id),
+        cause: label.and_then(|word| PlacementCause::of_rebalancer(word)),
         ..StartMove::to(group_name(&target)?)
     };
     Ok((source, actual, request))

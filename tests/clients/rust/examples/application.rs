@@ -1,20 +1,23 @@
 //! An application as people write it: the crate `libsql`, and the two variables that a Database's Secret
-//! gives. The tests on a
-//! Kubernetes cluster run it in a pod (e2e/scenarios). It prints what it read and ends with an error where
-//! anything is not
-//! as it wrote it. With the argument `keep-writing` it writes until the table `stop` has a row.
+//! gives. The tests on a Kubernetes cluster run it in a pod (e2e/scenarios). It prints what it read and ends
+//! with an error where anything is not as it wrote it. With the argument `keep-writing` or `keep-trying` it
+//! writes until the table `stop` has a row. `ORION_CA` has the CA certificate for an `https://` URL.
 
 use anyhow::{Context, Result, ensure};
-use hyper::client::HttpConnector;
+use hyper_rustls::HttpsConnectorBuilder;
 use libsql::{Builder, Connection, TransactionBehavior, params};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use std::time::{Duration, Instant};
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let token = std::env::var("LIBSQL_AUTH_TOKEN").context("LIBSQL_AUTH_TOKEN is not set")?;
     let url = std::env::var("LIBSQL_URL").context("LIBSQL_URL is not set")?;
-    if std::env::args().nth(1).as_deref() == Some("keep-writing") {
-        return keep_writing(&url, &token).await;
+    match std::env::args().nth(1).as_deref() {
+        Some("keep-writing") => return keep_writing(&url, &token).await,
+        Some("keep-trying") => return keep_trying(&url, &token).await,
+        _ => {}
     }
     let through_secret = connect(&url, &token).await?;
     through_secret
@@ -88,9 +91,34 @@ async fn keep_writing(url: &str, token: &str) -> Result<()> {
     Ok(())
 }
 
+/// Inserts numbered rows on new connections. It prints each error, and repeats that insert.
+async fn keep_trying(url: &str, token: &str) -> Result<()> {
+    let mut written = 0_i64;
+    loop {
+        let attempt = async {
+            let connection = connect(url, token).await?;
+            let sql = "INSERT OR IGNORE INTO written VALUES (?1)";
+            connection.execute(sql, params![written]).await?;
+            integer(&connection, "SELECT count(*) FROM stop").await
+        };
+        match attempt.await {
+            Ok(0) => written += 1,
+            Ok(_) => return Ok(()),
+            Err(error) => println!("write {written} failed: {error:#}"),
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
 async fn connect(url: &str, token: &str) -> Result<Connection> {
+    let mut roots = rustls::RootCertStore::empty();
+    for root in CertificateDer::pem_slice_iter(std::env::var("ORION_CA").unwrap_or_default().as_bytes()) {
+        roots.add(root?)?;
+    }
+    let tls = rustls::ClientConfig::builder().with_root_certificates(roots);
+    let connector = HttpsConnectorBuilder::new().with_tls_config(tls.with_no_client_auth());
     let database = Builder::new_remote(url.to_owned(), token.to_owned())
-        .connector(HttpConnector::new())
+        .connector(connector.https_or_http().enable_http1().build())
         .build()
         .await?;
     Ok(database.connect()?)

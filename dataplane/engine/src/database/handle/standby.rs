@@ -11,6 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 impl Database {
+    /// Whether this is the read-only handle of a standby.
+    pub fn is_standby(&self) -> bool {
+        self.standby.get().is_some()
+    }
+
     /// Makes this the read-only handle of a standby.
     pub(in crate::database) fn set_standby(&self, standby: Readable) {
         // Once, before any request uses the handle.

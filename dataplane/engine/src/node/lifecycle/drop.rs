@@ -203,7 +203,12 @@ impl Hosted {
             let at_ms = database.unpurged_since_ms()?;
             Some((database, at_ms))
         };
-        self.group.catalog.all().into_iter().filter_map(dropped).collect()
+        self.group
+            .catalog
+            .tombstones()
+            .into_iter()
+            .filter_map(dropped)
+            .collect()
     }
 
     /// Deletes the objects of a dropped database from the object store.

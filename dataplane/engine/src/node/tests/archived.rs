@@ -1026,6 +1026,7 @@ async fn gives_up_what_lost_a_table(was_planned: bool) {
             operation: Uuid::new_v4(),
         };
         let plan = Plan {
+            on_demand: false,
             operation: taking.operation,
             next: Some(node.home.group.archived_below()),
             checkpoints: Vec::from_iter(app.published.load().checkpoint.as_deref().copied()),
@@ -1311,6 +1312,7 @@ async fn the_planned_state_is_recovered_despite_later_writes() {
     };
     let snapshot = group.catalog.find("app").expect("there").published.load_full();
     let plan = Plan {
+        on_demand: false,
         operation: taking.operation,
         next: Some(group.archived_below()),
         checkpoints: snapshot.checkpoint.as_deref().copied().into_iter().collect(),

@@ -4,6 +4,7 @@
 //! implements. Authentication is a layer around these routes. The OpenAPI document is generated from the
 //! handlers and checked in as `dataplane/api/openapi.json`.
 
+mod fleet;
 mod history;
 mod imports;
 mod namespaces;
@@ -37,6 +38,7 @@ use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
 use serde_json::Value;
 
 use super::path::{NamePair, NamePath};
+pub use fleet::FleetAdmin;
 pub use history::HistoryAdmin;
 pub use imports::ImportAdmin;
 pub use openapi::document;
@@ -117,6 +119,20 @@ pub trait Admin: Send + Sync + 'static {
     fn placement(&self) -> Option<&dyn PlacementAdmin> {
         None
     }
+    /// The fleet's operations. Without them, their routes return 404.
+    fn fleet(&self) -> Option<&dyn FleetAdmin> {
+        None
+    }
+}
+
+/// Reads the body of an admin request, within the limit for JSON.
+pub async fn json_bytes(headers: &HeaderMap, body: Body) -> Result<Bytes, Error> {
+    reply::bytes(headers, body, BODY_BYTES_MAX).await
+}
+
+/// Parses the query of an admin request.
+pub fn parse_query<T: serde::de::DeserializeOwned>(uri: &Uri) -> Result<T, Error> {
+    query(uri)
 }
 
 /// A database as a file.
@@ -162,6 +178,7 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
         .route("/nodes", get(list_nodes))
         .route("/metrics", get(metrics))
         .route("/openapi.json", get(openapi))
+        .merge(fleet::routes())
         .merge(history::routes())
         .merge(imports::routes())
         .merge(transfers::routes())

@@ -58,6 +58,10 @@ use utoipa::{Modify, OpenApi};
         super::placement::create_group,
         super::placement::set_member,
         super::placement::change_placement,
+        super::fleet::get_fleet,
+        super::fleet::forget_group,
+        super::fleet::explain,
+        super::fleet::change_pin,
         super::standbys::all_standbys,
         super::standbys::list_standbys,
         super::standbys::declare_standby,
@@ -70,6 +74,7 @@ use utoipa::{Modify, OpenApi};
         (name = "history", description = "Restores, branches, verifications and rebuilds"),
         (name = "groups", description = "Raft groups: sets of nodes that replicate databases"),
         (name = "placement", description = "Moves of databases between groups"),
+        (name = "fleet", description = "Groups that serve each other's databases, and place them by themselves"),
         (name = "standbys", description = "Standbys of databases in other groups, and their promotion"),
         (name = "objects", description = "Resources created from manifests, and their status"),
         (name = "nodes", description = "Server processes")

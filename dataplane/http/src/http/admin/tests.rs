@@ -24,6 +24,7 @@ impl Admin for Map {
             .values()
             .filter(|database| query.include_deleted || database.deleted_at_ms.is_none());
         Ok(DatabaseList {
+            missing_groups: Vec::new(),
             databases: shown.cloned().collect(),
             next: None,
         })

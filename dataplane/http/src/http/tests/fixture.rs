@@ -147,6 +147,7 @@ fn http<D: Databases>(databases: D, settings: HttpSettings, auth: Auth, wait: Du
     // Two of the largest results.
     let replies = MemoryPool::new(64 << 20, 0, wait);
     let sessions = Arc::new(Sessions {
+        directory: None,
         databases,
         service: Service::new(orion_api::NodeId(1), limits(), replies),
         auth: SharedAuth::new(auth),

@@ -34,6 +34,37 @@ pub async fn create_in(world: &mut World, place: Place) -> Database {
     world.model.get_mut(id).clone()
 }
 
+/// Creates a database without naming a group, and finds it through the other server if there is a fleet.
+pub async fn place(world: &mut World) {
+    let (request, asked) = (
+        CreateDatabase::named(world.model.free_name()),
+        world.rng.random_range(0..2),
+    );
+    world.note(format_args!("place {} at server {asked}", request.name));
+    let created = world.servers[asked]
+        .site
+        .admin()
+        .create_database(&request)
+        .await
+        .expect("a create");
+    let place = world.pick_place(|it| it.group == created.group);
+    let entrance = &world.servers[place.server ^ usize::from(world.is_fleet)];
+    entrance.value(&request.name, ledger::CREATE).await;
+    if world.is_fleet {
+        let explained = entrance
+            .site
+            .admin()
+            .explain(&request.name)
+            .await
+            .expect("an explanation");
+        assert_eq!(
+            (explained.cause, explained.pinned),
+            (Some(admin::PlacementCause::Placed), false)
+        );
+    }
+    world.add(created, place, Ledger::default());
+}
+
 fn creation(name: DatabaseName, place: &Place) -> CreateDatabase {
     CreateDatabase {
         group: Some(place.group.clone()),

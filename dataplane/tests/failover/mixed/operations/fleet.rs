@@ -1,4 +1,4 @@
-//! The commands that act on all databases of a server.
+//! The commands that act on all databases of a server, or of its fleet.
 
 use crate::mixed::ledger;
 use crate::mixed::world::World;
@@ -17,7 +17,7 @@ pub async fn migrate(world: &mut World) {
     std::fs::create_dir_all(&folder).expect("a folder");
     std::fs::write(folder.join(format!("{last:04}_step.sql")), sql).expect("a file");
     let writes = || {
-        let databases = world.model.live_on(server);
+        let databases = world.covered_by(server);
         databases.flat_map(|database| (1..=last).map(move |n| (&database.ledger, -n)))
     };
     writes().for_each(|(ledger, row)| ledger.begin(row));
@@ -39,9 +39,9 @@ pub async fn export(world: &mut World) {
     let files = std::fs::read_dir(&folder).expect("the folder");
     let files = BTreeSet::from_iter(files.map(|file| file.expect("a file").path()));
     let file_of = |name| folder.path().join(format!("{name}.db"));
-    let expected = BTreeSet::from_iter(world.model.live_on(server).map(|it| file_of(&it.name)));
+    let expected = BTreeSet::from_iter(world.covered_by(server).map(|it| file_of(&it.name)));
     assert_eq!(files, expected, "the files of the export");
-    for database in world.model.live_on(server) {
+    for database in world.covered_by(server) {
         let rows = rows_in(&file_of(&database.name)).expect("an SQLite file");
         database
             .ledger
@@ -69,5 +69,9 @@ pub async fn list(world: &mut World) {
     let listed: Vec<admin::Database> = serde_json::from_str(&json).expect("a list");
     let mut ids = Vec::from_iter(listed.iter().map(|it| it.id));
     ids.sort();
-    assert_eq!(ids, Vec::from_iter(world.model.ids_on(server)), "`orion db list`");
+    assert_eq!(
+        ids,
+        Vec::from_iter(BTreeSet::from_iter(world.covered_by(server).map(|it| it.id))),
+        "`orion db list`"
+    );
 }

@@ -94,6 +94,7 @@ async fn start_move(world: &World, database: &Database, target: &Place) -> admin
     world.note(format_args!("move {database} to {}", target.group));
     world.set_moving(Some(database.id));
     let remote = (target.server != database.place.server).then(|| &world.servers[target.server].client);
+    let remote = remote.filter(|_| !world.is_fleet);
     let request = StartMove {
         target_url: remote.map(|client| client.root().to_owned()),
         ..StartMove::to(target.group.clone())
@@ -181,6 +182,7 @@ pub async fn end(world: &mut World) {
     server.create_group(&next).await;
     server.groups[1] = next;
     world.model.pass(&ending, &home, |_| true);
+    world.await_fleet().await;
 }
 
 /// Destroys a server under its writers. The other server takes over, and a new one replaces the lost one.

@@ -1,0 +1,250 @@
+//! Makes the admin API cover the fleet: a request goes to the server that has its database or group.
+//!
+//! A layer in front of the admin routes decides where. The forwarder then relays the request with the client's
+//! own token, as it does an SQL request.
+
+use super::listing::Listing;
+use super::{Fleet, arrivals};
+use crate::{Error, Placement};
+use async_trait::async_trait;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::request::Parts;
+use axum::middleware::{Next, from_fn};
+use axum::response::{IntoResponse, Response};
+use axum::{Json, Router, routing};
+use orion_api::admin::{
+    self, CreateDatabase, Explanation, FleetGroup, ListDatabases, ROOT, RestoreSource, StartImport,
+    StartRestore,
+};
+use orion_api::{Code, DatabaseName, GroupName};
+use orion_engine::node::Hosted;
+use orion_http::http::admin::{Admin, FleetAdmin, json_bytes, parse_query};
+use orion_raft::peer::{Forwarded, Redirect};
+use orion_session::directory::{Asker, Need, relay_to};
+use orion_session::fields;
+use std::sync::Arc;
+use std::time::Duration;
+
+type Route = Result<Option<Redirect>, Error>;
+
+/// What decides where an admin request goes.
+enum Subject<'a> {
+    Database(&'a str),
+    /// A move, whose source keeps a record after the database has left.
+    Operation(&'a str, &'a str),
+    Group(&'a str),
+    New(CreateDatabase),
+    Copy(StartRestore),
+}
+
+impl Placement {
+    /// The routes that other groups call without a token.
+    pub fn fleet_router(self: &Arc<Self>) -> Router {
+        let placement = Arc::clone(self);
+        let hear = async move |request: Request| {
+            let (parts, body) = request.into_parts();
+            let notice = serde_json::from_slice(&json_bytes(&parts.headers, body).await?);
+            let notice = notice.map_err(|why| Error::new(Code::InvalidRequest, why.to_string()))?;
+            placement.hear(notice).await.map(Json)
+        };
+        Router::new().route(&format!("{ROOT}{}", arrivals::ROUTE), routing::post(hear))
+    }
+
+    /// Makes the `routes` of `admin` cover the fleet. The caller must check the token first.
+    pub fn cover_fleet(self: &Arc<Self>, admin: Arc<dyn Admin>, routes: Router) -> Router {
+        let Some(fleet) = self.fleet() else { return routes };
+        let cover = Arc::new(Cover {
+            placement: Arc::clone(self),
+            fleet: Arc::clone(fleet),
+            admin,
+        });
+        routes.layer(from_fn(move |request: Request, next: Next| {
+            let cover = Arc::clone(&cover);
+            async move { cover.handle(request, next).await }
+        }))
+    }
+}
+
+struct Cover {
+    placement: Arc<Placement>,
+    fleet: Arc<Fleet>,
+    admin: Arc<dyn Admin>,
+}
+
+impl Cover {
+    async fn handle(&self, request: Request, next: Next) -> Result<Response, Error> {
+        if request.headers().contains_key(admin::LOCAL_HEADER) {
+            return Ok(next.run(request).await);
+        }
+        let (parts, mut body) = request.into_parts();
+        let path = parts.uri.path();
+        let segments = Vec::from_iter(path.strip_prefix(ROOT).unwrap_or(path).split('/').skip(1));
+        // The local route reports whatever cannot be parsed here.
+        let subject = match (parts.method.as_str(), &segments[..]) {
+            ("GET", ["databases"]) => match parse_query::<ListDatabases>(&parts.uri)? {
+                query if query.local => None,
+                query => {
+                    let (fleet, admin, headers) = (&*self.fleet, &*self.admin, &parts.headers);
+                    return Ok(Json(
+                        Listing {
+                            fleet,
+                            admin,
+                            headers,
+                        }
+                        .page(query)
+                        .await?,
+                    )
+                    .into_response());
+                }
+            },
+            ("POST", [kind @ ("databases" | "imports" | "restores")]) => {
+                let bytes = json_bytes(&parts.headers, body).await?;
+                body = Body::from(bytes.clone());
+                match *kind {
+                    "databases" => serde_json::from_slice(&bytes).ok().map(Subject::New),
+                    "imports" => (serde_json::from_slice::<StartImport>(&bytes).ok())
+                        .map(|it| Subject::New(it.database)),
+                    _ => serde_json::from_slice(&bytes).ok().map(Subject::Copy),
+                }
+            }
+            (_, ["v1", "namespaces", name, "create"]) => {
+                name.parse().ok().map(CreateDatabase::named).map(Subject::New)
+            }
+            (_, ["databases", _, "standbys", group]) | (_, ["groups", group, ..]) => {
+                Some(Subject::Group(group))
+            }
+            // These are about this server's own standbys.
+            (_, ["databases", _, "standbys" | "promotions", ..]) => None,
+            (_, ["databases", name, "operations", id, ..]) => Some(Subject::Operation(name, id)),
+            (_, ["databases", name, ..] | ["v1", "namespaces", name, ..]) => Some(Subject::Database(name)),
+            _ => None,
+        };
+        if let Some(subject) = subject
+            && let Some(redirect) = self.route(subject, &parts).await?
+        {
+            return Err(relay_to(redirect).into());
+        }
+        Ok(next.run(Request::from_parts(parts, body)).await)
+    }
+
+    async fn route(&self, subject: Subject<'_>, parts: &Parts) -> Route {
+        let is_relayed = parts.headers.contains_key(fields::HOPS);
+        let need = if is_relayed { Need::Recent } else { Need::Known };
+        let directory = &self.fleet.directory;
+        match subject {
+            Subject::Database(name) => self.to_database(name, need).await,
+            Subject::Operation(name, id) => {
+                let known = name.parse().ok().zip(id.parse().ok());
+                match known.and_then(|(name, id)| self.placement.operation(&name, id)) {
+                    Some(operation) if operation.recorded_by == operation.source_group => Ok(None),
+                    _ => self.to_database(name, need).await,
+                }
+            }
+            Subject::Group(name) => match name.parse() {
+                Ok(group) => self.to_group(&group, need).await,
+                Err(_) => Ok(None),
+            },
+            Subject::New(CreateDatabase {
+                group: Some(group), ..
+            })
+            | Subject::Copy(StartRestore {
+                database: CreateDatabase {
+                    group: Some(group), ..
+                },
+                ..
+            }) => self.to_group(&group, need).await,
+            // The member that has forwarded it has chosen this server.
+            Subject::New(_) if parts.extensions.get::<Forwarded>().is_some() => Ok(None),
+            Subject::New(new) => self.to_new(&new, need).await,
+            Subject::Copy(restore) => match &restore.source {
+                RestoreSource::Name(name) => self.to_database(name.as_str(), need).await,
+                RestoreSource::Id(id) => Ok(directory.route_to_id(*id, need).await?),
+                RestoreSource::Dropped(name) => Ok(directory.route_to_dropped(name, need).await?),
+            },
+        }
+    }
+
+    /// A request about a lost group must not go to its successor.
+    async fn to_group(&self, group: &GroupName, need: Need) -> Route {
+        let route = self.fleet.directory.route_to_group(group, need).await?;
+        Ok(route.filter(|to| to.group == *group))
+    }
+
+    /// To the live database of a name, or else to the one that was dropped last.
+    async fn to_database(&self, name: &str, need: Need) -> Route {
+        let (groups, directory) = (&self.placement.node.groups, &self.fleet.directory);
+        let is_here = || groups.find(name).is_some() || groups.is_claiming(name);
+        let Some(name) = name.parse::<DatabaseName>().ok().filter(|_| !is_here()) else {
+            return Ok(None);
+        };
+        // The requests about a database are rare, and its former owner would answer some of them wrongly.
+        match directory.holder(&name, Asker::Trusted).await? {
+            Some(group) => Ok(directory.route_to_group(&group, need).await?),
+            None => Ok(directory.route_to_dropped(&name, need).await?),
+        }
+    }
+
+    /// To the group that has the name already, or else to the placer's choice.
+    async fn to_new(&self, new: &CreateDatabase, need: Need) -> Route {
+        let (node, directory) = (&self.placement.node, &self.fleet.directory);
+        if node.groups.find(new.name.as_str()).is_some() {
+            return Ok(None);
+        }
+        // An admin's creates cost requests anyway, so this lookup is not limited.
+        if let Some(group) = directory.holder(&new.name, Asker::Unlimited).await? {
+            return Ok(directory.route_to_group(&group, need).await?);
+        }
+        let region = new.region.as_deref();
+        let all = self.fleet.groups(self.fleet.settings.interval).await?;
+        let judged = |hosted: &Arc<Hosted>| {
+            self.fleet
+                .judge(&self.placement.summary(&self.fleet, hosted), &all)
+        };
+        let own = Vec::from_iter(node.hosted().iter().map(judged));
+        let has_room = admin::place(&own, region, 0).is_ok();
+        if need == Need::Recent && has_room {
+            return Ok(None);
+        }
+        let is_own = |group: &FleetGroup| own.iter().any(|it| it.name == group.name);
+        let mut refusal = String::new();
+        // Before it refuses, it reads the reports again, because a group may have joined.
+        for age in [self.fleet.settings.interval, Duration::ZERO] {
+            self.fleet
+                .groups(if need == Need::Recent { Duration::ZERO } else { age })
+                .await?;
+            match self.fleet.place(region, |group| has_room || !is_own(group)) {
+                Ok(group) => return Ok(directory.route_to_group(&group, need).await?),
+                Err(_) if has_room => return Ok(None),
+                Err(why) => refusal = why,
+            }
+        }
+        Err(Error::new(Code::Quota, refusal))
+    }
+}
+
+#[async_trait]
+impl FleetAdmin for Placement {
+    async fn describe_fleet(&self) -> Result<admin::Fleet, Error> {
+        self.fleet()
+            .ok_or_else(super::no_fleet)?
+            .describe(Duration::ZERO)
+            .await
+    }
+
+    async fn forget_group(&self, group: GroupName) -> Result<admin::Fleet, Error> {
+        let known = self.describe_fleet().await?.groups;
+        if !known.iter().any(|it| it.name == group) {
+            return Err(Error::new(
+                Code::NotFound,
+                format!("the fleet has no group \"{group}\""),
+            ));
+        }
+        self.fleet().ok_or_else(super::no_fleet)?.forget(&group).await?;
+        self.describe_fleet().await
+    }
+
+    async fn explanation(&self, name: DatabaseName, pinned: Option<bool>) -> Result<Explanation, Error> {
+        self.explain(&name, pinned).await
+    }
+}

@@ -1,0 +1,78 @@
+//! Renders the objects that the groups of a fleet share. Every group renders them alike, and owns them together
+//! with the others.
+
+use super::services::service_ports;
+use super::{Protocol, encoded, merge, owner};
+use crate::cache::ObjectKey;
+use crate::names;
+use orion_crds::ReplicationGroup;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The Service in front of the nodes of all groups.
+pub fn fleet_service(fleet: &ObjectKey, groups: &[Arc<ReplicationGroup>]) -> Value {
+    let protocols = groups
+        .iter()
+        .flat_map(|group| Protocol::enabled(group.spec.protocols));
+    let mut ports = BTreeMap::from_iter(protocols.map(|it| (it.name(), it.port())));
+    ports.insert("http", names::HTTP_PORT);
+    let body = json!({"spec": {
+        "selector": { (names::FLEET): fleet.name, "app.kubernetes.io/name": "orion" },
+        "ports": service_ports(ports.into_iter())
+    }});
+    object(
+        fleet,
+        groups,
+        ("Service", &names::fleet_service(&fleet.name)),
+        body,
+    )
+}
+
+/// A Secret that no pod mounts.
+pub fn fleet_secret(
+    fleet: &ObjectKey,
+    groups: &[Arc<ReplicationGroup>],
+    name: &str,
+    files: &[(&str, String)],
+) -> Value {
+    let data = encoded(files.iter().map(|(name, text)| (*name, text.as_str())));
+    object(
+        fleet,
+        groups,
+        ("Secret", name),
+        json!({ "type": "Opaque", "data": data }),
+    )
+}
+
+fn object(
+    fleet: &ObjectKey,
+    groups: &[Arc<ReplicationGroup>],
+    (kind, name): (&str, &str),
+    body: Value,
+) -> Value {
+    let owners = groups.iter().map(|group| {
+        let mut reference = owner("ReplicationGroup", &group.metadata);
+        merge(
+            &mut reference,
+            json!({ "controller": false, "blockOwnerDeletion": false }),
+        );
+        reference
+    });
+    let mut object = json!({
+        "apiVersion": "v1",
+        "kind": kind,
+        "metadata": {
+            "name": name,
+            "namespace": fleet.namespace,
+            "labels": {
+                "app.kubernetes.io/name": "orion",
+                "app.kubernetes.io/managed-by": names::MANAGER,
+                (names::FLEET): fleet.name
+            },
+            "ownerReferences": Value::from_iter(owners)
+        }
+    });
+    merge(&mut object, body);
+    object
+}
