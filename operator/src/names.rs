@@ -75,8 +75,8 @@ pub fn fleet_service(fleet: &str) -> String {
     format!("{fleet}-fleet")
 }
 
-/// Identifies the owner of an object: the uid of its controller. The groups of a fleet own their shared objects
-/// together, so these have no controller, and their label stands in for it.
+/// Identifies the owner of an object: the uid of its controller. The groups of a fleet own their shared
+/// objects together, so these have no controller, and their label stands in for it.
 pub fn owner_id(controller: Option<&str>, fleet: Option<&str>) -> Option<String> {
     controller
         .map(str::to_owned)

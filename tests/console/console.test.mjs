@@ -124,7 +124,10 @@ test("the editor runs a script up to its first error", async () => {
     await sees(page, "was rolled back");
     await inspect(page, "sql-error");
     assert.equal(await value("shop", "SELECT count(*) FROM notes"), "0");
-    await run(page, "SELECT zeroblob(1000000) FROM generate_series(1, 40)");
+    await run(page, "SELECT printf('%.*c', 1000000, 'x') FROM generate_series(1, 40)");
+    await sees(page, "for one download");
+    assert.equal((await downloadCsv(page)).trim().split("\r\n").length, 41);
+    await run(page, "SELECT zeroblob(20000000), zeroblob(20000000)");
     assert.match(await alert(page), /TOO_LARGE|TOOBIG/);
     await run(page, "-- nothing");
     assert.match(await alert(page), /Enter a statement/);

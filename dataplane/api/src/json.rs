@@ -45,6 +45,7 @@ from_json!(
     admin::DatabaseChecksum,
     admin::DatabaseList,
     admin::Explanation,
+    admin::WriteActivity,
     admin::Fleet,
     admin::Grant,
     admin::Group,

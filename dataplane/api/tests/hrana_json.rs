@@ -172,6 +172,7 @@ fn a_reply_is_exactly_this() {
         rows_read: 4,
         rows_written: 5,
         query_duration_ms: 0.5,
+        more_rows: None,
     };
     let error = Error {
         message: "no".into(),
@@ -285,6 +286,7 @@ prop_compose! {
             rows_read: counts[1],
             rows_written: counts[2],
             query_duration_ms,
+            more_rows: None,
         }
     }
 }

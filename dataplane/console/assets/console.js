@@ -5,6 +5,7 @@
 //   data-target   on a form: replace only this element with the reply
 //   data-repeat   on that element: the job still runs, so send the same fields again
 //   data-csv      on a button: save this file
+//   data-more     on that button: post this baton to data-url, and append the reply to the file
 
 const ROOT = "/_orion/console/";
 /** The name of the header, and the key in local storage. */
@@ -188,11 +189,33 @@ async function onSubmit(event) {
     }
 }
 
-/** @param {DOMStringMap} data */
-function download({ csv = "", file = "" }) {
+/**
+ * @param {string} url
+ * @param {string} baton
+ * @returns {Promise<Blob>}
+ */
+async function fetchRest(url, baton) {
+    const headers = { [SESSION]: localStorage.getItem(SESSION) ?? "" };
+    const response = await fetch(url, { method: "POST", headers, body: new URLSearchParams({ baton }) });
+    if (!response.ok) throw new Error("the server no longer has the rows");
+    return response.blob();
+}
+
+/** @param {HTMLButtonElement} button */
+async function download(button) {
+    const { csv = "", file = "", more = "", url = "" } = button.dataset;
     const binary = atob(csv);
-    const bytes = new Uint8Array(binary.length).map((_, index) => binary.charCodeAt(index));
-    const href = URL.createObjectURL(new Blob([bytes], { type: "text/csv" }));
+    /** @type {BlobPart[]} */
+    const parts = [new Uint8Array(binary.length).map((_, index) => binary.charCodeAt(index))];
+    if (more) {
+        button.disabled = true;
+        try {
+            parts.push(await fetchRest(url, more));
+        } catch (error) {
+            return showFailure(`The download failed; run the statement again: ${describe(error)}`);
+        }
+    }
+    const href = URL.createObjectURL(new Blob(parts, { type: "text/csv" }));
     Object.assign(document.createElement("a"), { href, download: file }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
@@ -203,7 +226,7 @@ function onClick(event) {
     if (control instanceof HTMLButtonElement) {
         // A fast statement has ended before the second click of a double click, which would run it again.
         if (event.detail > 1) event.preventDefault();
-        else if (control.dataset.csv) download(control.dataset);
+        else if (control.dataset.csv) download(control);
     }
     const isModified = event.ctrlKey || event.metaKey || event.shiftKey || event.altKey;
     if (!(control instanceof HTMLAnchorElement) || isModified) return;

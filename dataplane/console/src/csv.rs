@@ -10,17 +10,22 @@ use orion_api::hrana::StatementResult;
 const BOM: &str = "\u{feff}";
 
 pub(crate) fn encode(result: &StatementResult) -> Result<Vec<u8>, Error> {
+    let names = result
+        .cols
+        .iter()
+        .map(|column| column.name.clone().unwrap_or_default());
+    let head = encode_rows(&[names.map(Value::Text).collect()])?;
+    Ok([BOM.as_bytes(), &head, &encode_rows(&result.rows)?].concat())
+}
+
+/// Encodes lines that can be appended to a file.
+pub(crate) fn encode_rows(rows: &[Vec<Value>]) -> Result<Vec<u8>, Error> {
     let mut writer = WriterBuilder::new()
         // Some spreadsheets also split unquoted text at semicolons and tabs.
         .quote_style(QuoteStyle::NonNumeric)
         .terminator(Terminator::CRLF)
-        .from_writer(Vec::from(BOM));
-    let names = result
-        .cols
-        .iter()
-        .map(|column| as_text(column.name.as_deref().unwrap_or_default()));
-    writer.write_record(names).map_err(Error::internal)?;
-    for row in &result.rows {
+        .from_writer(Vec::new());
+    for row in rows {
         writer
             .write_record(row.iter().map(field))
             .map_err(Error::internal)?;

@@ -89,6 +89,7 @@ pub fn router(client: Client, host: Arc<dyn Host>) -> Router {
         .route("/databases/{name}", get(database::show))
         .route("/databases/{name}/schema", get(schema::show))
         .route("/databases/{name}/sql", get(editor::show).post(editor::run))
+        .route("/databases/{name}/rows", post(editor::rest))
         .route("/databases/{name}/insights", get(insights::show))
         .route(
             "/databases/{name}/move",

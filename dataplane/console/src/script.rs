@@ -9,6 +9,9 @@ use orion_api::hrana::{
 /// LIMIT: each statement gets a section of the page.
 const STATEMENTS_MAX: usize = 1000;
 
+/// LIMIT: the large results of a script whose first rows are shown.
+const LARGE_SHOWN_MAX: usize = 8;
+
 /// What a script did.
 pub(crate) struct Report {
     /// The statements that ran, with their results. Only the last can have failed.
@@ -30,9 +33,20 @@ pub(crate) async fn run(client: &Client, statements: Vec<String>) -> Result<Repo
              Use `orion cli` for longer scripts."
         )));
     }
-    let reply = client
-        .pipeline(&pipeline(&statements), &SqlOptions::default())
-        .await?;
+    let options = SqlOptions {
+        fetches_rows: true,
+        ..SqlOptions::default()
+    };
+    let mut reply = client.pipeline(&pipeline(&statements), &options).await?;
+    // The grid shows the first part of a large result, and a download fetches the others.
+    let mut large = Vec::from_iter(reply.results.iter_mut().flat_map(Outcome::results_mut));
+    large.retain(|result| result.more_rows.is_some());
+    for result in large.into_iter().take(LARGE_SHOWN_MAX) {
+        let first = client
+            .fetch_rows(result.more_rows.take().unwrap_or_default())
+            .await?;
+        (result.rows, result.more_rows) = (first.rows, first.more_rows);
+    }
     let mut outcomes = reply.results.into_iter();
     let batch = match outcomes.next() {
         Some(Outcome::Ok(Response::Batch(batch))) => batch,

@@ -4,6 +4,7 @@
 
 use crate::page::{Extent, Image, PageNo, PageSize};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// One immutable version of a database, pinned by a read transaction for as long as it holds it.
 pub trait View: Send + Sync {
@@ -40,6 +41,12 @@ pub trait Backend: Send + Sync {
     /// periodically within and between statements, on their thread, and never during another backend call.
     fn goes_on(&self) {}
 
+    /// Reports the start of a statement that writes, unless it runs inline. `kind` is such as "CREATE INDEX".
+    fn begins_write(&self, _kind: &'static str) {}
+
+    /// Reports that the running statement may now take this long, because its rows go to a file.
+    fn prolong(&self, _time: Duration) {}
+
     /// Whether every node that may become the database's leader records the change feed.
     fn allows_change_feed(&self) -> bool {
         self.format_level() >= crate::entry::CHANGE_FEED_FORMAT
@@ -60,6 +67,32 @@ pub struct Batch {
     pub page_size: PageSize,
     /// Changed pages, each number once, none above `page_count`.
     pub pages: Vec<(PageNo, Image)>,
+    /// The pages of a large transaction, in place of `pages`. Some may be above `page_count`.
+    pub spilled: Option<Arc<dyn SpilledPages>>,
+    /// The limit on the size of a transaction that applies to the connection.
+    pub bytes_max: u64,
+}
+
+impl Batch {
+    /// A batch in memory, to which no limit applies.
+    pub fn new(page_count: u32, page_size: PageSize, pages: Vec<(PageNo, Image)>) -> Batch {
+        Batch {
+            page_count,
+            page_size,
+            pages,
+            spilled: None,
+            bytes_max: u64::MAX,
+        }
+    }
+}
+
+/// Changed pages in a local file.
+pub trait SpilledPages: std::fmt::Debug + Send + Sync {
+    /// Whether the page is among them.
+    fn has(&self, no: PageNo) -> bool;
+
+    /// Reads a page that is among them. The call may block on the disk.
+    fn read(&self, no: PageNo) -> Result<Image, ReadError>;
 }
 
 /// Why a write is refused. Each variant maps to a code after which SQLite rolls back cleanly. An IOERR would
@@ -79,6 +112,11 @@ pub enum Refusal {
     TooLarge,
     /// The transaction does not fit in memory beside other databases' in-flight commits: `SQLITE_FULL`.
     NoMemory,
+    /// The transaction is too large for the log, and the group's format level has no other way:
+    /// `SQLITE_FULL`.
+    FormatLevel,
+    /// The transactions of one request are too large together for the log: `SQLITE_FULL`.
+    TooManyCommits,
 }
 
 #[allow(non_upper_case_globals, reason = "they were variants")]

@@ -1,6 +1,6 @@
 //! An [`Executor`] runs the statements of migrations: a client of a server, or the server itself.
 
-use orion_api::client::{self, Client, SqlOptions};
+use orion_api::client::{self, Client, SqlOptions, StatementTime};
 use orion_api::hrana::{Batch, BatchResult, ReadPolicy};
 use std::pin::Pin;
 
@@ -17,6 +17,7 @@ impl Executor for Client {
         // The database's default policy may allow stale reads.
         let options = SqlOptions {
             read_policy: Some(ReadPolicy::Strong),
+            statement_time: Some(StatementTime::Unlimited),
             ..SqlOptions::default()
         };
         Box::pin(async move { Client::batch(self, batch, &options).await })

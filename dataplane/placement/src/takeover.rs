@@ -5,9 +5,9 @@
 //! 2. Seal the archive, unless it has grown. Up to here, a source that shows up again is left alone.
 //! 3. End the source's incarnation with the `taken` record. Of several takers, only the first goes on.
 //! 4. Wait until any lease of the source has expired.
-//! 5. Inherit the source's own unfinished takeovers, and its dropped databases. Store each other database in its next epoch, write its offer, and record
-//!    a move that only has to claim the epoch and attach it (`target.rs`). The database is served from then
-//!    on.
+//! 5. Inherit the source's own unfinished takeovers, and its dropped databases. Store each other database in
+//!    its next epoch, write its offer, and record a move that only has to claim the epoch and attach it
+//!    (`target.rs`). The database is served from then on.
 //! 6. Prepare the source's next, empty incarnation.
 //!
 //! [`orion_group::archive::Takeover`] has the steps that it shares with a recovery.
@@ -479,8 +479,9 @@ impl Job {
 
     /// Takes on the takeovers that the source was carrying out when it died.
     ///
-    /// INVARIANT: a taker claims a database only after its archive has the takeover's record, so the databases
-    /// that it had not claimed yet are not left behind. Tested by `the_heir_of_a_taker_continues_its_work`.
+    /// INVARIANT: a taker claims a database only after its archive has the takeover's record, so the
+    /// databases that it had not claimed yet are not left behind. Tested by
+    /// `the_heir_of_a_taker_continues_its_work`.
     async fn continue_takeovers(&self, takeover: &Takeover<'_>) -> Result<(), Stop> {
         let (group, chains) = (&self.target.group, &self.target.chains);
         for mut record in takeover.replayed.state.catalog().settings::<TakeoverRecord>() {

@@ -67,7 +67,8 @@ pub(super) fn arrival_of_record(placement: &Placement, source: &Hosted, record: 
     }
 }
 
-/// Passes a target's refusal on to the source. Returns when the source has gone on, or it is time to ask again.
+/// Passes a target's refusal on to the source. Returns when the source has gone on, or it is time to ask
+/// again.
 pub(super) async fn settle_answer(
     placement: &Placement,
     source: &Hosted,

@@ -34,6 +34,8 @@ pub(crate) struct Work {
     pub effect: Effect,
     pub pins: bool,
     pub is_impatient: bool,
+    /// Whether the caller needs all rows at once.
+    pub needs_rows: bool,
 }
 
 pub(crate) struct Executor {
@@ -193,7 +195,7 @@ impl Executor {
                 self.cursors.close(None)?;
                 self.stream.close().await;
             }
-            Command::Fetch(tag, name, count) => output = self.cursors.fetch(name, *count, tag)?,
+            Command::Fetch(tag, name, count) => output = self.cursors.fetch(name, *count, tag).await?,
             Command::Close(name) => self.cursors.close(Some(name))?,
             Command::CloseAll => self.cursors.close(None)?,
             Command::Empty
@@ -224,6 +226,7 @@ impl Executor {
                 effect: query.effect,
                 pins: query.pins,
                 is_impatient: false,
+                needs_rows: false,
             },
             is_last,
         )
@@ -262,19 +265,20 @@ impl Executor {
             may_commit: !self.has_begun() && work.effect != Effect::Reads,
             timeout: self.settings.statement_timeout(),
             awaits_lock: false,
+            fetches_rows: !work.needs_rows,
             bytes: work.statements.iter().map(size).sum(),
         };
-        let (result, reservation) = self.stream.execute_all(begin, work.statements, options).await?;
+        let (mut result, reservation) = self.stream.execute_all(begin, work.statements, options).await?;
+        let more = self.stream.more_rows(&mut result);
         self.last_insert_rowid = result
             .last_insert_rowid
             .filter(|id| *id != 0)
             .unwrap_or(self.last_insert_rowid);
-        Ok(Output::of_query(
-            work.tag,
-            result,
-            reservation,
-            options.may_commit,
-        ))
+        let mut output = Output::of_query(work.tag, result, reservation, options.may_commit);
+        if let Some(more) = more {
+            Box::pin(output.continue_with(more)).await?;
+        }
+        Ok(output)
     }
 
     /// A timeout ends the stream, so it would cost a connection its temporary tables.

@@ -15,6 +15,7 @@ use orion_api::Value;
 use orion_api::hrana::{self, StatementResult};
 use orion_core::memory_pool::Reservation;
 use orion_pgtypes::{Type, Zone, binary, raw, text};
+use orion_session::MoreRows;
 use pgwire::messages::data::{DataRow, FieldDescription, NoData, RowDescription};
 use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, NoticeResponse};
@@ -128,7 +129,12 @@ pub(crate) struct Output {
     pub typed: Option<(Arc<Translation>, Arc<Zone>)>,
     /// Whether the command has committed a change, which a later error cannot undo.
     has_committed: bool,
+    /// The values at the start of each fetched row that are not sent.
+    pub hidden_columns: usize,
+    /// The rows of `result` that have been taken.
     sent: usize,
+    /// The rows after those of `result`.
+    more: Option<MoreRows>,
     _reservation: Option<Reservation>,
 }
 
@@ -152,6 +158,51 @@ impl Output {
             has_committed,
             _reservation: Some(reservation),
             ..Output::default()
+        }
+    }
+
+    /// Makes this the first part of a large result.
+    pub async fn continue_with(&mut self, more: MoreRows) -> Result<(), Error> {
+        self.more = Some(more);
+        self.has_row().await.map(drop)
+    }
+
+    pub fn discard_rows(&mut self) {
+        (self.result.rows, self.sent, self.more) = (Vec::new(), 0, None);
+    }
+
+    /// Whether a row is left. If necessary, this replaces the rows of `result` with the next ones.
+    async fn has_row(&mut self) -> Result<bool, Error> {
+        while self.sent == self.result.rows.len() {
+            let Some(more) = self.more.as_mut().filter(|more| !more.is_done()) else {
+                return Ok(false);
+            };
+            let (mut rows, reservation) = Box::pin(more.fetch()).await?;
+            rows.iter_mut()
+                .for_each(|row| drop(row.drain(..self.hidden_columns)));
+            (self.result.rows, self.sent, self._reservation) = (rows, 0, Some(reservation));
+        }
+        Ok(true)
+    }
+
+    /// Takes the next row.
+    pub async fn next_row(&mut self) -> Result<Option<Vec<Value>>, Error> {
+        if !self.has_row().await? {
+            return Ok(None);
+        }
+        self.sent += 1;
+        Ok(Some(std::mem::take(&mut self.result.rows[self.sent - 1])))
+    }
+
+    /// Moves all rows that are left to a new output with this tag.
+    pub fn take_rest(&mut self, tag: &'static str) -> Output {
+        let empty = Output {
+            typed: self.typed.clone(),
+            ..Output::done(self.tag)
+        };
+        Output {
+            tag,
+            ..std::mem::replace(self, empty)
         }
     }
 
@@ -230,9 +281,12 @@ impl Output {
         for notice in self.notices.drain(..) {
             wire.put(&NoticeResponse::new(notice.fields("NOTICE")))?;
         }
-        let count = limit.min(self.result.rows.len() - self.sent);
+        let mut count = 0;
         let mut message = DataRow::new(BytesMut::new(), columns.len() as i16);
-        for row in &self.result.rows[self.sent..][..count] {
+        while count < limit
+            && let Some(row) = &self.next_row().await.map_err(|error| self.cannot_send(error))?
+        {
+            count += 1;
             let encoded = match &self.typed {
                 Some((translation, zone)) => {
                     encode_typed(row, &translation.plan.columns, formats, zone, &mut message.data)
@@ -243,8 +297,7 @@ impl Output {
             wire.put(&message)?;
             wire.flush_if_full().await?;
         }
-        self.sent += count;
-        if self.sent < self.result.rows.len() {
+        if self.has_row().await? {
             return wire.put(&PortalSuspended::new());
         }
         let done = std::mem::replace(self, Output::done(self.tag));

@@ -16,7 +16,7 @@ use orion_api::hrana::{
 };
 use orion_core::memory_pool::Reservation;
 use orion_session::cancel::Registration;
-use orion_session::{Reply, Session};
+use orion_session::{MoreRows, Reply, Session};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -39,6 +39,8 @@ pub(crate) struct Options {
     pub timeout: Option<Duration>,
     /// Whether the timeout is that for the write lock.
     pub awaits_lock: bool,
+    /// Whether the result may have more rows, for [`Stream::more_rows`].
+    pub fetches_rows: bool,
     /// The size of the request, for the CPU quota.
     pub bytes: usize,
 }
@@ -135,6 +137,11 @@ impl Stream {
         Ok((result.ok_or_else(no_result)?, reply.reservation))
     }
 
+    /// Takes over the rows that follow those in `result`.
+    pub fn more_rows(&self, result: &mut StatementResult) -> Option<MoreRows> {
+        self.session.more_rows(result)
+    }
+
     /// Returns the columns of a statement's result, and those of `tables`. Nothing runs.
     pub async fn describe(&mut self, sql: &str, tables: Vec<String>) -> Result<(Vec<Column>, Schema), Error> {
         let selects = tables
@@ -221,7 +228,13 @@ impl Stream {
 
     /// Dropping a pipeline interrupts its statement and ends its stream, on another node too.
     async fn run_until_cancelled(&self, pipeline: PipelineRequest, options: Options) -> Result<Reply, Error> {
-        let mut running = pin!(self.session.pipeline(pipeline, options.bytes as u64));
+        // The timeout below must come first, because its error is the one that clients know.
+        let time = options.timeout.filter(|_| !options.awaits_lock);
+        let patient = time.map(|time| self.session.asking_for(time.saturating_add(COMMIT_GRACE * 2)));
+        let session = patient.as_ref().unwrap_or(&self.session);
+        let fetching = options.fetches_rows.then(|| session.fetching_rows());
+        let mut running =
+            pin!((fetching.as_ref().unwrap_or(session)).pipeline(pipeline, options.bytes as u64));
         let expired = async { sleep(options.timeout.unwrap_or_default()).await };
         let cause = tokio::select! {
             biased;

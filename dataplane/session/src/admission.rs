@@ -11,13 +11,14 @@ use orion_api::hrana::{Outcome, PipelineRequest};
 use orion_api::{Code, DatabaseId, Kind, Version};
 use orion_core::memory_pool::MemoryPool;
 use orion_engine::database::{
-    Admission, CodeLabel, Error, ForwardTo, Purpose, Recheck, RequestOptions, ViewScope,
+    Access, Admission, Allowance, CodeLabel, Error, ForwardTo, Purpose, Recheck, RequestOptions, ViewScope,
 };
 use orion_raft::peer::Redirect;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 /// The state that the requests of all protocols share.
 pub struct Sessions<D: Databases = NodeDatabases> {
@@ -121,6 +122,13 @@ impl<D: Databases> Sessions<D> {
         if grant.is_admin() {
             options.view_scope = ViewScope::Node;
         }
+        if options.allowance == Some(Allowance::Unlimited) {
+            let is_admin = |grant: &Grant| grant.admin(Access::Write).is_ok();
+            let vouches = |token| self.auth.verify(Some(token)).is_ok_and(|it| is_admin(&it));
+            if !is_admin(&grant) && !caller.admin_token.as_deref().is_some_and(vouches) {
+                options.allowance = Some(Allowance::Time(Duration::MAX));
+            }
+        }
         let is_named = meant.is_ok_and(|meant| meant.names().contains(&name));
         let may_warn = !is_named && !self.has_warned_of_default.load(Ordering::Relaxed);
         Ok(Admitted {
@@ -137,13 +145,16 @@ impl<D: Databases> Sessions<D> {
         Some(by_id.unwrap_or(database))
     }
 
-    /// Runs a pipeline of the server itself, which needs no token.
+    /// Runs a pipeline of the server itself, which needs no token and has no limits on time and size.
     pub async fn run_as_server(
         &self,
         database: &D::Database,
         pipeline: PipelineRequest,
     ) -> Result<Vec<Outcome>, Error> {
-        let options = RequestOptions::default();
+        let options = RequestOptions {
+            allowance: Some(Allowance::Unlimited),
+            ..RequestOptions::default()
+        };
         self.service
             .pipeline(database, pipeline, &options)
             .await?

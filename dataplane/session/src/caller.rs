@@ -4,7 +4,7 @@ use crate::hrana::Target;
 use crate::hrana::token::{self, TokenError};
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId, Version};
-use orion_engine::database::{Error, RequestOptions};
+use orion_engine::database::{Allowance, Error, RequestOptions};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +20,9 @@ pub mod fields {
     pub const READ_TIMEOUT: &str = "x-orion-read-timeout-ms";
     pub const MAX_STALENESS: &str = "x-orion-max-staleness-ms";
     pub const REGION: &str = "x-orion-region";
+    pub const STATEMENT_TIME: &str = "x-orion-statement-time-ms";
+    pub const ADMIN_AUTHORIZATION: &str = "x-orion-admin-authorization";
+    pub const MORE_ROWS: &str = "x-orion-more-rows";
     pub const HOPS: &str = "x-orion-hops";
     pub const CODE: &str = "x-orion-code";
     pub const TRACE_PARENT: &str = "traceparent";
@@ -43,6 +46,8 @@ pub struct Caller {
     pub id: Option<DatabaseId>,
     /// The token.
     pub token: Option<String>,
+    /// An admin's token, which lifts the limits of a request that asks for that, and does nothing else.
+    pub admin_token: Option<String>,
     /// What it asks of reads.
     pub preferences: Result<Preferences, Error>,
 }
@@ -55,6 +60,7 @@ impl Caller {
             host: None,
             id: None,
             token: token.map(str::to_owned),
+            admin_token: None,
             preferences: Ok(Preferences::default()),
         }
     }
@@ -75,6 +81,8 @@ pub struct Preferences {
     pub max_staleness: Option<Duration>,
     /// The client's region, for placement.
     pub region: Option<Arc<str>>,
+    /// More than the usual limits.
+    pub allowance: Option<Allowance>,
 }
 
 impl Preferences {
@@ -103,6 +111,7 @@ impl Preferences {
                 .map_or(RequestOptions::READ_TIMEOUT, |it| it.min(READ_TIMEOUT_MAX)),
             max_staleness: self.max_staleness.or(default_bound),
             region: self.region.clone(),
+            allowance: self.allowance,
             ..RequestOptions::default()
         })
     }

@@ -38,7 +38,7 @@ pub use members::{Call, Members};
 pub use names::{is_host_of, replace_http_advice};
 pub use orion_engine::database::Error;
 pub use procedure::{Abort, Called, Procedure, Transaction, call};
-pub use session::{Gateway, Login, Reply, Session};
+pub use session::{Gateway, Login, MoreRows, Reply, Session};
 
 /// The databases of a real node. Tests replace them through [`hrana::Databases`].
 pub type NodeDatabases = std::sync::Arc<orion_engine::database::Databases>;

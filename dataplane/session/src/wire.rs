@@ -14,6 +14,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use orion_api::Code;
 use orion_api::error::ErrorBody;
 use orion_api::hrana::Error;
+use orion_engine::database::Allowance;
 use orion_raft::peer::{NotDone, Redirect};
 use orion_telemetry::traces::Span;
 use std::time::Duration;
@@ -72,6 +73,17 @@ fn describe(caller: &Caller, headers: &mut HeaderMap) {
         (fields::READ_TIMEOUT, preferences.read_timeout.map(millis)),
         (fields::MAX_STALENESS, preferences.max_staleness.map(millis)),
         (fields::REGION, preferences.region.map(|it| it.to_string())),
+        (
+            fields::STATEMENT_TIME,
+            preferences.allowance.map(|it| match it {
+                Allowance::Time(time) => millis(time),
+                Allowance::Unlimited => "unlimited".to_owned(),
+            }),
+        ),
+        (
+            fields::ADMIN_AUTHORIZATION,
+            caller.admin_token.as_ref().map(|it| format!("Bearer {it}")),
+        ),
     ];
     for (name, value) in all {
         if let Some(Ok(value)) = value.map(HeaderValue::try_from) {

@@ -131,6 +131,13 @@ pub struct Limits {
     pub transaction_bytes: u64,
     /// The maximum time for all statements of one request.
     pub statement_time: Duration,
+    /// The longest time that one request can ask for. `None` means twenty times the usual limit.
+    pub statement_time_max: Option<Duration>,
+    /// A transaction that changes more than this is written to the object store, and not to the log.
+    pub large_transaction_bytes: u64,
+    /// The size of all temporary files of the node. One database may use at most half of it. Zero means that
+    /// only the free space of the disk limits them.
+    pub temp_bytes_total: u64,
     /// The maximum size of the results of one request.
     pub result_bytes: u64,
     /// The maximum number of streams of a database that hold their own connection.
@@ -285,6 +292,11 @@ impl Config {
         options.database_bytes = self.limits.size_bytes;
         options.sql.transaction_bytes = self.limits.transaction_bytes;
         options.sql.statement_time = self.limits.statement_time;
+        options.statement_time_max = self.limits.statement_time_max;
+        options.sql.large_transaction_bytes = self.limits.large_transaction_bytes;
+        if self.limits.temp_bytes_total > 0 {
+            options.temp_quota = Quota::new(self.limits.temp_bytes_total, None);
+        }
         options.sql.result_bytes = self.limits.result_bytes;
         options.streams_max = self.limits.streams;
         options.cpu_quota_cores =

@@ -129,6 +129,11 @@ struct RawLimits {
     #[serde(deserialize_with = "super::size::size")]
     transaction_bytes: Option<u64>,
     statement_time_ms: Option<u64>,
+    statement_time_max_ms: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
+    large_transaction_bytes: Option<u64>,
+    #[serde(deserialize_with = "super::size::size")]
+    temp_bytes_total: Option<u64>,
     #[serde(deserialize_with = "super::size::size")]
     result_bytes: Option<u64>,
     streams: Option<usize>,
@@ -421,6 +426,14 @@ impl RawLimits {
                 self.statement_time_ms,
                 default.statement_time,
             )?,
+            statement_time_max: (self.statement_time_max_ms.filter(|ms| *ms > 0)).map(Duration::from_millis),
+            large_transaction_bytes: at_least(
+                "limits.large_transaction_bytes",
+                self.large_transaction_bytes
+                    .unwrap_or(default.large_transaction_bytes),
+                64 << 10,
+            )?,
+            temp_bytes_total: self.temp_bytes_total.unwrap_or(default.temp_bytes_total),
             result_bytes: at_least(
                 "limits.result_bytes",
                 self.result_bytes.unwrap_or(default.result_bytes),
@@ -440,6 +453,12 @@ impl RawLimits {
             stuck_threads: self.stuck_threads.unwrap_or(default.stuck_threads),
         };
         at_least("limits.streams", limits.streams as u64, 1)?;
+        if limits.large_transaction_bytes > 256 << 20 {
+            return Err(Error::value(
+                "limits.large_transaction_bytes",
+                "must be at most 256MiB",
+            ));
+        }
         if limits.cpu_percent > 100 {
             return Err(Error::value("limits.cpu_percent", "must be between 0 and 100"));
         }

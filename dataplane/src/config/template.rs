@@ -99,7 +99,7 @@ disk_cache_bytes: {disk_cache}
 # up to half this size is read in full. Use 0 to disable prefetching, as on a slow link.
 prefetch_bytes: {prefetch}
 
-# Resource limits. The first five are defaults for each database, and `orion db set-limits`
+# Resource limits. The first six are defaults for each database, and `orion db set-limits`
 # overrides them.
 limits:
   # The maximum size of a database. At least 64KiB.
@@ -111,12 +111,24 @@ limits:
   # The maximum time for all statements of one request together.
   statement_time_ms: {statement_ms}
 
-  # The maximum size of the results of one request. At least 4KiB.
+  # The longest time that one request can ask for. Use 0 for twenty times its usual limit.
+  statement_time_max_ms: 0
+
+  # The maximum size of the results of one request. At least 4KiB. Cursors, the PostgreSQL port,
+  # the shell and the console put a larger result in a temporary file.
   result_bytes: {result}
 
   # The maximum number of streams of a database that hold state, such as an open transaction or
   # temporary tables.
   streams: {streams}
+
+  # A transaction that changes more than this is written to the object store, and not to the Raft
+  # log. From 64KiB to 256MiB.
+  large_transaction_bytes: {large_transaction}
+
+  # The node's disk space for sorts, large transactions and large results. One database may use at
+  # most half of it. With 0, they may use the free space of the disk, except for a reserve.
+  temp_bytes_total: {temp}
 
   # The maximum number of databases in a group. Reloaded every few seconds.
   databases: {databases}
@@ -368,6 +380,8 @@ audit:
         size = limits.size_bytes,
         transaction = limits.transaction_bytes,
         statement_ms = limits.statement_time.as_millis(),
+        large_transaction = limits.large_transaction_bytes,
+        temp = limits.temp_bytes_total,
         result = limits.result_bytes,
         streams = limits.streams,
         databases = limits.databases,

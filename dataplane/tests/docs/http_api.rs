@@ -158,7 +158,7 @@ const BUCKET_ROUTES: [[&str; 3]; 13] = [
     ],
 ];
 
-const HEADERS: [[&str; 2]; 13] = [
+const HEADERS: [[&str; 2]; 16] = [
     [
         "authorization",
         "`Bearer <token>`, if the server requires [tokens](../operate/tokens.md).",
@@ -190,6 +190,18 @@ const HEADERS: [[&str; 2]; 13] = [
     [
         "x-orion-read-timeout-ms",
         "How long a read waits for recent enough data. The default is 1,000 and the maximum 60,000.",
+    ],
+    [
+        "x-orion-statement-time-ms",
+        "[More time](../operate/resource-limits.md#long-statements) for the request's statements: a number, or `unlimited`.",
+    ],
+    [
+        "x-orion-admin-authorization",
+        "`Bearer <admin token>`. It makes `unlimited` valid for a request that runs with another token.",
+    ],
+    [
+        "x-orion-more-rows",
+        "With `true`, a JSON pipeline can return a [large result](../operate/resource-limits.md#large-results) in parts.",
     ],
     [
         "x-orion-region",

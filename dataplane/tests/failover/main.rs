@@ -9,6 +9,7 @@ mod automatic;
 mod crashes;
 mod dropped;
 mod fleet;
+mod large;
 mod many;
 mod mixed;
 mod partition;

@@ -226,3 +226,21 @@ async fn a_node_without_a_leader_gives_no_error_status_to_clients_that_would_not
     assert!(matches!(resumed.next_event().await, Some(Err(_))));
     assert_eq!(resumed.last_id.as_deref(), Some("0"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_follows_large_commits() {
+    let root = Root::new().await;
+    let site = root.site_with("us", 1, crate::large::LOW, None).await;
+    site.create("app", 2000).await;
+    let mut replica = Replica::new(site.url()).await;
+    for sql in [
+        ONE_ROW,
+        crate::large::GROW,
+        "DELETE FROM t WHERE id % 2 = 0",
+        "VACUUM",
+        ONE_ROW,
+    ] {
+        site.sql("app", sql).await.expect(sql);
+        assert!(replica.sync(site.url(), &site).await > 0, "{sql}");
+    }
+}

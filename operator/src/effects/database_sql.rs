@@ -3,20 +3,38 @@
 use super::Error;
 use super::database::Reconciler;
 use crate::cache::{ObjectKey, version};
+use futures::future::BoxFuture;
 use http::HeaderValue;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, ResourceExt};
 use orion_api::client::Client;
+use orion_crds::Database;
 use orion_crds::database::{Access, MigrationSummary};
 use orion_migrate::Runner;
-use orion_plan::{SqlChange, SqlOutcome, SqlTask, migrations_config_map, read_migrations};
+use orion_plan::{SqlAttempts, SqlChange, SqlOutcome, SqlTask, migrations_config_map, read_migrations};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// LIMIT: how long a task may occupy a reconcile. The next attempt continues with the remaining files.
-const RUN: Duration = Duration::from_secs(120);
+/// LIMIT: how long a task may occupy a reconcile. It then goes on in the background.
+const AWAITED: Duration = Duration::from_secs(10);
 
 /// A reply has a result for each statement of a file.
 const REPLY_BYTES_MAX: usize = 16 << 20;
+
+/// Records the outcome of an attempt when it is dropped.
+struct End(Arc<SqlAttempts>, Database, SqlOutcome);
+
+impl End {
+    fn set(&mut self, outcome: SqlOutcome) {
+        self.2 = outcome;
+    }
+}
+
+impl Drop for End {
+    fn drop(&mut self) {
+        self.0.end(&self.1, self.2.clone(), Instant::now());
+    }
+}
 
 impl Reconciler<'_> {
     pub(super) async fn see_sql(&mut self) -> Result<(), Error> {
@@ -56,48 +74,49 @@ impl Reconciler<'_> {
     /// Runs the task, unless too many tasks and initial scripts are running.
     pub(super) async fn run_sql(&mut self, task: &SqlTask) -> Result<(), Error> {
         let kept = &self.shared.kept;
-        let Some(_place) = kept.scripts.enter(self.database.namespace().unwrap_or_default()) else {
+        let Some(place) = kept.scripts.enter(self.database.namespace().unwrap_or_default()) else {
             return Ok(());
         };
         self.shared.writes.next()?;
         if kept.sql_attempts.begin(self.database, task, Instant::now()) {
-            let outcome = self
-                .make_change(&task.change)
-                .await
-                .err()
-                .unwrap_or(SqlOutcome::Done);
-            kept.sql_attempts.end(self.database, outcome, Instant::now());
+            let (attempts, database) = (Arc::clone(&kept.sql_attempts), self.database.clone());
+            // The record ends with the task, also if this reconcile is dropped before the task starts.
+            let mut end = End(
+                attempts,
+                database,
+                SqlOutcome::interrupted("the attempt was abandoned"),
+            );
+            let change = self.prepare_change(&task.change).await;
+            let running = tokio::spawn(async move {
+                let _place = place;
+                let made = async { change?.await };
+                end.set(made.await.err().unwrap_or(SqlOutcome::Done));
+            });
+            drop(tokio::time::timeout(AWAITED, running).await);
         }
         self.observed.sql.attempt = kept.sql_attempts.seen(self.database, Instant::now());
         Ok(())
     }
 
-    async fn make_change(&self, change: &SqlChange) -> Result<(), SqlOutcome> {
+    /// Returns the work of a change, which needs nothing of this reconcile.
+    async fn prepare_change(
+        &self,
+        change: &SqlChange,
+    ) -> Result<BoxFuture<'static, Result<(), SqlOutcome>>, SqlOutcome> {
         let client = self.sql_client().await?;
-        match change {
-            SqlChange::Feed(feed) => Ok(client.set_change_feed(*feed).await?),
+        Ok(match change {
+            &SqlChange::Feed(feed) => Box::pin(async move { Ok(client.set_change_feed(feed).await?) }),
             SqlChange::Migrations(checksum) => {
-                let migrations = read_migrations(
-                    self.config_map().await.map_err(SqlOutcome::interrupted)?,
-                    checksum,
-                )?;
-                let mut runner = Runner::new(&client, &migrations);
-                let result = tokio::time::timeout(RUN, runner.run()).await;
-                let limit = RUN.as_secs();
-                match result {
-                    Ok(result) => Ok(result?),
-                    // Prompt retries of such a file would hold the write lock most of the time.
-                    Err(_) if runner.applied().is_empty() => Err(SqlOutcome::Failed(format!(
-                        "no file was completed within {limit} s; apply a longer one with `orion db migrate`"
-                    ))),
-                    Err(_) => Err(SqlOutcome::interrupted(format!("it took more than {limit} s"))),
-                }
+                let config_map = self.config_map().await.map_err(SqlOutcome::interrupted)?;
+                let (migrations, client) = (read_migrations(config_map, checksum)?, client.without_timeout());
+                Box::pin(async move { Ok(Runner::new(&client, &migrations).run().await?) })
             }
-        }
+        })
     }
 
     /// INVARIANT: a tenant's SQL runs with the token of its own database, not with the operator's admin
-    /// token. Tested by `the_feed_and_the_migrations_follow_the_spec_and_the_config_map`.
+    /// token, which only lifts its limits. Tested by
+    /// `the_feed_and_the_migrations_follow_the_spec_and_the_config_map`.
     async fn sql_client(&self) -> Result<Client, SqlOutcome> {
         let (Some(node), Some(group), Some(actual)) = (&self.node, &self.group, self.actual()) else {
             return Err(SqlOutcome::interrupted("the group has no ready node"));
@@ -113,7 +132,8 @@ impl Reconciler<'_> {
         let client = node.with_authorization((!token.is_empty()).then_some(header));
         Ok(client
             .with_database(actual.name.as_str())
-            .within(RUN)
+            .within(Duration::from_secs(120))
+            .vouched_for_by(node)
             .taking(REPLY_BYTES_MAX))
     }
 }

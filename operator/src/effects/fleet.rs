@@ -1,4 +1,5 @@
-//! What a group's reconcile does for its fleet: it joins, and turns the rebalancer's plan into PlacementMoves.
+//! What a group's reconcile does for its fleet: it joins, and turns the rebalancer's plan into
+//! PlacementMoves.
 //!
 //! The nodes compute the plan from their reports, as they do without Kubernetes.
 
@@ -139,7 +140,8 @@ pub(super) async fn join(
 }
 
 impl Reconciler<'_> {
-    /// Creates the PlacementMoves that the plan has for this group, and removes deleted groups from the fleet.
+    /// Creates the PlacementMoves that the plan has for this group, and removes deleted groups from the
+    /// fleet.
     pub(super) async fn rebalance(&self) -> Result<(), Error> {
         let (shared, leader) = (self.shared, self.leader.as_ref().filter(|_| self.may_write()));
         let Some((key, leader)) = key_of(self.group).zip(leader) else {

@@ -1,9 +1,9 @@
 //! The Secrets that the groups of a fleet share: the token key, and with client TLS the CA.
 //!
 //! The key Secret holds the key that all groups are to sign with. Each group takes it over by an ordinary
-//! rotation of its own Secret. All groups also trust the fleet's previous key and the keys that groups had when
-//! they joined. They therefore trust the same keys, so a move adds none to a database and its Secret stays the
-//! same.
+//! rotation of its own Secret. All groups also trust the fleet's previous key and the keys that groups had
+//! when they joined. They therefore trust the same keys, so a move adds none to a database and its Secret
+//! stays the same.
 
 use super::group::Reconciler;
 use super::key_ring::KeyRing;
@@ -129,8 +129,8 @@ pub(super) async fn adopt_authority(shared: &Shared, group: &ReplicationGroup) -
 }
 
 impl Reconciler<'_> {
-    /// Updates the fleet's keys. `begins` says that the group is about to begin a rotation. Returns whether the
-    /// Secret was due to be written.
+    /// Updates the fleet's keys. `begins` says that the group is about to begin a rotation. Returns whether
+    /// the Secret was due to be written.
     pub(super) async fn update_fleet_keys(&mut self, begins: bool) -> Result<bool, Error> {
         let Some(secret) = FleetSecret::of(self.shared, self.group, "keys") else {
             return Ok(false);

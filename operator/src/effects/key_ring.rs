@@ -42,8 +42,8 @@ pub(super) struct KeyRing {
     pub(super) next: Option<(Key, i64)>,
     /// It did: what checks its tokens.
     pub(super) old: Option<(String, OldKey)>,
-    /// Keys of the groups that a Database has moved away from, or that groups had when they joined a fleet. They
-    /// are dropped together with `old`.
+    /// Keys of the groups that a Database has moved away from, or that groups had when they joined a fleet.
+    /// They are dropped together with `old`.
     pub(super) inherited: Vec<String>,
     /// The value of the rotation annotation for which the newest key was created.
     pub(super) asked: Option<String>,

@@ -166,7 +166,7 @@ pub(crate) struct Kept {
     /// Databases whose script was refused, by identity and generation.
     refused_scripts: recent::Recent<5>,
     restores: RestoreAttempts,
-    sql_attempts: orion_plan::SqlAttempts,
+    sql_attempts: Arc<orion_plan::SqlAttempts>,
     migration_summaries: orion_plan::MigrationSummaries,
     /// Databases whose earliest restorable time was asked for, by identity.
     histories: recent::Recent<300>,

@@ -11,7 +11,7 @@ use orion_crds::Database;
 use orion_crds::database::SqlDump;
 use orion_crds::reference::KeyRef;
 use orion_plan::{Load, config_map_entries, refused_script, script_of};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// A script of the size that a ConfigMap may have takes seconds.
@@ -24,29 +24,29 @@ const OF_ALL_MAX: usize = 8;
 
 /// The namespace of each script that runs.
 #[derive(Debug, Default)]
-pub(super) struct Running(Mutex<Vec<String>>);
+pub(super) struct Running(Arc<Mutex<Vec<String>>>);
 
 /// A script's place among those that run.
-pub(super) struct Place<'a> {
-    running: &'a Running,
+pub(super) struct Place {
+    running: Running,
     namespace: String,
 }
 
 impl Running {
-    pub(super) fn enter(&self, namespace: String) -> Option<Place<'_>> {
+    pub(super) fn enter(&self, namespace: String) -> Option<Place> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let own = all.iter().filter(|other| **other == namespace).count();
         (own < OF_NAMESPACE_MAX && all.len() < OF_ALL_MAX).then(|| {
             all.push(namespace.clone());
             Place {
-                running: self,
+                running: Running(Arc::clone(&self.0)),
                 namespace,
             }
         })
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for Place {
     fn drop(&mut self) {
         let mut all = self.running.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(own) = all.iter().position(|other| *other == self.namespace) {

@@ -1,7 +1,7 @@
 //! Decides whether a group may join the fleet that it names.
 //!
-//! A group joins by getting `status.fleet`, and never leaves. Only settings that cannot change keep it out, so
-//! an edit of one group never splits a fleet.
+//! A group joins by getting `status.fleet`, and never leaves. Only settings that cannot change keep it out,
+//! so an edit of one group never splits a fleet.
 
 use crate::names;
 use kube::ResourceExt;

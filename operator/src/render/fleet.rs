@@ -1,5 +1,5 @@
-//! Renders the objects that the groups of a fleet share. Every group renders them alike, and owns them together
-//! with the others.
+//! Renders the objects that the groups of a fleet share. Every group renders them alike, and owns them
+//! together with the others.
 
 use super::services::service_ports;
 use super::{Protocol, encoded, merge, owner};

@@ -120,8 +120,8 @@ async fn trusted(stage: &Stage, group: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Waits until both groups sign with the fleet's key and trust so many keys, the same ones. Meanwhile the nodes
-/// reload their configuration.
+/// Waits until both groups sign with the fleet's key and trust so many keys, the same ones. Meanwhile the
+/// nodes reload their configuration.
 async fn share_keys(stage: &Stage, eu: &Cluster, count: usize) -> BTreeSet<String> {
     until("the groups share their keys", || async {
         let mut seen = BTreeSet::new();

@@ -184,6 +184,7 @@ impl Shared {
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,
             dropped_retention_ms: Some(7 * 24 * 3_600_000),
+            statement_time_max_ms: None,
             operation: None,
             endpoint: None,
         };

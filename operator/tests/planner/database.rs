@@ -47,6 +47,7 @@ pub fn actual(id: &str) -> DatabaseInfo {
         token_keys: TokenKeys::default(),
         read_policy: ReadPolicy::Strong,
         dropped_retention_ms: Some(7 * 24 * 3_600_000),
+        statement_time_max_ms: None,
         endpoint: None,
         operation: None,
     }

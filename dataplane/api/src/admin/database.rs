@@ -56,6 +56,9 @@ pub struct Database {
     /// How long the database's objects stay in the object store after it is dropped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropped_retention_ms: Option<u64>,
+    /// The longest time that one request can ask for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub statement_time_max_ms: Option<u64>,
     /// Connection URL for libSQL clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "http://127.0.0.1:8091/appdb/")]
@@ -255,6 +258,14 @@ pub struct ChangeDatabase {
     )]
     #[schema(value_type = Option<u64>)]
     pub dropped_retention_ms: Option<Option<u64>>,
+    /// The longest time that one request can ask for. `null` restores the node's default.
+    #[serde(
+        default,
+        deserialize_with = "crate::number::wished",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(value_type = Option<u64>)]
+    pub statement_time_max_ms: Option<Option<u64>>,
 }
 
 /// Body of `POST /databases`. If the database already exists with the same settings, the request returns it

@@ -14,6 +14,7 @@ mod moves;
 mod object;
 mod placement;
 mod placer;
+mod running_write;
 mod standby;
 mod token_keys;
 mod topology;
@@ -43,6 +44,7 @@ pub use placement::{
     PlacementMode, REGION_BYTES_MAX, Topology,
 };
 pub use placer::place;
+pub use running_write::{RunningWrite, WriteActivity};
 pub use standby::{
     DEFAULT_MAX_STALENESS_MS, DeclareStandby, FAILOVER_MS_MIN, FailoverSettings, FollowedGroup, Promotion,
     RemoteTenant, STANDBY_SOURCES_MAX, Standby, StandbyList, StandbyState, StartPromotion, Takeover,

@@ -9,6 +9,7 @@ use super::{Client, Error, parsed};
 use crate::admin::{
     AppliedObject, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, CreateDatabase, Database,
     DatabaseChecksum, DatabaseList, Group, GroupList, ListDatabases, Metrics, NodeList, ObjectList, ROOT,
+    WriteActivity,
 };
 use crate::{Code, DatabaseId, DatabaseName, GroupName, Kind, NodeId};
 
@@ -66,6 +67,18 @@ impl Client {
     /// Returns the checksum of the contacted node's own copy. The node reads every page.
     pub async fn checksum(&self, name: &DatabaseName) -> Result<DatabaseChecksum, Error> {
         self.get(&format!("/databases/{name}/checksum")).await
+    }
+
+    /// Returns the write that the database is busy with.
+    pub async fn running_write(&self, name: &DatabaseName) -> Result<WriteActivity, Error> {
+        self.get(&format!("/databases/{name}/running-write")).await
+    }
+
+    /// Cancels that write, and returns it. A commit that has been proposed is not cancelled.
+    pub async fn cancel_write(&self, name: &DatabaseName) -> Result<WriteActivity, Error> {
+        let url = self.admin_url(&format!("/databases/{name}/running-write"));
+        self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
+            .await
     }
 
     /// Streams one version of the database to `take` as an SQLite file. The file is complete if no error is

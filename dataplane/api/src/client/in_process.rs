@@ -31,6 +31,7 @@ impl Client {
             root: String::new(),
             database: String::new(),
             authorization: None,
+            admin: None,
             patience: REQUEST_TIMEOUT,
             reply_bytes_max: REPLY_BYTES_MAX,
             follows_base_url: false,

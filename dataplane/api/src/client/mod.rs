@@ -38,7 +38,7 @@ pub use error::{Error, cause};
 pub use in_process::{Handler, PendingReply, ReplyBody};
 pub use placement::Started;
 pub use relay::Relay;
-pub use sql::{ChangeFeed, SqlOptions};
+pub use sql::{ChangeFeed, SqlOptions, StatementTime};
 pub use stream::Stream;
 pub use trust::Trust;
 
@@ -56,8 +56,9 @@ const PROBES: u32 = 4;
 /// request body wait for memory.
 #[cfg(target_os = "linux")]
 const GONE: Duration = Duration::from_secs(15);
-/// Longer than any limit of the server on the time of one request.
+/// Longer than the server's usual limits on the time of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Exceeds the largest response that an Orion server sends.
 const REPLY_BYTES_MAX: usize = 256 * 1024 * 1024;
 
@@ -73,6 +74,8 @@ pub struct Client {
     /// Empty for the default database, else `/name`.
     database: String,
     authorization: Option<HeaderValue>,
+    /// An admin's authorization, which only lifts the limits of requests that ask for that.
+    admin: Option<HeaderValue>,
     /// Timeout for a response.
     patience: Duration,
     reply_bytes_max: usize,
@@ -120,6 +123,7 @@ impl Client {
             root: parsed.origin().ascii_serialization() + prefix,
             database: database.to_owned(),
             authorization,
+            admin: None,
             patience: REQUEST_TIMEOUT,
             reply_bytes_max: REPLY_BYTES_MAX,
             follows_base_url: true,
@@ -131,6 +135,20 @@ impl Client {
     /// that tries several servers in sequence, because a dead host never responds.
     pub fn within(self, patience: Duration) -> Client {
         Client { patience, ..self }
+    }
+
+    /// Waits for a response for as long as the connection lives. TCP keepalive detects a dead server.
+    pub fn without_timeout(self) -> Client {
+        self.within(NO_TIMEOUT)
+    }
+
+    /// Lets requests for [`StatementTime::Unlimited`] show the token of `admin`. They still run with this
+    /// client's token.
+    pub fn vouched_for_by(self, admin: &Client) -> Client {
+        Client {
+            admin: admin.authorization.clone(),
+            ..self
+        }
     }
 
     /// Sets the maximum response size. A larger response fails with [`Error::Lost`].

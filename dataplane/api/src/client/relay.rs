@@ -1,6 +1,6 @@
 //! Forwards other clients' requests to a server, like a reverse proxy.
 
-use super::{Error, REQUEST_TIMEOUT, Trust, connector, parse_url};
+use super::{Error, NO_TIMEOUT, REQUEST_TIMEOUT, Trust, connector, parse_url};
 use http::uri::PathAndQuery;
 use http::{Request, Response, Uri};
 use hyper::body::{Body, Incoming};
@@ -48,7 +48,13 @@ where
             url,
             reason: error.to_string(),
         })?;
-        match tokio::time::timeout(REQUEST_TIMEOUT, self.http.request(request)).await {
+        // The server's own limits end a request that may take long, and TCP keepalive detects a dead server.
+        let is_long = request.uri().path().ends_with("/cursor")
+            || ["x-orion-statement-time-ms", "x-orion-more-rows"]
+                .iter()
+                .any(|name| request.headers().contains_key(*name));
+        let patience = if is_long { NO_TIMEOUT } else { REQUEST_TIMEOUT };
+        match tokio::time::timeout(patience, self.http.request(request)).await {
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(error)) if error.is_connect() => Err(Error::connect(&self.root, error)),
             Ok(Err(error)) => Err(Error::lost(&self.root, error)),

@@ -44,12 +44,33 @@ pub struct SqlOptions {
     pub idempotency_key: Option<String>,
     /// The region that the request comes from, for groups with the mode `follow_the_tenant`.
     pub region: Option<String>,
+    /// More time than the database's usual limit.
+    pub statement_time: Option<StatementTime>,
+    /// Allows results of any size. The caller must follow [`StatementResult::more_rows`] with
+    /// [`Client::fetch_rows`].
+    pub fetches_rows: bool,
+}
+
+/// The time that a request asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StatementTime {
+    /// This long, up to the database's maximum.
+    Of(Duration),
+    /// For an admin, no limit on time or on the size of transactions. Other clients get the database's
+    /// maximum.
+    Unlimited,
 }
 
 impl SqlOptions {
     fn headers(&self) -> Result<HeaderMap, Error> {
         let staleness = self.max_staleness.map(|most| most.as_millis().to_string());
+        let time = self.statement_time.map(|time| match time {
+            StatementTime::Of(time) => time.as_millis().to_string(),
+            StatementTime::Unlimited => "unlimited".to_owned(),
+        });
         let fields = [
+            ("x-orion-statement-time-ms", time.as_deref()),
+            ("x-orion-more-rows", self.fetches_rows.then_some("true")),
             ("x-orion-max-staleness-ms", staleness.as_deref()),
             (
                 "x-orion-read-policy",
@@ -89,9 +110,11 @@ impl Client {
         options: &SqlOptions,
     ) -> Result<PipelineReply, Error> {
         let url = format!("{}/v2/pipeline", base.trim_end_matches('/'));
-        let reply: PipelineReply = self
-            .json(Method::POST, url, options.headers()?, Some(pipeline))
-            .await?;
+        let mut headers = options.headers()?;
+        if let (Some(StatementTime::Unlimited), Some(admin)) = (options.statement_time, &self.admin) {
+            headers.insert("x-orion-admin-authorization", admin.clone());
+        }
+        let reply: PipelineReply = self.json(Method::POST, url, headers, Some(pipeline)).await?;
         if reply.results.len() != pipeline.requests.len() {
             let (got, sent) = (reply.results.len(), pipeline.requests.len());
             return Err(Error::Protocol(format!("{got} results for {sent} requests")));
@@ -117,6 +140,29 @@ impl Client {
             Response::Batch(result) => Ok(result),
             other => Err(unexpected(&other)),
         }
+    }
+
+    /// Returns the next rows of a large result, whose `more_rows` was `baton`.
+    pub async fn fetch_rows(&self, baton: String) -> Result<StatementResult, Error> {
+        let (baton, requests) = (Some(baton), vec![Request::FetchRows]);
+        let options = SqlOptions::default();
+        match first(
+            self.pipeline(&PipelineRequest { baton, requests }, &options)
+                .await?
+                .results,
+        )? {
+            Response::Execute(result) => Ok(result),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Frees the rest of a large result. Otherwise the server keeps it until it expires.
+    pub async fn discard_rows(&self, baton: String) -> Result<(), Error> {
+        let (baton, requests) = (Some(baton), vec![Request::Close]);
+        let options = SqlOptions::default();
+        self.pipeline(&PipelineRequest { baton, requests }, &options)
+            .await
+            .map(drop)
     }
 
     /// Turns the database's change feed on or off. The call is idempotent, and needs a token that may write.

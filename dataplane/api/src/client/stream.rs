@@ -31,6 +31,11 @@ impl Stream {
         }
     }
 
+    /// The options of the following calls.
+    pub fn options(&mut self) -> &mut SqlOptions {
+        &mut self.options
+    }
+
     /// Whether the server holds a connection for it now.
     pub fn is_open(&self) -> bool {
         self.baton.is_some()

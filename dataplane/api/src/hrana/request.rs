@@ -57,6 +57,9 @@ pub enum Request {
     },
     /// Report whether the stream is in autocommit mode, with no open transaction.
     GetAutocommit,
+    /// Orion's extension: return the next rows of a large result, as the response to an `execute`. It is the
+    /// only request of a pipeline whose baton is [`more_rows`](super::StatementResult::more_rows).
+    FetchRows,
 }
 
 /// One statement with its arguments.
@@ -174,6 +177,7 @@ enum RequestType {
     StoreSql,
     CloseSql,
     GetAutocommit,
+    FetchRows,
 }
 
 /// The union of the fields of all request types.
@@ -215,6 +219,7 @@ impl<'de> Deserialize<'de> for Request {
                 sql_id: flat.sql_id.ok_or_else(|| missing("sql_id"))?,
             },
             RequestType::GetAutocommit => Request::GetAutocommit,
+            RequestType::FetchRows => Request::FetchRows,
         })
     }
 }
@@ -252,6 +257,7 @@ impl Serialize for Request {
                 map.serialize_entry("sql_id", sql_id)?;
             }
             Request::GetAutocommit => map.serialize_entry("type", "get_autocommit")?,
+            Request::FetchRows => map.serialize_entry("type", "fetch_rows")?,
         }
         map.end()
     }

@@ -31,6 +31,18 @@ pub enum Outcome {
     Error(Error),
 }
 
+impl Outcome {
+    /// The results of its statements, in order.
+    pub fn results_mut(&mut self) -> impl Iterator<Item = &mut StatementResult> {
+        let (one, steps) = match self {
+            Outcome::Ok(Response::Execute(result)) => (Some(result), &mut [][..]),
+            Outcome::Ok(Response::Batch(batch)) => (None, &mut batch.step_results[..]),
+            _ => (None, &mut [][..]),
+        };
+        one.into_iter().chain(steps.iter_mut().flatten())
+    }
+}
+
 /// Reply to one request; always of the request's type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
@@ -80,6 +92,10 @@ pub struct StatementResult {
     /// Execution time in SQLite.
     #[serde(default)]
     pub query_duration_ms: f64,
+    /// Orion's extension, only for a request with the header `x-orion-more-rows`: more rows follow, and this
+    /// is the baton with which to [fetch](super::Request::FetchRows) them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub more_rows: Option<String>,
 }
 
 /// A column of a result.
@@ -281,6 +297,7 @@ struct FlatResult {
     params: Option<Vec<Parameter>>,
     is_explain: Option<bool>,
     is_readonly: Option<bool>,
+    more_rows: Option<String>,
 }
 
 impl FlatResult {
@@ -294,6 +311,7 @@ impl FlatResult {
             rows_read: self.rows_read,
             rows_written: self.rows_written,
             query_duration_ms: self.query_duration_ms,
+            more_rows: self.more_rows,
         })
     }
 

@@ -6,11 +6,15 @@ use crate::error::Error;
 use crate::extract::{Database, Form};
 use crate::layout::Page;
 use crate::widgets::database_url;
-use crate::{Shared, script};
-use axum::response::Html;
+use crate::{Shared, csv, script};
+use axum::body::Body;
+use axum::response::{Html, IntoResponse, Response};
 use bytes::Bytes;
+use futures::{StreamExt, stream};
+use http::header;
 use maud::html;
 use serde::Deserialize;
+use std::io;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
@@ -63,6 +67,26 @@ pub(crate) async fn run(
         })))
     };
     spawn_blocking(render).await.map_err(Error::internal)?
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Rest {
+    baton: String,
+}
+
+/// Sends the rest of a large result as CSV. A failure cuts the reply off, which the browser reports.
+pub(crate) async fn rest(database: Database, Form(Rest { baton }): Form<Rest>) -> Result<Response, Error> {
+    let client = database.client;
+    let first = client.fetch_rows(baton).await?;
+    let start = csv::encode_rows(&first.rows)?;
+    let others = stream::try_unfold((client, first.more_rows), |(client, baton)| async move {
+        let Some(baton) = baton else { return Ok(None) };
+        let part = client.fetch_rows(baton).await.map_err(io::Error::other)?;
+        let lines = csv::encode_rows(&part.rows).map_err(|_| io::ErrorKind::InvalidData)?;
+        Ok::<_, io::Error>(Some((lines, (client, part.more_rows))))
+    });
+    let body = Body::from_stream(stream::iter([Ok(start)]).chain(others));
+    Ok(([(header::CONTENT_TYPE, "text/csv")], body).into_response())
 }
 
 /// Holds the script's permit until the reply has been sent.

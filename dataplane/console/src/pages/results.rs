@@ -1,11 +1,11 @@
 //! The results of the SQL editor.
 //!
-//! Each result carries its whole CSV file. A download therefore sends no request: it runs nothing again, and
-//! has exactly the rows that the statement returned.
+//! Each result carries its CSV file, or the start of it and the baton for the rest. A download therefore runs
+//! nothing again, and has exactly the rows that the statement returned.
 
 use crate::error::Error;
 use crate::script::Report;
-use crate::widgets::{Tone, badge, notice};
+use crate::widgets::{Tone, badge, database_url, notice};
 use crate::{csv, format};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -69,6 +69,9 @@ fn failure(report: &Report) -> Markup {
 fn summary(database: &DatabaseName, result: &StatementResult) -> Result<Markup, Error> {
     let outcome = match result.cols.is_empty() {
         true => format::counted(result.affected_row_count, "row") + " changed",
+        false if result.more_rows.is_some() => {
+            format!("more than {}", format::counted(result.rows.len() as u64, "row"))
+        }
         false => format::counted(result.rows.len() as u64, "row"),
     };
     Ok(html! {
@@ -76,7 +79,8 @@ fn summary(database: &DatabaseName, result: &StatementResult) -> Result<Markup, 
         @if !result.cols.is_empty() {
             // Base64, because HTML parsers change carriage returns and NUL characters.
             @let file = STANDARD.encode(csv::encode(result)?);
-            button type="button" data-file={ (database) ".csv" } data-csv=(file) { "Download CSV" }
+            button type="button" data-file={ (database) ".csv" } data-csv=(file)
+                data-more=[&result.more_rows] data-url=(database_url(database, "/rows")) { "Download CSV" }
         }
     })
 }
@@ -110,7 +114,12 @@ fn grid(result: &StatementResult, rows_max: usize) -> Markup {
                 }
             }
         }
-        @if rows.len() < result.rows.len() {
+        @if result.more_rows.is_some() {
+            @let shown = format::counted(rows.len() as u64, "row");
+            (notice(Tone::Info, html! {
+                "The grid shows the first " (shown) ". The server keeps all of them for a few minutes, for one download."
+            }))
+        } @else if rows.len() < result.rows.len() {
             @let shown = format::counted(rows.len() as u64, "row");
             (notice(Tone::Info, html! {
                 "The grid shows the first " (shown) ". The CSV file has all of them."

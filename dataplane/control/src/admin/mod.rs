@@ -15,7 +15,7 @@ use orion_api::admin::{
     CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, Group, GroupList,
     IdempotencyMetrics, Limits, ListDatabases, Member, Metrics, Node as NodeObject, NodeList, ObjectList,
     PlacementCause, PlacementMetrics, RaftMetrics, RaftState, Role, StorageMetrics, TOKEN_KEYS_MAX,
-    TokenKeys,
+    TokenKeys, WriteActivity,
 };
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, LogIndex, NodeId};
 use orion_core::clock::now_ms;
@@ -118,6 +118,10 @@ impl NodeAdmin {
                 let retention = info.policy.retention();
                 let retention = retention.unwrap_or(self.node.options().drop_retention);
                 u64::try_from(retention.as_millis()).ok()
+            },
+            statement_time_max_ms: {
+                let time = (self.node.options().database).statement_time_max(&info.limits, info.policy);
+                u64::try_from(time.as_millis()).ok()
             },
         }
     }
@@ -406,6 +410,16 @@ impl Admin for NodeAdmin {
         })
     }
 
+    async fn running_write(&self, name: DatabaseName, cancels: bool) -> Result<WriteActivity, Error> {
+        self.find_in_all_groups(&name).await?;
+        let database = self.node.databases.find(name.as_str())?;
+        let write = database.running_write()?;
+        if cancels && write.is_some() {
+            database.cancel_write();
+        }
+        Ok(WriteActivity { write })
+    }
+
     async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error> {
         let turn = Arc::clone(&self.copies).acquire_owned();
         let Ok(Ok(turn)) = tokio::time::timeout(COPY_WAIT, turn).await else {
@@ -443,6 +457,11 @@ impl Admin for NodeAdmin {
         // Validate everything first, so that a partly invalid request changes nothing.
         let keys = change.token_keys.map(requested_keys).transpose()?;
         limits::check(&change.limits.of(&Limits::default()))?;
+        if change.statement_time_max_ms == Some(Some(0)) {
+            let message =
+                "statement_time_max_ms must be at least 1; to use the node's default, set it to null";
+            return Err(Error::new(Code::InvalidRequest, message));
+        }
         self.find_in_all_groups(&name).await?;
         let meant = Meant::new(name.as_str(), id);
         let failed = |why| self.error_in_its_group(&name, id, why);
@@ -450,6 +469,10 @@ impl Admin for NodeAdmin {
         let policy = |policy: Policy| {
             let policy = match change.dropped_retention_ms {
                 Some(retention) => policy.with_retention(retention.map(Duration::from_millis)),
+                None => policy,
+            };
+            let policy = match change.statement_time_max_ms {
+                Some(time) => policy.with_statement_time_max(time.map(Duration::from_millis)),
                 None => policy,
             };
             change

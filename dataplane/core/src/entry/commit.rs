@@ -1,15 +1,17 @@
 //! The commit entry: pages and records that become visible together, as one version of a database.
 //!
 //! ```text
-//! Commit      body, chain, [time]
-//! CommitBody  database, epoch, base_version, page_count, page_size, pages*, records*, [transaction, parts]
+//! Commit      body, chain, [time], [checkpoint]
+//! CommitBody  database, epoch, base_version, page_count, page_size, pages*, records*, [transaction, parts],
+//!             [new_base]
 //! PageChange  number, checksum of the resulting image, image | delta
 //! ```
 //!
 //! `chain` is [`Chain::next`] of the previous chain and the encoded body, so one hash checks both content and
 //! position. A delta is relative to the page at `base_version`, or to zeros if the page did not exist then. A
 //! body with `parts` > 0 is a chunked commit: it also covers the pages of the transaction's
-//! [`Pages`](super::Pages) entries.
+//! [`Pages`](super::Pages) entries. A body with a [`NewBase`] is a large commit, whose pages are not in the
+//! log.
 //!
 //! INVARIANT: a commit is applied only if `epoch` is the database's epoch, `base_version` is its version, and
 //! `chain` is the next link. Otherwise every member refuses it in the same way, so the pages of two writers
@@ -33,6 +35,10 @@ pub struct Commit {
     /// its time. This is 0 below level 5, because earlier releases drop the field when they pass an entry on.
     #[prost(uint64, tag = "3")]
     pub at_ms: u64,
+    /// For a large commit, the id of the checkpoint in its new base, 16 bytes. It is not part of the body,
+    /// because the checkpoint contains `chain`.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub checkpoint: Bytes,
 }
 
 impl Commit {
@@ -45,6 +51,7 @@ impl Commit {
                 body,
                 chain: Bytes::copy_from_slice(chain.as_bytes()),
                 at_ms: 0,
+                checkpoint: Bytes::new(),
             },
             chain,
         )
@@ -89,6 +96,26 @@ pub struct CommitBody {
     /// BLAKE3-128 over the encoded parts in order; empty without parts.
     #[prost(bytes = "bytes", tag = "10")]
     pub parts_hash: Bytes,
+    /// The base that has the whole database as of this commit, with its records. Since level 6.
+    #[prost(message, optional, boxed, tag = "11")]
+    pub new_base: Option<Box<NewBase>>,
+}
+
+/// The base that replaces a database's base and overlay at a large commit.
+///
+/// INVARIANT: the commit is refused unless a marker names the base, and it removes the marker.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct NewBase {
+    /// Its number.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// Of this many pages from the start, the commit has changed only those in `rewritten`. Members keep the
+    /// others in their disk caches.
+    #[prost(uint32, tag = "2")]
+    pub kept_pages: u32,
+    /// Page numbers in rising order.
+    #[prost(uint32, repeated, tag = "3")]
+    pub rewritten: Vec<u32>,
 }
 
 impl CommitBody {

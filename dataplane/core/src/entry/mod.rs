@@ -24,7 +24,7 @@ pub use command::{
     Archived, Command, Create, Drop, End, Forget, Import, Kind, Materialized, Pages, Purged, SetFormatLevel,
     SetLimits, SetObject, SetPolicy, SetReplica, SetSigningKey, SetTokenKeys, Unpin,
 };
-pub use commit::{Commit, CommitBody, PageChange, PageContent, Record};
+pub use commit::{Commit, CommitBody, NewBase, PageChange, PageContent, Record};
 pub use limits::Limits;
 pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer, Progress, Promotion};
 pub use policy::{Placed, Policy};
@@ -38,7 +38,7 @@ use crate::page::{Image, PageNo};
 /// Level 2 added token keys of databases, level 3 their policies and the end of groups, level 4 the removal
 /// of old tombstones, and level 5 imports, moves between groups, failover, the times of commits, embedded
 /// replicas and the change feed. Level 6 added the last state of dropped databases, their transfer to another
-/// group, revocations that outlast a drop, and the streams of the Redis protocol.
+/// group, revocations that outlast a drop, the streams of the Redis protocol, and large commits.
 pub const FORMAT_LEVEL: u32 = 6;
 
 /// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.
@@ -50,6 +50,9 @@ pub const REVOCATION_FORMAT: u32 = 6;
 /// The level since which a key of the Redis protocol can hold a stream. Earlier releases would take it for a
 /// string.
 pub const REDIS_STREAM_FORMAT: u32 = 6;
+
+/// The level since which a commit can have its pages in a [`NewBase`], and a [`Policy`] a longest time.
+pub const LARGE_COMMIT_FORMAT: u32 = 6;
 
 /// The level since which tombstones leave the catalog.
 pub const FORGET_FORMAT: u32 = 4;

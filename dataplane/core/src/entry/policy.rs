@@ -25,6 +25,9 @@ pub struct Policy {
     /// Since level 6.
     #[prost(message, optional, tag = "3")]
     placed: Option<Placed>,
+    /// The longest time that a request can ask for, or 0 for the node's default. Since level 6.
+    #[prost(uint64, tag = "4")]
+    statement_time_max_ms: u64,
 }
 
 /// A cause's number in log entries is its index in this array plus one, so new causes must be appended.
@@ -100,6 +103,19 @@ impl Policy {
             dropped_retention_ms: retention.map(millis),
             ..self
         }
+    }
+
+    /// The policy with another limit on the time that a request can ask for.
+    pub fn with_statement_time_max(self, time: Option<Duration>) -> Policy {
+        Policy {
+            statement_time_max_ms: time.map_or(0, |it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
+            ..self
+        }
+    }
+
+    /// The longest time that a request can ask for. None: as long as the node says.
+    pub fn statement_time_max(&self) -> Option<Duration> {
+        (self.statement_time_max_ms > 0).then(|| Duration::from_millis(self.statement_time_max_ms))
     }
 
     /// The policy with other reads.

@@ -10,6 +10,7 @@ use super::throttle::CpuMeter;
 use orion_api::Version;
 use orion_sqlite::sql::{self, Connection};
 use orion_sqlite::vfs::{Backend, Batch, ReadError, Refusal, View};
+use orion_storage::base::Checkpoint;
 use orion_storage::overlay::{Footprint, ReadMode, SnapshotView};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -33,6 +34,10 @@ pub(super) struct ConnectionBackend {
     began: Mutex<Began>,
     /// If set, no transaction may start, for this reason.
     unconfirmed: Mutex<Option<String>>,
+    /// The running unit has more than the usual time.
+    is_long: AtomicBool,
+    /// Keeps the checkpoint of a long transaction from being deleted.
+    held: Mutex<Option<Arc<Checkpoint>>>,
 }
 
 /// The state on which the connection's current transaction started.
@@ -58,6 +63,8 @@ impl ConnectionBackend {
             is_overloaded: AtomicBool::new(false),
             began: Mutex::new(Began::Nowhere),
             unconfirmed: Mutex::default(),
+            is_long: AtomicBool::new(false),
+            held: Mutex::default(),
         })
     }
 
@@ -158,8 +165,32 @@ impl ConnectionBackend {
         self.spend_for(None, work)
     }
 
-    /// Like [`Self::spend`], for work that may have a time limit of its own.
-    pub(super) fn spend_for<T>(&self, time: Option<Duration>, work: impl FnOnce() -> T) -> T {
+    /// Like [`Self::spend`], for a unit that may have a time limit of its own.
+    pub(super) fn run<T>(
+        &self,
+        connection: &mut Connection,
+        time: Option<Duration>,
+        work: impl FnOnce(&mut Connection) -> T,
+    ) -> T {
+        self.is_long.store(time.is_some(), Ordering::Relaxed);
+        let done = self.spend_for(time, || match self.holds_write_lock() {
+            true => self.queue.run_as_holder(connection, work),
+            false => work(connection),
+        });
+        self.is_long.store(false, Ordering::Relaxed);
+        if connection.is_autocommit() {
+            *self.held.lock() = None;
+        }
+        done
+    }
+
+    fn hold(&self, checkpoint: impl FnOnce() -> Option<Checkpoint>) {
+        if self.is_long.load(Ordering::Relaxed) {
+            *self.held.lock() = checkpoint().map(|at| self.queue.group.pages.walked.hold(at));
+        }
+    }
+
+    fn spend_for<T>(&self, time: Option<Duration>, work: impl FnOnce() -> T) -> T {
         if !self.holds_write_lock() {
             self.slept_micros.store(0, Ordering::Relaxed);
         }
@@ -215,10 +246,12 @@ impl Backend for ConnectionBackend {
         if self.holds_write_lock() {
             let (view, began) = self.queue.head_view(self.read_mode()).ok_or(ReadError::Gone)?;
             *self.began.lock() = began;
+            self.hold(|| view.checkpoint());
             return Ok(Arc::new(view));
         }
         let snapshot = self.queue.database.newest().ok_or(ReadError::Gone)?;
         *self.began.lock() = Began::Published(snapshot.version, snapshot.footprint());
+        self.hold(|| snapshot.checkpoint.as_deref().copied());
         Ok(Arc::new(SnapshotView {
             snapshot,
             pages: Arc::clone(&self.queue.group.pages),
@@ -260,9 +293,25 @@ impl Backend for ConnectionBackend {
         self.queue.group.catalog.format_level()
     }
 
+    fn begins_write(&self, kind: &'static str) {
+        if self.holds_write_lock() {
+            self.queue.begins_write(kind);
+        }
+    }
+
+    fn prolong(&self, time: Duration) {
+        overrun::prolong(time);
+    }
+
     fn goes_on(&self) {
         if self.holds_write_lock() {
             self.queue.goes_on();
+            // A long write would otherwise go on for hours, only to fail at its commit.
+            let is_in_vain = || !self.queue.group.serves() || self.queue.database.is_dropped();
+            if self.is_long.load(Ordering::Relaxed) && is_in_vain() {
+                self.is_overtaken.store(true, Ordering::Relaxed);
+                self.queue.cancel_write();
+            }
         }
         self.throttle();
     }

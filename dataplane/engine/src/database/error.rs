@@ -1,6 +1,7 @@
 //! Errors of the database layer: a unit did not run, or its outcome is unknown. Errors of individual
 //! statements are part of the unit's results instead.
 
+use orion_api::admin::RunningWrite;
 use orion_api::{Code, Kind};
 use orion_group::group::Group;
 pub use orion_raft::peer::{ForwardTo, Redirect};
@@ -51,10 +52,22 @@ impl Error {
         Error::new(Code::Unavailable, format!("{why}; nothing was done"))
     }
 
-    /// The wait for the write lock timed out.
-    pub(super) fn busy() -> Error {
-        let message = "timed out waiting for the write lock (transactions.commit_deadline_ms): other writers took too long, or the node is too busy; nothing was done, try again";
+    /// The wait for the write lock timed out. `long` is the write that has held it for much of that time.
+    pub(super) fn busy(long: Option<RunningWrite>) -> Error {
+        let cause = match long {
+            Some(write) => format!("it waited for {write}"),
+            None => "other writers took too long, or the node is too busy".to_owned(),
+        };
+        let message = format!(
+            "timed out waiting for the write lock (transactions.commit_deadline_ms): {cause}; nothing was done, try again"
+        );
         Error::new(Code::TransactionBusy, message)
+    }
+
+    /// A large commit was cancelled before it was proposed.
+    pub(super) fn cancelled() -> Error {
+        let code = Code::from_name("SQLITE_INTERRUPT").unwrap_or(Code::Unavailable);
+        Error::new(code, "the commit was cancelled; nothing was applied")
     }
 
     /// What the caller can do.

@@ -10,6 +10,9 @@
 //! it is part of the published snapshot and its layer is released. The holder of the write lock reads all
 //! layers. All other connections read the published snapshot.
 //!
+//! The pages of a large transaction stay in their file, so they cannot be merged. They form a layer of their
+//! own within `pending`, which then becomes a [large commit](orion_group::materialize::large_commit).
+//!
 //! INVARIANT: a request that ran on top of a commit gets its reply only after that commit is applied. Its
 //! [`Answer`] is stored with the newest layer that it could see.
 //! INVARIANT: after a proposal fails, nothing is proposed until all proposals in flight have completed. Then
@@ -25,7 +28,9 @@ use imbl::OrdMap;
 use orion_api::Version;
 use orion_core::entry::Record;
 use orion_core::page::{Chain, Extent, Image, PageNo, PageSize, zeros};
-use orion_sqlite::vfs::{Batch, ReadError, View};
+use orion_group::materialize::large_commit::Changes;
+use orion_sqlite::vfs::{Batch, ReadError, SpilledPages, View};
+use orion_storage::base::Checkpoint;
 use orion_storage::overlay::{Pages, Prior, ReadMode, Snapshot, remove_above};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -42,9 +47,58 @@ pub(super) struct Layer {
     /// One of its commits truncated the database.
     has_cut: bool,
     extent: Extent,
+    /// The pages of one large transaction, in place of `images`.
+    spilled: Option<Arc<dyn SpilledPages>>,
+    /// The earlier commits of the same entry, if this layer or one of theirs has spilled pages.
+    under: Option<Arc<Layer>>,
+}
+
+/// Where a layer has a page.
+enum Place<'a> {
+    Memory(&'a Image),
+    File(&'a dyn SpilledPages),
+    Zeros,
+    Below,
+}
+
+impl Changes for Layer {
+    fn extent(&self) -> Extent {
+        self.extent
+    }
+
+    fn kept_pages(&self) -> u32 {
+        (self.under.as_ref()).map_or(self.limit, |under| under.kept_pages().min(self.limit))
+    }
+
+    fn has(&self, no: PageNo) -> bool {
+        matches!(self.place(no), Place::Memory(_) | Place::File(_))
+    }
+
+    fn read(&self, no: PageNo) -> Result<Image, ReadError> {
+        match self.place(no) {
+            Place::Memory(image) => Ok(image.clone()),
+            Place::File(file) => file.read(no),
+            Place::Zeros | Place::Below => Ok(zeros(self.page_size() as usize)),
+        }
+    }
 }
 
 impl Layer {
+    /// Whether it must be proposed as a large commit.
+    pub(super) fn is_large(&self) -> bool {
+        self.spilled.is_some() || self.under.is_some()
+    }
+
+    fn place(&self, no: PageNo) -> Place<'_> {
+        match (self.images.get(&no), &self.spilled, &self.under) {
+            (Some(image), ..) => Place::Memory(image),
+            (_, Some(file), _) if no.get() <= self.extent.page_count && file.has(no) => Place::File(&**file),
+            _ if no.get() > self.limit => Place::Zeros,
+            (.., Some(under)) => under.place(no),
+            (.., None) => Place::Below,
+        }
+    }
+
     pub(super) fn page_count(&self) -> u32 {
         self.extent.page_count
     }
@@ -53,7 +107,7 @@ impl Layer {
     /// them. An entry does not record the size in between, so the members would keep the old contents. The
     /// next delta, computed against zeros here, would then fail its checksum there.
     pub(super) fn fill_gap(&mut self, before: Extent) {
-        let Some(size) = self.extent.page_size else {
+        let Some(size) = self.extent.page_size.filter(|_| !self.is_large()) else {
             return;
         };
         let gap = self.limit.saturating_add(1)..=before.page_count.min(self.extent.page_count);
@@ -66,6 +120,9 @@ impl Layer {
 
     /// The maximum size of its pages in an entry.
     pub(super) fn bytes_max(&self) -> u64 {
+        if self.is_large() {
+            return u64::MAX;
+        }
         self.images.len() as u64 * (u64::from(self.page_size()) + PAGE_HEAD)
     }
 
@@ -125,7 +182,7 @@ impl Below {
     pub(super) fn prior(&self, no: PageNo, size: usize, pages: &Pages) -> Option<(Image, u8)> {
         let zeros = || Some((zeros(size), 0));
         for proposed in self.in_flight.iter().rev() {
-            let layer = &proposed.layer;
+            let layer = Some(&proposed.layer).filter(|layer| !layer.is_large())?;
             if no.get() > layer.extent.page_count {
                 return zeros();
             }
@@ -208,6 +265,13 @@ impl Head {
         self.pending_answers.len() + of_in_flight.sum::<usize>()
     }
 
+    /// Whether a large commit is pending or has not completed.
+    pub(super) fn has_large(&self) -> bool {
+        let newest = self.in_flight.back().filter(|waiting| !waiting.completed);
+        let flying = newest.map(|waiting| &waiting.proposed.layer);
+        flying.into_iter().chain(&self.pending).any(Layer::is_large)
+    }
+
     /// Whether there is nothing above the published snapshot.
     pub(super) fn is_clean(&self) -> bool {
         self.pending.is_none() && self.in_flight.is_empty() && self.pending_records.is_empty()
@@ -272,11 +336,14 @@ impl Head {
             page_size: Some(batch.page_size),
         };
         let before = self.extent();
+        let under = (self.pending).take_if(|layer| batch.spilled.is_some() || layer.spilled.is_some());
         let layer = self.pending.get_or_insert_with(|| Layer {
             images: OrdMap::new(),
             limit: before.page_count,
             has_cut: false,
             extent,
+            spilled: batch.spilled,
+            under: under.map(Arc::new),
         });
         if batch.page_count < layer.extent.page_count.max(before.page_count) {
             let removed = remove_above(&mut layer.images, batch.page_count);
@@ -429,11 +496,14 @@ impl View for HeadView {
     fn page(&self, no: PageNo) -> Result<Image, ReadError> {
         let flying = self.in_flight.iter().rev().map(|proposed| &proposed.layer);
         for layer in self.pending.iter().chain(flying) {
-            if let Some(image) = layer.images.get(&no) {
-                return Ok(image.clone());
-            }
-            if no.get() > layer.limit {
-                return Ok(self.zeros());
+            match layer.place(no) {
+                Place::Memory(image) => return Ok(image.clone()),
+                Place::File(_) if self.read_mode != ReadMode::Blocking => {
+                    return Err(ReadError::WouldWait { page: no });
+                }
+                Place::File(file) => return file.read(no),
+                Place::Zeros => return Ok(self.zeros()),
+                Place::Below => {}
             }
         }
         if no.get() > self.base.extent.page_count {
@@ -444,6 +514,11 @@ impl View for HeadView {
 }
 
 impl HeadView {
+    /// The checkpoint that it reads.
+    pub(super) fn checkpoint(&self) -> Option<Checkpoint> {
+        self.base.checkpoint.as_deref().copied()
+    }
+
     fn zeros(&self) -> Image {
         zeros(self.extent.page_size.map_or(0, |size| size.len()))
     }
@@ -453,7 +528,6 @@ impl HeadView {
 mod tests {
     use super::*;
     use orion_api::{Code, DatabaseId, Epoch};
-    use orion_storage::base::Checkpoint;
 
     const LIGHT: u64 = 16 << 10;
 
@@ -461,11 +535,8 @@ mod tests {
     fn add_commit(head: &mut Head, written: u32, page_count: u32) {
         let page_size = PageSize::new(4096).expect("a size");
         let pages = (1..=written).filter_map(PageNo::new);
-        head.add_commit(Batch {
-            pages: pages.map(|no| (no, zeros(page_size.len()))).collect(),
-            page_count,
-            page_size,
-        });
+        let pages = pages.map(|no| (no, zeros(page_size.len())));
+        head.add_commit(Batch::new(page_count, page_size, pages.collect()));
     }
 
     #[test]

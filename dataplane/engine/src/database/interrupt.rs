@@ -37,10 +37,19 @@ impl Running {
         is_awaited: impl FnOnce() -> bool,
         work: impl FnOnce(&mut Connection) -> R,
     ) -> Option<R> {
-        // Store the handle before checking, so that a client that leaves in between still interrupts the
+        // The handle is stored before the check, so that a client that leaves in between still interrupts the
         // statement.
+        self.run_always(connection, |connection| is_awaited().then(|| work(connection)))
+    }
+
+    /// Runs `work`. Nothing is interrupted once this has returned.
+    pub(super) fn run_always<R>(
+        &self,
+        connection: &mut Connection,
+        work: impl FnOnce(&mut Connection) -> R,
+    ) -> R {
         *self.0.lock() = Some(connection.interrupt_handle());
-        let result = is_awaited().then(|| work(connection));
+        let result = work(connection);
         *self.0.lock() = None;
         connection.clear_interrupt();
         result

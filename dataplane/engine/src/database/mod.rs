@@ -42,7 +42,7 @@ pub use deprecated::Elsewhere;
 pub use error::{Error, ForwardTo, Redirect};
 pub use handle::{Database, Pull, Transfer};
 pub use options::{Admission, IdempotencyKey, Purpose, Recheck, RequestOptions};
-pub use orion_sqlite::sql::Access;
+pub use orion_sqlite::sql::{Access, Allowance};
 pub use settings::Options;
 pub use stream::Stream;
 pub use threads::SqlThreads;

@@ -5,7 +5,7 @@ use super::{Error, Position, ViewScope};
 use orion_api::Version;
 use orion_api::hrana::ReadPolicy;
 use orion_core::entry::TokenKeys;
-use orion_sqlite::sql::Access;
+use orion_sqlite::sql::{Access, Allowance};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +42,10 @@ pub struct RequestOptions {
     pub region: Option<Arc<str>>,
     /// Which rows of the system views the token may see.
     pub view_scope: ViewScope,
+    /// What it asks for beyond the usual limits. The database grants time only up to its maximum.
+    pub allowance: Option<Allowance>,
+    /// Whether its client can fetch the rows of a large result in parts.
+    pub fetches_rows: bool,
 }
 
 impl RequestOptions {
@@ -68,6 +72,8 @@ impl Default for RequestOptions {
             body_bytes: 0,
             region: None,
             view_scope: ViewScope::Database,
+            allowance: None,
+            fetches_rows: false,
         }
     }
 }

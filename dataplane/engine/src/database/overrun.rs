@@ -80,6 +80,18 @@ pub(super) fn timed(database: DatabaseId, time: Duration, overrun: Duration) -> 
     Timed(())
 }
 
+/// Lets the work that this thread is timing go on for at least `time`.
+pub(super) fn prolong(time: Duration) {
+    with_task(|task| {
+        if let Some((run, until)) = task
+            .and_then(|it| it.run.as_mut())
+            .zip(Instant::now().checked_add(time))
+        {
+            run.check_at = run.check_at.max(until);
+        }
+    });
+}
+
 impl Drop for Timed {
     fn drop(&mut self) {
         set_run(None);

@@ -200,6 +200,8 @@ pub(super) trait Erased: Send {
     fn ticket(&self) -> Ticket;
     /// Must be called before the request runs.
     fn start(&self) -> Started;
+    /// See [`Work::time`].
+    fn time(&self) -> Option<Duration>;
     /// See [`Work::resume`].
     fn resume(&mut self, connection: &mut Connection) -> Progress;
     /// Must be called after the request has run. Returns false if it was cancelled, and must be undone.
@@ -235,6 +237,10 @@ impl<W: Work> Erased for Request<W> {
 
     fn start(&self) -> Started {
         self.ticket.start()
+    }
+
+    fn time(&self) -> Option<Duration> {
+        self.work.time()
     }
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {

@@ -11,7 +11,7 @@ use orion_core::entry::Limits;
 use orion_sqlite::sql::{Connection, Loss};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// LIMIT: idle sessions of a database.
 const IDLE_MAX: usize = 4;
@@ -36,6 +36,8 @@ pub(super) struct Session {
     generation: u64,
     /// When the open transaction began.
     pub(super) began: Option<Instant>,
+    /// The longest time that a request of that transaction was granted. Its limit grows by as much.
+    pub(super) extra_time: Duration,
     /// Of the version that it reads.
     pub(super) pin: Option<Pin>,
     /// The limits that the connection was opened with.
@@ -63,6 +65,7 @@ impl Session {
             write_lock: None,
             generation,
             began: None,
+            extra_time: Duration::ZERO,
             pin: None,
             limits,
             _counted: Counted::new(&database.counters.writers),
@@ -114,7 +117,7 @@ impl Session {
     pub(super) fn end_transaction(&mut self) {
         self.backend.set_write_lock(false);
         self.write_lock = None;
-        self.began = None;
+        (self.began, self.extra_time) = (None, Duration::ZERO);
         self.pin = None;
     }
 

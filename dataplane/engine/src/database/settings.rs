@@ -1,11 +1,14 @@
 //! The node's settings for running databases ([`Options`]), with their defaults and the reasons for them.
 
-use orion_core::entry::Limits;
+use orion_core::entry::{Limits, Policy};
 use orion_sqlite::sql;
 use orion_sqlite::vfs::{Quota, TempSpace};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// So a database whose requests are kept short has a short maximum too. The default becomes ten minutes.
+const TIME_MAX_TIMES: u32 = 20;
 
 /// Settings of all databases of the node; a database's own [`Limits`] win where they say something.
 #[derive(Clone, Debug)]
@@ -57,6 +60,8 @@ pub struct Options {
     pub keys_max: u64,
     /// Limits of each connection.
     pub sql: sql::Limits,
+    /// The longest time that a request can ask for. `None` means [`TIME_MAX_TIMES`] the usual limit.
+    pub statement_time_max: Option<Duration>,
     /// Where temporary files go.
     pub temp_dir: PathBuf,
     /// Bytes of temporary files of the node.
@@ -86,6 +91,11 @@ impl Quotas {
             temp_files: half(&options.temp_files),
             heap: half(&options.heap_quota),
         }
+    }
+
+    /// The size of the database's temporary files.
+    pub(super) fn temp_bytes(&self) -> u64 {
+        self.temp.used()
     }
 }
 
@@ -119,11 +129,13 @@ impl Options {
             keys_kept_for: Duration::from_secs(24 * 3600),
             keys_max: 100_000,
             sql: sql::Limits::default(),
+            statement_time_max: None,
             temp_dir,
-            temp_quota: Quota::new(4096 * MIB, None),
+            // The free space of the disk decides.
+            temp_quota: Quota::new(u64::MAX, None),
             // A server goes by the descriptors that it has.
             temp_files: Quota::new(2048, None),
-            // A database's half fits the largest transaction and some concurrent readers.
+            // A database's half fits the largest heap of a connection and some concurrent readers.
             heap_quota: Quota::new(2048 * MIB, None),
             insights: None,
         }
@@ -133,6 +145,13 @@ impl Options {
     /// meanwhile.
     pub(super) fn writer_sleep_max(&self) -> Duration {
         self.commit_deadline / 10
+    }
+
+    /// The longest time that a request to a database with `limits` and `policy` can ask for.
+    pub fn statement_time_max(&self, limits: &Limits, policy: Policy) -> Duration {
+        let usual = self.sql_limits(limits).statement_time;
+        let set = policy.statement_time_max().or(self.statement_time_max);
+        set.unwrap_or(usual.saturating_mul(TIME_MAX_TIMES)).max(usual)
     }
 
     /// Options of a connection to a database with `limits` and `quotas`.

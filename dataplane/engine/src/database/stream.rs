@@ -162,7 +162,7 @@ impl Stream {
         work: Box<dyn Work>,
         options: &'a RequestOptions,
     ) -> BoxFuture<'a, WorkResult<Scoped>> {
-        let work = self.database.views.scoped(work, options.view_scope);
+        let work = self.database.scoped(work, options);
         let count = |result: &WorkResult<Scoped>| match result {
             Ok(_) => self.slot.lock().answered += 1,
             Err(error) => self.database.counters.count_error(error),
@@ -317,7 +317,8 @@ impl Stream {
                 let limits = database.options.sql_limits(&database.entry.limits.load());
                 session.connection.set_limits(&limits);
                 let is_awaited = || !reply.is_closed();
-                let run = |connection: &mut Connection| session.backend.spend(|| work.resume(connection));
+                session.extra_time = session.extra_time.max(work.time().unwrap_or_default());
+                let run = |it: &mut Connection| session.backend.run(it, work.time(), |it| work.resume(it));
                 let progress = interruptible.run(&mut session.connection, is_awaited, run);
                 let progress = progress.ok_or_else(stopped)?;
                 if let Some(error) = session.connection.in_doubt() {
@@ -361,7 +362,7 @@ impl Stream {
                 self.database.wait_for_capacity().await?;
                 write_lock
             }
-            None => Err(Error::busy()),
+            None => Err(self.database.queue.busy()),
         }
     }
 
@@ -372,9 +373,10 @@ impl Stream {
     ) -> Result<Position, Error> {
         let queue = &self.database.queue;
         let part = self.database.options.commit_deadline / PARTS;
-        let mut commit = OfCommit::new(queue.parts_arrived());
+        let (mut commit, awaits) = (OfCommit::new(queue.parts_arrived()), queue.awaits_commit());
         loop {
             if let Ok(at) = tokio::time::timeout(part, &mut outcome).await {
+                awaits.end();
                 return at
                     .unwrap_or_else(|_| Err(stopped()))
                     .map_err(|error| self.bound(error));
@@ -456,8 +458,8 @@ impl Stream {
             return;
         };
         let options = &self.database.options;
-        let deadline =
-            (Instant::now() + options.transaction_idle).min(transaction.began + options.transaction_total);
+        let end = transaction.began + options.transaction_total + transaction.extra_time;
+        let deadline = (Instant::now() + options.transaction_idle).min(end);
         let (slot, units) = (Arc::clone(&self.slot), self.slot.lock().units);
         let (database, rolling_back) = (Arc::clone(&self.database), Arc::clone(&self.rolling_back));
         let watchdog = self.database.tasks.spawn(async move {
@@ -481,6 +483,7 @@ impl Stream {
 /// A transaction between two of its requests.
 struct Watched {
     began: Instant,
+    extra_time: Duration,
     revoked: CancellationToken,
     /// The Raft term in which it got the write lock.
     term: Option<u64>,
@@ -490,6 +493,7 @@ impl Watched {
     fn of(session: &Session) -> Option<Watched> {
         Some(Watched {
             began: session.began?,
+            extra_time: session.extra_time,
             revoked: session
                 .pin
                 .as_ref()

@@ -1,7 +1,7 @@
-//! Gives a unit of work the system views that its [`ViewScope`] allows.
+//! Gives a unit of work the system views that its [`ViewScope`] allows, and its [`Allowance`].
 //!
-//! Connections are shared between clients, so the scope travels with the unit. [`Scoped`] sets it on
-//! whichever connection runs the unit, and clears it afterwards.
+//! Connections are shared between clients, so both travel with the unit. [`Scoped`] sets them on whichever
+//! connection runs the unit, and clears them afterwards.
 //!
 //! INVARIANT: a unit never reads the views with another unit's scope. Tested by
 //! `the_scope_of_the_views_belongs_to_each_request`.
@@ -9,7 +9,7 @@
 use super::{Error, Finished, Progress, Work};
 use bytes::Bytes;
 use orion_api::DatabaseId;
-use orion_sqlite::sql::{Connection, SystemViews};
+use orion_sqlite::sql::{Allowance, Connection, SystemViews};
 use orion_sqlite::vfs::Table;
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
@@ -64,12 +64,21 @@ pub(super) struct DatabaseViews {
 }
 
 impl DatabaseViews {
-    pub(super) fn scoped(&self, work: Box<dyn Work>, scope: ViewScope) -> Scoped {
+    pub(super) fn scoped(
+        &self,
+        work: Box<dyn Work>,
+        scope: ViewScope,
+        allowance: Option<Allowance>,
+    ) -> Scoped {
         let views = Arc::clone(match scope {
             ViewScope::Database => &self.database,
             ViewScope::Node => &self.node,
         });
-        Scoped { work, views }
+        Scoped {
+            work,
+            views,
+            allowance,
+        }
     }
 }
 
@@ -78,6 +87,7 @@ impl DatabaseViews {
 pub(super) struct Scoped {
     work: Box<dyn Work>,
     views: Arc<SystemViews>,
+    allowance: Option<Allowance>,
 }
 
 impl Scoped {
@@ -102,12 +112,15 @@ impl Work for Scoped {
     }
 
     fn time(&self) -> Option<Duration> {
-        self.work.time()
+        self.work.time().max(self.allowance.map(Allowance::time))
     }
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {
         connection.set_system_views(Some(Arc::clone(&self.views)));
-        let progress = self.work.resume(connection);
+        let progress = match self.allowance {
+            Some(allowance) => connection.allowing(allowance, |it| self.work.resume(it)),
+            None => self.work.resume(connection),
+        };
         connection.set_system_views(None);
         progress
     }

@@ -16,7 +16,7 @@ pub trait Work: Any + Send {
     /// Shows all SQL texts of the unit, so that the database can remember which texts write.
     fn statements(&self, visit: &mut dyn FnMut(&str));
 
-    /// How long a unit that only reads may take, if not as long as one statement.
+    /// How long the unit may take, if not as long as one statement.
     fn time(&self) -> Option<Duration> {
         None
     }

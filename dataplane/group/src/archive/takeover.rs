@@ -6,8 +6,8 @@
 //! It finds that the databases have left, so the old group can start again as an empty incarnation.
 //!
 //! A small group's bases are all checked before its archive is sealed. Of a large group only a sample is, and
-//! the plan is *on demand*, so that the first database does not wait for thousands of others. A database whose
-//! pages turn out to be lost is left behind, and the takeover ends only once a recovery has dropped it.
+//! the plan is *on demand*, so that the first database does not wait for thousands of others. A database
+//! whose pages turn out to be lost is left behind, and the takeover ends only once a recovery has dropped it.
 //!
 //! INVARIANT: takers and recoveries may run at the same time. They share one plan, so they write the same
 //! pages, and the owner chain gives each database to exactly one of them.

@@ -168,8 +168,8 @@ impl Database {
     /// The id of [that database](Database::of_views).
     pub const VIEWS: DatabaseId = DatabaseId::from_bytes([0; 16]);
 
-    /// The number in the path of its base. A move within one root keeps the base. A recovery, a rebuild and a
-    /// move between roots create a new one.
+    /// The number in the path of its base. A move within one root keeps the base. A recovery, a rebuild, a
+    /// large commit and a move between roots create a new one.
     pub fn base_epoch(&self) -> Epoch {
         self.base_of(&self.published.load())
     }

@@ -1,15 +1,15 @@
 //! Imports in the catalog.
 //!
 //! An import writes the base of a database before the database exists. A *marker* among the group's objects
-//! records that, so that a later leader can delete the base if the import never ends. A rebuild, which writes a
-//! second base for an existing database, uses a marker in the same way.
+//! records that, so that a later leader can delete the base if the import never ends. A rebuild and a large
+//! commit, which write a second base for an existing database, use a marker in the same way.
 //!
 //! INVARIANT: no database is created on a base that is being deleted, and no empty one on a base that has
 //! pages. A leader rewrites the marker before it deletes the base, which makes the entry `Import` fail, and a
 //! plain `Create` is refused for an id that has a marker. Tested by
 //! `an_abandoned_import_creates_no_database`.
 
-use super::{Catalog, Database, ObjectKey};
+use super::{Catalog, Database, Error, Group, ObjectKey};
 use bytes::Bytes;
 use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
 use orion_core::entry::{self, SetObject};
@@ -19,9 +19,13 @@ use orion_storage::base::{Checkpoint, Header};
 use orion_storage::overlay::{Expiries, Snapshot};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The kind of the markers. Manifests cannot name it.
 const KIND: &str = "_imports";
+
+/// How long a deposed leader waits to learn what became of its marker.
+const OUTCOME_WAIT: Duration = Duration::from_secs(10);
 
 /// The record of an import whose base may have objects.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -30,7 +34,7 @@ pub struct ImportMarker {
     pub database: DatabaseId,
     /// The name that the database will have.
     pub name: DatabaseName,
-    /// The number of the new base, if this is a rebuild.
+    /// The number of the new base, if this is a rebuild or a large commit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuilds: Option<Epoch>,
     /// The base is to be deleted.
@@ -70,6 +74,57 @@ pub fn imported_header(database: DatabaseId, extent: Extent) -> Header {
         version: Version(1),
         extent,
         chain: Chain::START.next(database.as_bytes()),
+    }
+}
+
+impl Group {
+    /// Logs the marker of an import, or of the new base `rebuilds` of an existing database.
+    pub async fn mark_base(
+        &self,
+        database: DatabaseId,
+        name: &DatabaseName,
+        rebuilds: Option<Epoch>,
+    ) -> Result<ImportMarker, Error> {
+        let new = ImportMarker {
+            database,
+            name: name.clone(),
+            rebuilds,
+            is_abandoned: false,
+            version: 0,
+        };
+        self.write(new.stored()).await?;
+        // Only another leader can have changed it meanwhile.
+        let marker = self.catalog.import_marker(database);
+        (marker.filter(|it| !it.is_abandoned && it.rebuilds == rebuilds)).ok_or(Error::NotLeader)
+    }
+
+    /// Tries to abandon a marker. Returns true if its base will certainly never be used.
+    pub async fn abandon_base(&self, marker: &ImportMarker) -> bool {
+        let abandoned = ImportMarker {
+            is_abandoned: true,
+            ..marker.clone()
+        };
+        // Whatever becomes of this entry, the catalog tells below whether the base can still be used.
+        let _ = self.write(abandoned.stored()).await;
+        let is_decided = || self.marker_like(marker).is_none_or(|now| now.is_abandoned);
+        let decided = tokio::time::timeout(OUTCOME_WAIT, self.wait_applied(is_decided)).await;
+        decided.is_ok()
+            && match marker.rebuilds {
+                None => self.catalog.get(marker.database).is_none(),
+                Some(_) => self.marker_like(marker).is_some_and(|now| now.is_abandoned),
+            }
+    }
+
+    /// Removes a marker whose base has been deleted, if this node leads.
+    pub async fn unmark_base(&self, marker: &ImportMarker) -> Result<(), Error> {
+        match self.marker_like(marker).filter(|_| self.serves()) {
+            Some(current) => self.write(current.removed()).await.map(drop),
+            None => Ok(()),
+        }
+    }
+
+    fn marker_like(&self, marker: &ImportMarker) -> Option<ImportMarker> {
+        (self.catalog.import_marker(marker.database)).filter(|now| now.rebuilds == marker.rebuilds)
     }
 }
 

@@ -18,12 +18,12 @@ use orion_api::{DatabaseId, Epoch, Version};
 use orion_core::background_io::Urgent;
 use orion_core::contention;
 use orion_core::durable;
-use orion_core::entry::{self, Commit, Kind, Proposal};
-use orion_core::page::Chain;
+use orion_core::entry::{self, Commit, CommitBody, Kind, NewBase, Proposal};
+use orion_core::page::{Chain, Extent, PageSize};
 use orion_raft::raft::{
     Applied, Entry, LogId, Refused, SnapshotFile, StoredMembership, Types, end_inline_run,
 };
-use orion_storage::base::Checkpoint;
+use orion_storage::base::{Checkpoint, Header};
 use orion_storage::overlay::{Pages, Snapshot};
 use std::io;
 use std::path::PathBuf;
@@ -288,6 +288,9 @@ impl Machine {
             .lock()
             .take(body.transaction, body.parts, &body.parts_hash);
         let parts = parts.ok_or(Refused::Malformed)?;
+        if let Some(new_base) = &body.new_base {
+            return self.large_commit(&database, (&body, new_base), &commit.checkpoint, chain);
+        }
         let is_cut = body.page_count < before.extent.page_count;
         // Count whole pages, because even a short delta may have to be expanded to an image.
         let page_bytes = body.pages.len() as u64 * u64::from(body.page_size);
@@ -314,6 +317,45 @@ impl Machine {
             Ok(version)
         };
         block_in_place_if(is_large, publish)
+    }
+
+    /// Makes the base of a large commit the database's base. A materialization of the old base that is still
+    /// running is refused afterwards, because its version is older.
+    fn large_commit(
+        &self,
+        database: &Database,
+        (body, new_base): (&CommitBody, &NewBase),
+        checkpoint: &[u8],
+        chain: Chain,
+    ) -> Result<Version, Refused> {
+        let before = database.published.load_full();
+        let header = Header {
+            database: database.id,
+            epoch: Epoch(new_base.number),
+            version: before.version.next(),
+            extent: Extent {
+                page_count: body.page_count,
+                page_size: Some(PageSize::new(body.page_size).ok_or(Refused::Malformed)?),
+            },
+            chain,
+        };
+        let checkpoint = Checkpoint {
+            database: database.id,
+            epoch: header.epoch,
+            version: header.version,
+            id: uuid::Uuid::from_slice(checkpoint).map_err(|_| Refused::Malformed)?,
+        };
+        let marker = self.catalog.rebuild_marker(database.id, header.epoch)?;
+        self.note_stored(database);
+        block_in_place_if(true, || {
+            self.catalog.mark(database.id, false);
+            self.pages.keep_unchanged(&before, &checkpoint, new_base);
+            (self.catalog).publish(database, before.replaced_by(checkpoint, &header, &body.records));
+            self.pages.forget_replaced(&before);
+            self.pages.discard(before);
+        });
+        self.catalog.remove_marker(&marker, self.index());
+        Ok(header.version)
     }
 
     fn pages_part(&self, pages: &entry::Pages) -> Result<(), Refused> {

@@ -2,20 +2,21 @@
 //! [`tidy`] removes the garbage of a base that is not being written.
 
 use super::{Error, orphans};
+use crate::archive::history::thin_earlier_bases;
 use crate::group::{self, Group};
 use bytes::Bytes;
 use orion_api::Version;
 use orion_core::clock::now_ms;
 use orion_core::entry::{self, Kind};
 use orion_core::page::{Image, PageNo, PageSize};
-use orion_storage::base::{self, Checkpoint, Header, Tables, Writer};
+use orion_storage::base::{self, Bases, Checkpoint, Header, Tables, Writer};
 use orion_storage::overlay::{Pages, Snapshot};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// The bytes of pages that are resolved at once. Bounds the memory that a large overlay needs.
-const BYTES_AT_ONCE: usize = 4 << 20;
+pub(super) const BYTES_AT_ONCE: usize = 4 << 20;
 
 /// The most bytes of pages and records that a small materialization writes.
 const SMALL_BYTES: u64 = 1 << 20;
@@ -227,8 +228,7 @@ pub(crate) async fn store(
     if let Some(earliest_ms) = snapshot.expiries.earliest().filter(|at| *at <= now_ms) {
         writer.delete_expired_records(earliest_ms, now_ms).await?;
     }
-    write_pages(pages, snapshot, writer).await?;
-    write_records(snapshot, writer, now_ms).await?;
+    write_overlay(pages, snapshot, writer, now_ms).await?;
     let header = Header {
         database: snapshot.database,
         // A recovery writes into the next one.
@@ -240,6 +240,17 @@ pub(crate) async fn store(
     writer.put_header(&header).await?;
     fail::fail_point!("materialize::before_checkpoint");
     Ok(writer.checkpoint(snapshot.version).await?)
+}
+
+/// Writes the pages and records that the snapshot has on top of its checkpoint.
+pub(super) async fn write_overlay(
+    pages: &Arc<Pages>,
+    snapshot: &Arc<Snapshot>,
+    writer: &mut Writer,
+    now_ms: u64,
+) -> Result<(), Error> {
+    write_pages(pages, snapshot, writer).await?;
+    write_records(snapshot, writer, now_ms).await
 }
 
 /// Reads what [`store`] would read for the snapshot's pages, and writes nothing.
@@ -334,9 +345,30 @@ pub async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result
     if !database.is_owned() {
         return Ok(Left::Little);
     }
-    let left = tidy_base(group, database).await;
+    let mut left = tidy_base(group, database).await;
+    if let (Ok(left), true) = (&mut left, Bases::is_of_commit(database.base_epoch())) {
+        *left = tidy_earlier_bases(group, database, *left).await;
+    }
     orphans::note(group, database, left.is_err());
     left
+}
+
+/// Deletes what has expired of the bases before a large commit. `left` is what remains in the current base.
+async fn tidy_earlier_bases(group: &Group, database: &group::Database, left: Left) -> Left {
+    let bases = &group.pages.bases;
+    // A large commit's restore point can expire at any step of the grid.
+    let step = bases.retention().map_or(Duration::ZERO, |it| it.longest() - it.0);
+    let wait = step.max(bases.outdated_for());
+    match (thin_earlier_bases(group, database).await, left) {
+        (Ok(true), Left::Little) => Left::RestorePoints(wait),
+        (Ok(true), Left::RestorePoints(own)) => Left::RestorePoints(own.min(wait)),
+        (Ok(_), _) | (Err(_), Left::Unmerged(_)) => left,
+        (Err(error), _) => {
+            let error = orion_core::error_chain::text(&error);
+            tracing::warn!(database = %database.name, error, "cannot delete expired restore points; retrying later");
+            Left::More
+        }
+    }
 }
 
 async fn tidy_base(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<Left, Error> {

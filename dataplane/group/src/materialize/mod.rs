@@ -28,6 +28,7 @@ mod cleanups;
 mod concurrency;
 mod flush_age;
 mod job;
+pub mod large_commit;
 mod merges;
 mod orphans;
 mod outage;

@@ -25,6 +25,7 @@
 
 mod failover;
 mod group;
+mod large_commit;
 mod lease;
 mod machine;
 mod materializer;

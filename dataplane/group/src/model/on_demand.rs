@@ -1,5 +1,5 @@
-//! A stateright model of the claims of a takeover on demand, from the end of the lease on. The taker may be lost
-//! half-way, and its heir then takes it over.
+//! A stateright model of the claims of a takeover on demand, from the end of the lease on. The taker may be
+//! lost half-way, and its heir then takes it over.
 //!
 //! Databases are claimed in any order. The source may still add checkpoints to their bases, because the lease
 //! stops only its acknowledgements. A lost taker may still run, but its archive is sealed. A claim that it

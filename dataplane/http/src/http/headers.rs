@@ -7,7 +7,7 @@ use http::{HeaderMap, HeaderName, header};
 use orion_api::admin::REGION_BYTES_MAX;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, NodeId, Version};
-use orion_engine::database::RequestOptions;
+use orion_engine::database::{Allowance, RequestOptions};
 use orion_session::{Caller, Error, Preferences, TraceContext, fields};
 use std::str::FromStr;
 use std::sync::Arc;
@@ -19,6 +19,9 @@ const MIN_APPLIED: HeaderName = HeaderName::from_static(fields::MIN_APPLIED);
 const READ_TIMEOUT: HeaderName = HeaderName::from_static(fields::READ_TIMEOUT);
 const MAX_STALENESS: HeaderName = HeaderName::from_static(fields::MAX_STALENESS);
 const REGION: HeaderName = HeaderName::from_static(fields::REGION);
+const STATEMENT_TIME: HeaderName = HeaderName::from_static(fields::STATEMENT_TIME);
+const ADMIN_AUTHORIZATION: HeaderName = HeaderName::from_static(fields::ADMIN_AUTHORIZATION);
+const MORE_ROWS: HeaderName = HeaderName::from_static(fields::MORE_ROWS);
 pub(super) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("x-orion-idempotency-key");
 
 /// The parsed headers. The idempotency key is separate, because it must be combined with a hash of the body.
@@ -60,13 +63,25 @@ pub(super) fn caller(parts: &Parts, path: Option<&str>) -> Caller {
         name: name.and_then(|name| id.clone().map(|_| name)),
         id: id.ok().flatten(),
         token: bearer(headers).map(str::to_owned),
+        admin_token: (preferences.as_ref().is_ok_and(|it| it.allowance.is_some()))
+            .then(|| bearer_in(headers, &ADMIN_AUTHORIZATION).map(str::to_owned))
+            .flatten(),
         preferences,
     }
 }
 
 /// Returns the token from `Authorization: Bearer`.
 pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
-    let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    bearer_in(headers, &header::AUTHORIZATION)
+}
+
+/// Whether the client of a JSON pipeline follows `more_rows`.
+pub(super) fn fetches_rows(headers: &HeaderMap) -> bool {
+    headers.get(MORE_ROWS).is_some_and(|value| value == "true")
+}
+
+fn bearer_in<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
+    let value = headers.get(name)?.to_str().ok()?;
     let (scheme, token) = value.split_once(' ')?;
     let token = token.trim();
     (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)
@@ -89,6 +104,10 @@ fn preferences(headers: &HeaderMap) -> Result<Preferences, Error> {
         read_timeout: number(headers, &READ_TIMEOUT)?.map(Duration::from_millis),
         max_staleness,
         region: region(headers)?,
+        allowance: match text(headers, &STATEMENT_TIME)? {
+            Some("unlimited") => Some(Allowance::Unlimited),
+            _ => number(headers, &STATEMENT_TIME)?.map(|ms| Allowance::Time(Duration::from_millis(ms))),
+        },
     })
 }
 
@@ -267,6 +286,7 @@ mod tests {
             ("x-orion-min-applied-index", "-1"),
             ("x-orion-read-timeout-ms", "1s"),
             ("x-orion-max-staleness-ms", ""),
+            ("x-orion-statement-time-ms", "long"),
             ("x-orion-idempotency-key", ""),
             ("x-orion-idempotency-key", &*long),
         ] {

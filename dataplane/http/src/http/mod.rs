@@ -25,6 +25,7 @@ mod cors;
 mod cursor;
 mod dispatch;
 mod dump;
+mod entries;
 mod forward;
 mod fragile;
 mod headers;

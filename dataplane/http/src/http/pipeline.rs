@@ -2,7 +2,7 @@
 
 use super::body::Arrival;
 use super::cohort;
-use super::headers::Asked;
+use super::headers::{self, Asked};
 use super::path::InPath;
 use super::state::{Admitted, Http, json, malformed, parse};
 use super::status::HttpError;
@@ -19,6 +19,7 @@ use orion_api::hrana::{
 };
 use orion_core::contention;
 use orion_core::memory_pool::Reservation;
+use orion_engine::database::RequestOptions;
 use serde_json::value::RawValue;
 use std::pin::pin;
 use std::sync::Arc;
@@ -62,7 +63,7 @@ pub(super) async fn run_protobuf<D: Databases>(
     request: Request,
 ) -> Result<Response, HttpError> {
     let (parts, body) = request.into_parts();
-    let decode = |body: &[u8]| {
+    let decode = |body: &[u8], _: &mut RequestOptions| {
         let request = Encoding::Protobuf.pipeline(body);
         request.map_err(|why| malformed("a pipeline", &why))
     };
@@ -87,10 +88,10 @@ pub(super) async fn execute<D: Databases>(
     path: Option<&str>,
     parts: &Parts,
     body: &mut Arrival,
-    decode: impl Fn(&[u8]) -> Result<PipelineRequest, HttpError>,
+    decode: impl Fn(&[u8], &mut RequestOptions) -> Result<PipelineRequest, HttpError>,
 ) -> Result<(Admitted<D::Database>, Answer), HttpError> {
     let understand = |asked: &mut Asked, body: &[u8]| {
-        let request = decode(body)?;
+        let request = decode(body, &mut asked.options)?;
         if let Some(key) = asked.idempotency_key.take() {
             asked.options.idempotency = Some(idempotency_key(key, &request)?);
         }
@@ -119,7 +120,11 @@ pub(super) async fn answer<D: Databases>(
     parts: &Parts,
     body: &mut Arrival,
 ) -> Result<Response, HttpError> {
-    let (admitted, answer) = execute(http, path, parts, body, |body| parse(body, "a pipeline")).await?;
+    let decode = |body: &[u8], options: &mut RequestOptions| {
+        options.fetches_rows = headers::fetches_rows(&parts.headers);
+        parse(body, "a pipeline")
+    };
+    let (admitted, answer) = execute(http, path, parts, body, decode).await?;
     let (base_url, envelope) = (
         http.base_url(&answer, &admitted.name),
         http.envelope(&answer, &admitted),

@@ -13,6 +13,7 @@ use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use orion_api::hrana::{self, Batch, Envelope, Outcome, PipelineRequest, Statement, within_limits};
+use orion_engine::database::RequestOptions;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -65,7 +66,7 @@ async fn run<D: Databases>(
     decode: fn(&[u8]) -> Result<hrana::Request, HttpError>,
 ) -> Result<Response, HttpError> {
     let (parts, body) = request.into_parts();
-    let decode = |body: &[u8]| {
+    let decode = |body: &[u8], _: &mut RequestOptions| {
         let requests = vec![decode(body)?, hrana::Request::Close];
         Ok(PipelineRequest {
             baton: None,

@@ -1,9 +1,7 @@
 //! The JSON form of WebSocket messages and cursor replies. `orion-api` has that of the shared structures.
 
-use super::{ClientMessage, Malformed, ServerMessage, SocketRequest, SocketResponse, entries};
-use orion_api::hrana::{
-    self, Batch, CursorEntry, CursorReply, Outcome, Request, Response, Statement, within_limits,
-};
+use super::{ClientMessage, Malformed, ServerMessage, SocketRequest, SocketResponse};
+use orion_api::hrana::{self, Batch, CursorEntry, CursorReply, Request, Response, Statement, within_limits};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -176,12 +174,7 @@ pub(super) fn write_entry(out: &mut Vec<u8>, entry: &CursorEntry) {
     }
 }
 
-pub(super) fn write_cursor_reply(out: &mut Vec<u8>, head: &CursorReply, outcome: Outcome) {
+pub(super) fn write_cursor_head(out: &mut Vec<u8>, head: &CursorReply) {
     write(out, head);
     out.push(b'\n');
-    let last = matches!(outcome, Outcome::Ok(_)).then_some(CursorEntry::ReplicationIndex(None));
-    for entry in entries(outcome).chain(last) {
-        write_entry(out, &entry);
-        out.push(b'\n');
-    }
 }

@@ -5,7 +5,6 @@
 //! [`REQUESTS_MAX`](orion_api::hrana::REQUESTS_MAX), [`ARGUMENTS_MAX`](orion_api::hrana::ARGUMENTS_MAX) and a
 //! limit on nesting before they allocate.
 
-mod entries;
 pub mod frames;
 mod json;
 mod protobuf;
@@ -13,12 +12,11 @@ mod socket;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub(crate) use entries::entries;
 pub(crate) use protobuf::write_pipeline_reply as write_protobuf_reply;
 pub use socket::{ClientMessage, SocketRequest};
 pub(crate) use socket::{ServerMessage, SocketResponse};
 
-use orion_api::hrana::{CursorEntry, CursorReply, CursorRequest, Outcome, PipelineRequest};
+use orion_api::hrana::{CursorEntry, CursorReply, CursorRequest, PipelineRequest};
 
 /// The encoding of a body or of a WebSocket's messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,11 +87,22 @@ impl Encoding {
         }
     }
 
-    /// Appends the body of the reply to a cursor request.
-    pub(crate) fn write_cursor_reply(self, out: &mut Vec<u8>, head: CursorReply, outcome: Outcome) {
+    /// Appends the start of the reply to a cursor request.
+    pub(crate) fn write_cursor_head(self, out: &mut Vec<u8>, head: CursorReply) {
         match self {
-            Encoding::Json => json::write_cursor_reply(out, &head, outcome),
-            Encoding::Protobuf => protobuf::write_cursor_reply(out, head, outcome),
+            Encoding::Json => json::write_cursor_head(out, &head),
+            Encoding::Protobuf => protobuf::write_cursor_head(out, head),
+        }
+    }
+
+    /// Appends an entry to that reply, with its delimiter.
+    pub(crate) fn write_delimited_entry(self, out: &mut Vec<u8>, entry: CursorEntry) {
+        match self {
+            Encoding::Json => {
+                json::write_entry(out, &entry);
+                out.push(b'\n');
+            }
+            Encoding::Protobuf => protobuf::write_delimited_entry(out, entry),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! A fleet: groups of one root that serve each other's databases, and place them by themselves.
 //!
 //! No process coordinates a fleet. Each leader writes a report to the object store (`reporter`), and every
-//! decision is a pure function of those reports ([`admin::place`], `rebalancer`). Each leader starts only the planned
-//! moves of its own databases, so groups need no credentials for each other.
+//! decision is a pure function of those reports ([`admin::place`], `rebalancer`). Each leader starts only the
+//! planned moves of its own databases, so groups need no credentials for each other.
 //!
 //! [`Directory`] routes SQL requests, and `routes` those of the admin API.
 

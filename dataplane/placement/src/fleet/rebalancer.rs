@@ -1,10 +1,10 @@
 //! The rebalancer plans the moves that even out the groups. It is a pure function of their reports.
 //!
 //! Each group has a level in three measures: load, size and the number of databases. The *imbalance* is the
-//! sum of the squared differences from the mean, over all groups and measures. A move is planned only across a
-//! gap of more than [`GAP`] in one measure, and only if it lowers the imbalance. So a plan never undoes another
-//! while the load stays the same. When it shifts, a database that has moved rests for a day, and does not
-//! return to the group that it came from for a week.
+//! sum of the squared differences from the mean, over all groups and measures. A move is planned only across
+//! a gap of more than [`GAP`] in one measure, and only if it lowers the imbalance. So a plan never undoes
+//! another while the load stays the same. When it shifts, a database that has moved rests for a day, and does
+//! not return to the group that it came from for a week.
 //!
 //! Databases stay in their region.
 

@@ -1,7 +1,7 @@
 //! Makes the admin API cover the fleet: a request goes to the server that has its database or group.
 //!
-//! A layer in front of the admin routes decides where. The forwarder then relays the request with the client's
-//! own token, as it does an SQL request.
+//! A layer in front of the admin routes decides where. The forwarder then relays the request with the
+//! client's own token, as it does an SQL request.
 
 use super::listing::Listing;
 use super::{Fleet, arrivals};

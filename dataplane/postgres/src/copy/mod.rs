@@ -51,16 +51,14 @@ pub(crate) async fn exchange(
         return Ok(());
     }
     wire.put(&CopyOutResponse::new(format, count, formats))?;
-    let (mut data, rows) = (
-        write::header(copy, columns),
-        std::mem::take(&mut output.result.rows),
-    );
+    let (mut data, mut count) = (write::header(copy, columns), 0);
     // Clients expect a message for each line.
     if format == 0 && !data.is_empty() {
         wire.put(&CopyData::new(std::mem::take(&mut data).into()))?;
     }
-    for row in &rows {
-        write::row(row, copy, columns, &zone, &mut data)?;
+    while let Some(row) = output.next_row().await? {
+        count += 1;
+        write::row(&row, copy, columns, &zone, &mut data)?;
         wire.put(&CopyData::new(std::mem::take(&mut data).into()))?;
         wire.flush_if_full().await?;
     }
@@ -68,7 +66,7 @@ pub(crate) async fn exchange(
         data.extend((-1_i16).to_be_bytes());
         wire.put(&CopyData::new(data.into()))?;
     }
-    output.result.affected_row_count = rows.len() as u64;
+    output.result.affected_row_count = count;
     wire.put(&CopyDone::new())
 }
 

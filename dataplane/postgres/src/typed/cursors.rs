@@ -2,19 +2,21 @@
 
 use crate::error::{Error, state};
 use crate::rows::{Column, Output};
+use crate::values;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// LIMIT: the cursors of a connection. The node's pool for replies does not count a small result.
 const CURSORS_MAX: usize = 100;
 
+/// LIMIT: the rows of a FETCH with a count, which are collected in memory.
+const FETCH_BYTES_MAX: usize = 256 << 20;
+
 #[derive(Default)]
 pub(crate) struct Cursors(BTreeMap<String, Cursor>);
 
 struct Cursor {
-    /// It keeps the memory of the rows reserved.
     output: Output,
-    rows: std::vec::IntoIter<Vec<orion_api::Value>>,
     /// Whether it outlives its transaction, and whether that has committed.
     holds: bool,
     is_committed: bool,
@@ -42,13 +44,11 @@ impl Cursors {
         }
     }
 
-    pub fn declare(&mut self, name: &str, holds: bool, mut output: Output) {
-        let rows = std::mem::take(&mut output.result.rows).into_iter();
+    pub fn declare(&mut self, name: &str, holds: bool, output: Output) {
         self.0.insert(
             name.to_owned(),
             Cursor {
                 output,
-                rows,
                 holds,
                 is_committed: false,
             },
@@ -63,13 +63,32 @@ impl Cursors {
     }
 
     /// Takes the next rows. `tag` is FETCH, or MOVE, which drops them.
-    pub fn fetch(&mut self, name: &str, count: usize, tag: &'static str) -> Result<Output, Error> {
-        let cursor = self.0.get_mut(name).ok_or_else(|| missing(name))?;
-        let (mut output, rows) = (Output::done(tag), cursor.rows.by_ref().take(count));
-        match tag {
-            "MOVE" => output.result.affected_row_count = rows.count() as u64,
-            _ => (output.result.rows, output.typed) = (rows.collect(), cursor.output.typed.clone()),
+    pub async fn fetch(&mut self, name: &str, count: usize, tag: &'static str) -> Result<Output, Error> {
+        let cursor = &mut self.0.get_mut(name).ok_or_else(|| missing(name))?.output;
+        if tag == "FETCH" && count == usize::MAX {
+            return Ok(cursor.take_rest(tag));
         }
+        let (mut output, mut bytes) = (Output::done(tag), 0);
+        while output.result.affected_row_count < count as u64
+            && let Some(row) = cursor.next_row().await?
+        {
+            output.result.affected_row_count += 1;
+            if tag == "FETCH" {
+                bytes += row
+                    .iter()
+                    .map(|value| size_of_val(value) + values::size(value))
+                    .sum::<usize>();
+                output.result.rows.push(row);
+            }
+            if bytes > FETCH_BYTES_MAX {
+                let message = format!(
+                    "one FETCH can return {} MiB; fetch fewer rows, or all",
+                    FETCH_BYTES_MAX >> 20
+                );
+                return Err(Error::new(state::PROGRAM_LIMIT_EXCEEDED, message));
+            }
+        }
+        output.typed = cursor.typed.clone().filter(|_| tag == "FETCH");
         Ok(output)
     }
 

@@ -156,11 +156,13 @@ impl Executor {
             effect,
             pins: plan.pins,
             is_impatient: plan.is_impatient,
+            needs_rows: plan.changes_settings,
         };
         let mut output = self.perform(work, is_last).await?;
         if plan.columns.is_empty() || plan.copy.as_ref().is_some_and(|copy| copy.insert.is_some()) {
-            output.result.rows.clear();
+            output.discard_rows();
         }
+        output.hidden_columns = plan.hidden_columns;
         for row in output.result.rows.iter_mut().filter(|_| plan.hidden_columns > 0) {
             let hidden: Vec<Value> = row.drain(..plan.hidden_columns).collect();
             hidden

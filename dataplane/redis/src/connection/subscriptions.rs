@@ -18,8 +18,8 @@ use std::time::Duration;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Connection {
-    /// Checks the token. Returns the database, and whether another group of the fleet has it. Outside a fleet,
-    /// only the nodes that have a database get its messages.
+    /// Checks the token. Returns the database, and whether another group of the fleet has it. Outside a
+    /// fleet, only the nodes that have a database get its messages.
     async fn find_database(&mut self) -> Result<(DatabaseId, bool), Error> {
         let server = Arc::clone(&self.server);
         let session = self.session().await?;

@@ -1,8 +1,8 @@
 //! Subscriptions to a database that another group of the fleet has.
 //!
 //! The leader of that group keeps a *proxy* of the subscriber. The client's node repeats each change of its
-//! subscriptions there, and polls for the proxy's messages. A proxy that is not polled expires. If it is gone,
-//! as after a change of leader, the client is disconnected, because it may have missed messages.
+//! subscriptions there, and polls for the proxy's messages. A proxy that is not polled expires. If it is
+//! gone, as after a change of leader, the client is disconnected, because it may have missed messages.
 //!
 //! A call is one request in Redis's protocol: the proxy's key, a verb, and names.
 

@@ -224,6 +224,7 @@ fn task(request: Request, texts: &mut Texts) -> Result<Task, Error> {
             Task::Answered(Outcome::Ok(Response::CloseSql))
         }
         Request::GetAutocommit => Task::GetAutocommit,
+        Request::FetchRows => return Err(fault("fetch_rows must be the only request of its pipeline")),
     })
 }
 

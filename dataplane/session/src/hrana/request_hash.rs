@@ -79,6 +79,7 @@ impl Form {
                 self.text(None, Some(*sql_id));
             }
             Request::GetAutocommit => self.tag(7),
+            Request::FetchRows => self.tag(8),
         }
     }
 

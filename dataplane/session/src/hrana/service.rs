@@ -17,6 +17,7 @@
 mod blobs;
 mod counters;
 mod recovery;
+mod spools;
 
 pub use blobs::BlobCounts;
 pub use blobs::{BlobRequest, BlobResult, BlobStream};
@@ -108,6 +109,7 @@ struct Stream<S> {
     connection: Option<Connected<S>>,
     texts: Texts,
     lost: LostCounters,
+    spooled: Option<spools::Spooled>,
 }
 
 struct Connected<S> {
@@ -119,7 +121,7 @@ struct Connected<S> {
 impl<S: StreamTarget> Kept for Stream<S> {
     fn idle_state(&self) -> IdleState {
         match &self.connection {
-            None if self.texts.is_empty() => IdleState::Empty,
+            None if self.texts.is_empty() && self.spooled.is_none() => IdleState::Empty,
             None => IdleState::Unconnected,
             Some(connected) if connected.stream.is_autocommit() => IdleState::Connected,
             Some(_) => IdleState::Transaction,
@@ -128,7 +130,7 @@ impl<S: StreamTarget> Kept for Stream<S> {
 
     fn holds(&self) -> Holds {
         match &self.connection {
-            _ if !self.texts.is_empty() => Holds::State,
+            _ if !self.texts.is_empty() || self.spooled.is_some() => Holds::State,
             None if self.lost == LostCounters::None => Holds::Nothing,
             None => Holds::Counters,
             Some(connected) if connected.holds_only_counters() => Holds::Counters,
@@ -149,6 +151,7 @@ impl<S> Stream<S> {
             connection: None,
             texts,
             lost: LostCounters::None,
+            spooled: None,
         }
     }
 }
@@ -245,6 +248,9 @@ impl<T: Target> Service<T> {
         if options.purpose == Purpose::Look {
             let plan = Plan::new(request.requests, &mut Texts::default());
             return self.dry_run(database, request.baton.as_deref(), plan).await;
+        }
+        if let [hrana::Request::FetchRows] = request.requests[..] {
+            return Box::pin(self.fetch_rows(database, request.baton.as_deref())).await;
         }
         let (lease, mut stream) = match self.stream(database, request.baton.as_deref(), options).await {
             Ok(lent) => lent,
@@ -384,7 +390,11 @@ impl<T: Target> Service<T> {
         })?;
         let had_connection = stream.connection.is_some();
         let options = &*fresh_enough(options, &plan, had_connection);
-        let unit = Box::new(Unit::new(plan, options.access, self.new_reservation(database)));
+        let mut unit = Box::new(Unit::new(plan, options.access, self.new_reservation(database)));
+        // The stored reply of an idempotent request must have all rows.
+        if options.fetches_rows && options.idempotency.is_none() {
+            unit.allow_spools(database.statement_time_max());
+        }
         let was_open = stream.idle_state() == IdleState::Transaction;
         let placed = self.place(database, stream, unit, options).await;
         let finished = match placed.and_then(|ran| ran.work.refusal().map_or(Ok(ran), Err)) {
@@ -428,14 +438,18 @@ impl<T: Target> Service<T> {
             plan.lock_whole_transactions();
         }
         let (closes, requests) = (plan.closes, plan.tasks.len());
-        let finished = self.execute(database, &mut lent, plan, options).await?;
+        let mut finished = self.execute(database, &mut lent, plan, options).await?;
         let (lease, stream) = lent;
         let is_kept = !closes && (batons == Batons::Always || stream.holds() != Holds::Nothing);
         let baton = is_kept.then(|| {
             let lease = lease.unwrap_or_else(|| self.streams.open(database.id(), database.secret()));
             lease.give_back(stream, Instant::now())
         });
-        let (fresh, reservation) = finished.work.into_outcomes();
+        let spools = finished.work.take_spools();
+        let (mut fresh, reservation) = finished.work.into_outcomes();
+        if !spools.is_empty() {
+            self.keep_spools(database, &mut fresh, spools, finished.seen);
+        }
         // A replayed request did not run, so it has reserved no memory yet.
         let (outcomes, reservation) = match &finished.idempotency {
             Some(Recorded::Replayed(reply)) => {

@@ -8,6 +8,7 @@ use orion_core::secret::Secret;
 use orion_engine::database::{self, Access, Error, ForwardTo, RequestOptions, Work, WorkResult};
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A database that runs requests.
 pub trait Target: Clone + Send + Sync + 'static {
@@ -32,6 +33,11 @@ pub trait Target: Clone + Send + Sync + 'static {
     /// The newest version that this node has applied.
     fn version(&self) -> Option<Version> {
         None
+    }
+
+    /// The longest time that a request can ask for.
+    fn statement_time_max(&self) -> Duration {
+        Duration::ZERO
     }
 
     /// Whether it is a standby, which only answers reads.
@@ -142,6 +148,10 @@ impl Target for Arc<database::Database> {
 
     fn version(&self) -> Option<Version> {
         Some(self.position().version)
+    }
+
+    fn statement_time_max(&self) -> Duration {
+        database::Database::statement_time_max(self)
     }
 
     fn is_standby(&self) -> bool {

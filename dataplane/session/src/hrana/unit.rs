@@ -27,7 +27,7 @@ use orion_api::{Code, Value};
 use orion_core::memory_pool::{MemoryPool, Reservation};
 use orion_engine::database::{self, Access, Progress, Work};
 use orion_sqlite::sql::blob::Location;
-use orion_sqlite::sql::{Budget, Connection, Role, reply_bytes};
+use orion_sqlite::sql::{Allowance, Budget, Connection, Role, Spool, reply_bytes};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -74,6 +74,10 @@ pub struct Unit {
     starved: Option<u64>,
     /// Why nothing ran, if there are too many requests to give each its own error.
     refusal: Option<database::Error>,
+    /// If set, the rows of a large read go to a file, and the unit may then take this long.
+    spool_time: Option<Duration>,
+    /// One for each result that has `more_rows`, in order.
+    spools: Vec<Spool>,
 }
 
 /// The reason why the unit pauses before the current statement.
@@ -99,7 +103,19 @@ impl Unit {
             given_bytes: 0,
             starved: None,
             refusal: None,
+            spool_time: None,
+            spools: Vec::new(),
         }
+    }
+
+    /// Lets reads have results of any size. The unit may take `time` once it has such a result.
+    pub fn allow_spools(&mut self, time: Duration) {
+        self.spool_time = Some(Allowance::Time(time).time());
+    }
+
+    /// Takes the rows of the results whose `more_rows` is set, in order.
+    pub fn take_spools(&mut self) -> Vec<Spool> {
+        std::mem::take(&mut self.spools)
     }
 
     /// Returns the most bytes that the unit may need, if it only read on a shared connection and the memory
@@ -220,7 +236,14 @@ impl Unit {
         }
         let budget = self.budget(connection);
         match connection.execute(&call.sql, &call.args, call.want_rows, budget) {
-            Ok(result) => Ok(Ok(result::statement(result))),
+            Ok(mut result) => {
+                let more_rows = result.spool.is_some().then(String::new);
+                self.spools.extend(result.spool.take());
+                Ok(Ok(StatementResult {
+                    more_rows,
+                    ..result::statement(result)
+                }))
+            }
             Err(_) if budget.take_pool_exhausted() => Ok(Err(for_client(self.starve(connection)))),
             Err(error) => self.write_lock_or(&error, connection).map(Err),
         }
@@ -284,7 +307,7 @@ impl Unit {
         }
         let most = connection.options().limits.result_bytes;
         let message = format!(
-            "the results would be larger than {most} bytes, the limit for one request; fetch less data at a time"
+            "the results would be larger than {most} bytes, the limit for one request (limits.result_bytes); fetch less data at a time"
         );
         Err(database::Error::new(Code::ResponseTooLarge, message))
     }
@@ -304,7 +327,11 @@ impl Unit {
         let limits = &connection.options().limits;
         self.budget.get_or_insert_with(|| {
             let reservation = self.given.take().unwrap_or_else(|| self.reservation.another());
-            Budget::lasting(limits.statement_time, limits.result_bytes).out_of(reservation)
+            let budget = Budget::lasting(limits.statement_time, limits.result_bytes).out_of(reservation);
+            match self.spool_time {
+                Some(time) => budget.spooling(time),
+                None => budget,
+            }
         })
     }
 
@@ -420,6 +447,7 @@ impl Work for Unit {
 
     fn restart(&mut self) {
         self.outcomes.clear();
+        self.spools.clear();
         self.batch = BatchResult::default();
         self.ran = 0;
         if let Some(mut reservation) = self.budget.take().and_then(Budget::into_reservation)

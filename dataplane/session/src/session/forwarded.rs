@@ -1,15 +1,15 @@
 //! How a session's request is tried again or sent to another node. [`crate::forward`] decides when.
 
 use super::{Reply, Session};
-use crate::Endpoints;
 use crate::forward::{Attempts, Verdict};
 use crate::hrana::{Databases, is_stateless};
 use crate::wire::{self, Answer, Failure};
+use crate::{Endpoints, fields};
 use axum::body::Body;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use http::Uri;
+use http::{HeaderValue, Uri};
 use orion_api::hrana::{Error, PipelineReply, PipelineRequest, ReadPolicy};
 use orion_api::json::FromJson;
 use orion_api::{Code, client};
@@ -41,6 +41,13 @@ impl<D: Databases> Forwarded<'_, D> {
         let mut session = self.session.clone();
         session.follows_moves = true;
         (self.local)(session, purpose)
+    }
+
+    fn completed(&self, mut request: http::Request<Body>) -> http::Request<Body> {
+        if self.session.fetches_rows {
+            (request.headers_mut()).insert(fields::MORE_ROWS, HeaderValue::from_static("true"));
+        }
+        request
     }
 
     async fn read(&self, reply: http::Response<Body>) -> Result<Done, Failure> {
@@ -76,14 +83,21 @@ impl<D: Databases> Attempts for Forwarded<'_, D> {
 
     async fn send(&self, link: &Link) -> Result<Self::Reply, ForwardError> {
         let (route, body) = (Uri::from_static(self.route), Some(self.body.clone()));
-        let reply = forward_request(link, wire::request(route, Some(&self.session.caller), body)).await?;
+        let request = wire::request(route, Some(&self.session.caller), body);
+        let reply = forward_request(link, self.completed(request)).await?;
         Ok(self.read(reply).await)
     }
 
     async fn relay(&self, to: &Redirect, hops: u8) -> Result<Self::Reply, client::Error> {
         let route = Uri::from_static(self.route);
         let request = wire::relayed(route, &self.session.caller, self.body.clone(), to, hops);
-        let reply = self.session.gateway.0.relays.send(to, request).await?;
+        let reply = self
+            .session
+            .gateway
+            .0
+            .relays
+            .send(to, self.completed(request))
+            .await?;
         Ok(self.read(reply).await)
     }
 

@@ -7,6 +7,9 @@
 //! working on open connections too. Tested by `a_socket_loses_its_access_with_its_token`.
 
 mod forwarded;
+mod more_rows;
+
+pub use more_rows::MoreRows;
 
 use crate::forward::{Forwarder, Leaders, Relays};
 use crate::hrana::{Batons, Databases, Target, token};
@@ -20,7 +23,7 @@ use futures::FutureExt;
 use orion_api::hrana::{Error, Outcome, PipelineRequest, ReadPolicy, Request};
 use orion_api::{Code, DatabaseId};
 use orion_core::memory_pool::Reservation;
-use orion_engine::database::{self, ForwardTo, Position, Purpose};
+use orion_engine::database::{self, Allowance, ForwardTo, Position, Purpose};
 use parking_lot::Mutex;
 use std::net::IpAddr;
 use std::pin::pin;
@@ -146,6 +149,7 @@ impl<D: Databases> Gateway<D> {
             caller: Arc::new(caller),
             database: None,
             follows_moves: true,
+            fetches_rows: false,
         }
     }
 }
@@ -168,6 +172,8 @@ pub struct Session<D: Databases = NodeDatabases> {
     database: Option<DatabaseId>,
     /// Whether requests are relayed after the database has moved to other nodes.
     follows_moves: bool,
+    /// Whether results may have [`MoreRows`].
+    fetches_rows: bool,
 }
 
 impl<D: Databases> Clone for Session<D> {
@@ -210,6 +216,24 @@ impl<D: Databases> Session<D> {
     /// How long a stream may be idle outside a transaction before it expires.
     pub fn stream_idle_timeout(&self) -> Duration {
         self.sessions().service.limits().idle
+    }
+
+    /// Returns a session whose requests ask for this much time.
+    pub fn asking_for(&self, time: Duration) -> Session<D> {
+        let mut session = self.clone();
+        if let Ok(preferences) = &mut Arc::make_mut(&mut session.caller).preferences {
+            preferences.allowance = Some(Allowance::Time(time));
+        }
+        session
+    }
+
+    /// Returns a session whose reads can have results of any size. Its user must give each result to
+    /// [`Session::more_rows`].
+    pub fn fetching_rows(&self) -> Session<D> {
+        Session {
+            fetches_rows: true,
+            ..self.clone()
+        }
     }
 
     /// Checks a new token, or the previous one if there is none, and returns the session with that token.
@@ -294,7 +318,7 @@ impl<D: Databases> Session<D> {
     async fn line_up(&self, admitted: &mut Admitted<D::Database>, bytes: u64) {
         let (database, options) = (admitted.database.id(), &mut admitted.options);
         fair_queue::line_up(database).await;
-        options.body_bytes = bytes;
+        (options.body_bytes, options.fetches_rows) = (bytes, self.fetches_rows);
         if options.read_policy == ReadPolicy::Session {
             let seen = self
                 .connection

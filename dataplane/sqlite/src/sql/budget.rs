@@ -25,6 +25,8 @@ pub struct Budget {
     /// Text values count with the size that they will have in JSON.
     is_for_reply: bool,
     pool_exhausted: bool,
+    /// If set, the rows of a read that do not fit go to a file, and its statement has until this time.
+    spooling_until: Option<Instant>,
 }
 
 impl Budget {
@@ -38,6 +40,7 @@ impl Budget {
             reservation: None,
             is_for_reply: false,
             pool_exhausted: false,
+            spooling_until: None,
         }
     }
 
@@ -56,6 +59,27 @@ impl Budget {
             is_for_reply: true,
             ..self
         }
+    }
+
+    /// Lets a statement that only reads return any number of rows, in a [`Spool`](super::Spool). Once one
+    /// does, the budget ends after `time` instead, if that is later.
+    pub fn spooling(self, time: Duration) -> Budget {
+        Budget {
+            spooling_until: Some(Instant::now() + time),
+            ..self
+        }
+    }
+
+    /// Whether rows may go to a file. That does not help while the node is short of memory for replies.
+    pub(super) fn may_spool(&self) -> bool {
+        self.spooling_until.is_some() && !self.pool_exhausted
+    }
+
+    /// Called when the `bytes` of a statement's rows have moved to a file. Returns the new deadline.
+    pub(super) fn begin_spool(&mut self, bytes: u64) -> Instant {
+        self.give_back(bytes);
+        self.deadline = self.deadline.max(self.spooling_until.unwrap_or(self.deadline));
+        self.deadline
     }
 
     /// The reservation for the results. The caller keeps it for as long as it keeps them.
@@ -225,6 +249,12 @@ impl Watch {
             deadline: Some(deadline),
             ..WatchState::default()
         };
+    }
+
+    /// Gives the current statement a later deadline.
+    pub(super) fn postpone_to(&self, later: Instant) {
+        let state = &mut *self.state.lock();
+        state.deadline = state.deadline.map(|deadline| deadline.max(later));
     }
 
     /// Allows the current statement to be interrupted between page reads too.

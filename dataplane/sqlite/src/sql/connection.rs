@@ -12,7 +12,7 @@ use super::error::Circumstances;
 use super::expected_panics::hush_expected_panics;
 use super::facts::{Classification, Facts, Instead};
 use super::insights::Fingerprints;
-use super::options::{Access, Options, Role};
+use super::options::{Access, Allowance, Options, Role};
 use super::policy::Policy;
 use super::prepare::For;
 use super::rebuild::Rebuild;
@@ -98,6 +98,7 @@ impl Connection {
             backend,
             Settings {
                 transaction_bytes: options.limits.transaction_bytes,
+                large_transaction_bytes: options.limits.large_transaction_bytes,
                 cache_bytes: options.limits.cache_bytes,
                 heap_bytes: options.limits.heap_bytes,
                 heap: options.heap.clone(),
@@ -155,11 +156,11 @@ impl Connection {
         }
         set_limits(&self.inner, limits)?;
         functions::install(&self.inner, &self.watch)?;
-        // The originals of changed pages count too, and the cache itself.
-        let most_bytes = limits.transaction_bytes.saturating_add(limits.cache_bytes);
+        let cache_bytes = limits.cache_bytes;
         let (watch, link) = (Arc::clone(&self.watch), Arc::clone(&self.link));
         vfs::watch(&mut self.inner, OPERATIONS_BETWEEN_CHECKS, move |cached_bytes| {
             link.backend().goes_on();
+            let most_bytes = link.transaction_bytes().saturating_add(cache_bytes);
             // SQLite calls this once more after a statement. A committed statement must not be reported as
             // interrupted.
             !link.has_committed() && watch.ends(cached_bytes, most_bytes)
@@ -218,7 +219,7 @@ impl Connection {
             result
         });
         match &result {
-            Ok(result) => self.ended(sql, result.duration, Ok(result.rows.len() as u64)),
+            Ok(result) => self.ended(sql, result.duration, Ok(result.row_count())),
             Err(error) => self.ended(sql, began.elapsed(), Err(error)),
         }
         result
@@ -684,6 +685,18 @@ impl Connection {
     pub fn set_limits(&mut self, limits: &Limits) {
         self.options.limits.statement_time = limits.statement_time;
         self.options.limits.result_bytes = limits.result_bytes;
+    }
+
+    /// Runs `work` with the limits that `allowance` gives.
+    pub fn allowing<T>(&mut self, allowance: Allowance, work: impl FnOnce(&mut Connection) -> T) -> T {
+        let time = std::mem::replace(&mut self.options.limits.statement_time, allowance.time());
+        if allowance == Allowance::Unlimited {
+            self.link.set_transaction_bytes(u64::MAX);
+        }
+        let done = work(self);
+        self.options.limits.statement_time = time;
+        (self.link).set_transaction_bytes(self.link.settings().transaction_bytes);
+        done
     }
 
     /// How it was opened.

@@ -3,7 +3,7 @@
 
 use super::budget::Ended;
 use super::{catalog, dialect, schema};
-use crate::vfs::{Fault, ReadError, Refusal};
+use crate::vfs::{Fault, ReadError, Refusal, code_of_refusal};
 use rusqlite::ffi;
 use std::ffi::c_int;
 
@@ -275,6 +275,12 @@ impl Error {
         }
     }
 
+    /// A temporary file of the service's own has failed.
+    pub(super) fn from_scratch(fault: &Fault) -> Error {
+        let (kind, message) = of_fault(fault);
+        Error::new(Code::Sqlite(ffi::SQLITE_IOERR), kind, message.unwrap_or_default())
+    }
+
     /// A page could not be read, whatever SQLite made of it.
     pub(super) fn from_fault(fault: &Fault) -> Error {
         let (kind, message) = of_fault(fault);
@@ -291,6 +297,11 @@ impl Error {
     }
 
     fn from_code(extended: c_int, message: String, around: Circumstances) -> Error {
+        // The VFS reports each refusal of a spill as FULL.
+        let extended = match around.fault {
+            Some(Fault::Refused(refusal)) if extended == ffi::SQLITE_FULL => code_of_refusal(refusal),
+            _ => extended,
+        };
         let (mut kind, reason) = match (extended & 0xff, around.denied, around.fault) {
             (ffi::SQLITE_AUTH, Some(reason), _) => (Kind::Denied, Some(reason)),
             (_, _, Some(fault)) if is_a_consequence(extended) => of_fault(&fault),
@@ -299,7 +310,7 @@ impl Error {
         let reason = match (extended & 0xff, around.ended) {
             (ffi::SQLITE_INTERRUPT, Some(Ended::Deadline)) => {
                 kind = Kind::Deadline;
-                Some("the statements of this request took longer than their time limit (limits.statement_time_ms); `orion db set-limits --statement-time-ms` changes it for a database".to_owned())
+                Some(TOO_LONG.to_owned())
             }
             (ffi::SQLITE_INTERRUPT, Some(Ended::Pages)) => {
                 return Error {
@@ -330,7 +341,9 @@ pub(super) fn refusal(message: impl ToString) -> rusqlite::Error {
     rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_ERROR), Some(message.to_string()))
 }
 
-const TOO_LARGE: &str = "the changes of this transaction or request exceed the transaction size limit; use smaller transactions, or raise transaction_bytes";
+const TOO_LARGE: &str = "the changes of this transaction or request exceed the transaction size limit; use smaller transactions, or raise transaction_bytes with `orion db set-limits --transaction-bytes`";
+
+const TOO_LONG: &str = "the statements of this request took longer than their time limit (limits.statement_time_ms); `orion db set-limits --statement-time-ms` changes it for a database, and one request can ask for more with the header x-orion-statement-time-ms or PostgreSQL's statement_timeout, up to statement_time_max_ms (twenty times the limit, unless --statement-time-max-ms sets it)";
 
 /// The message for a commit that is refused only because the node is short of memory at the moment.
 pub const OVERLOADED: &str = "large commits in flight have filled this node's memory for them (twice materialize.node_overlay_bytes); run it again later, or in smaller parts";
@@ -373,6 +386,14 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
             Kind::TooLarge,
             Some(format!("the transaction was rolled back: {OVERLOADED}")),
         ),
+        Fault::Refused(Refusal::FormatLevel) => with(
+            Kind::TooLarge,
+            "a transaction above 512 MiB needs format level 6; upgrade all members of the group, and raise its level",
+        ),
+        Fault::Refused(Refusal::TooManyCommits) => with(
+            Kind::TooLarge,
+            "the small transactions of one request may change 256 MiB together; enclose them in BEGIN and COMMIT, or send several requests",
+        ),
         Fault::Refused(Refusal::ReadOnly) => with(Kind::ReadOnly, "this connection may not write"),
         Fault::Interrupted => with(Kind::Interrupted, "interrupted"),
         Fault::HeapFull => with(
@@ -381,7 +402,11 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
         ),
         Fault::TempFull => with(
             Kind::TooLarge,
-            "temporary files would exceed their size or count limit",
+            "temporary files would exceed the database's half of limits.temp_bytes_total, or its share of the node's open files (ulimit -n); large results that nobody has read count for five minutes",
+        ),
+        Fault::DiskFull => with(
+            Kind::TooLarge,
+            "the disk of the node's data_dir has no space left for temporary files; a large transaction needs up to three times the size of what it changes, and large results that nobody has read keep their space for five minutes",
         ),
         Fault::TempDisk(error) => (
             Kind::Unavailable,

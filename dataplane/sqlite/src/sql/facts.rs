@@ -124,6 +124,8 @@ pub(super) enum Instead {
     Asking(&'static str),
     /// A query that returns the stored `busy_timeout`.
     BusyTimeout,
+    /// A query that returns `memory`. Tools take any other mode for a sign of files beside the database.
+    JournalMode,
     /// `optimize` for all tables. By default it covers only those that this connection has queried, and
     /// clients do not choose their connection.
     Optimize,

@@ -77,6 +77,8 @@ pub struct Limits {
     pub result_bytes: u64,
     /// Bytes of changed pages in one transaction.
     pub transaction_bytes: u64,
+    /// A transaction with more bytes of changed pages goes straight to the object store, and not to the log.
+    pub large_transaction_bytes: u64,
     /// Bytes of heap that SQLite may hold for this connection.
     pub heap_bytes: u64,
     /// Bytes of pages kept by the connection between statements.
@@ -116,14 +118,16 @@ impl Default for Limits {
             statement_time: Duration::from_secs(30),
             // What a client can be expected to take in one JSON reply.
             result_bytes: 32 * MIB,
-            // The largest transaction that the log accepts.
-            transaction_bytes: 256 * MIB,
-            // Changed pages, their originals in the memory journal, and a margin for values.
+            // A whole database of the default size.
+            transaction_bytes: 10 * 1024 * MIB,
+            // More would fill the database's overlay, so that the next write waits for the store anyway.
+            large_transaction_bytes: 64 * MIB,
+            // Some twenty values of the largest size.
             heap_bytes: 768 * MIB,
             // What stock SQLite keeps. The node's page cache is below.
             cache_bytes: 2 * MIB,
-            // A sort or a VACUUM of a database that fits the transaction limit.
-            temp_bytes: 1024 * MIB,
+            // The free space of the disk decides.
+            temp_bytes: u64::MAX,
             // As large as a request, because a row of a dump has its values in the SQL text.
             sql_bytes: (32 * MIB) as u32,
             value_bytes: (32 * MIB) as u32,
@@ -152,5 +156,25 @@ impl Options {
     pub fn with_temp_parent(mut self, parent: &Arc<Quota>) -> Options {
         self.temp.quota = Quota::new(self.limits.temp_bytes, Some(Arc::clone(parent)));
         self
+    }
+}
+
+/// What one request may use instead of its connection's limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Allowance {
+    /// Its statements may take this long.
+    Time(Duration),
+    /// It has no limit on its time or on the size of its transactions.
+    Unlimited,
+}
+
+impl Allowance {
+    /// The time limit. That of an unlimited request is a year, which clocks can still add.
+    pub fn time(self) -> Duration {
+        const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
+        match self {
+            Allowance::Time(time) => time.min(YEAR),
+            Allowance::Unlimited => YEAR,
+        }
     }
 }

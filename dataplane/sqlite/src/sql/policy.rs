@@ -264,6 +264,10 @@ impl Policy {
         let facts = &mut self.state.lock().facts;
         facts.touches_connection |= stays;
         match (rule, value) {
+            _ if name == "journal_mode" => {
+                facts.instead = Some(Instead::JournalMode);
+                true
+            }
             (Rule::Kept, Some(_)) => true,
             (Rule::Off, Some(value)) => pragmas::is_off(value),
             (Rule::Told, Some(_)) => {
@@ -330,11 +334,11 @@ impl Policy {
     /// VACUUM writes every page that is in use in one transaction.
     fn vacuum_objection(&self) -> Option<String> {
         let bytes = self.link.bytes_in_use()?;
-        let most = self.link.settings().transaction_bytes;
+        let most = self.link.transaction_bytes();
         (bytes > most).then(|| {
             format!(
                 "VACUUM would write {bytes} bytes in one transaction, the limit is {most}; \
-                 raise transaction_bytes for it, or use PRAGMA incremental_vacuum where auto_vacuum is incremental"
+                 an admin can run `orion db vacuum`, or raise transaction_bytes with `orion db set-limits`"
             )
         })
     }

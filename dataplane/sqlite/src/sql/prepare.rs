@@ -223,6 +223,7 @@ impl Connection {
         match instead {
             Instead::Asking(name) => format!("PRAGMA {name}"),
             Instead::BusyTimeout => format!("SELECT {} AS timeout", self.link.busy_timeout_ms()),
+            Instead::JournalMode => "SELECT 'memory' AS journal_mode".to_owned(),
             // SQLite's default, and 0x10000 for tables that were not queried.
             Instead::Optimize => "PRAGMA optimize = 0x1fffe".to_owned(),
         }

@@ -1,6 +1,6 @@
 //! The result and the description of a statement.
 
-use super::Value;
+use super::{Spool, Value};
 use std::time::Duration;
 
 /// One column of a result.
@@ -19,6 +19,8 @@ pub struct StatementResult {
     pub cols: Vec<Column>,
     /// Rows, empty if they were not wanted.
     pub rows: Vec<Vec<Value>>,
+    /// All rows instead, if they were too many for a budget that allows this.
+    pub spool: Option<Spool>,
     /// Rows that INSERT, UPDATE or DELETE changed itself, not by triggers.
     pub affected_row_count: u64,
     /// Of the last row that this statement inserted.
@@ -29,6 +31,15 @@ pub struct StatementResult {
     pub rows_written: u64,
     /// How long it took to prepare and run.
     pub duration: Duration,
+}
+
+impl StatementResult {
+    /// The number of its rows, in memory or in the spool.
+    pub fn row_count(&self) -> u64 {
+        self.spool
+            .as_ref()
+            .map_or(self.rows.len() as u64, Spool::row_count)
+    }
 }
 
 /// One parameter of a statement.

@@ -9,7 +9,9 @@ use super::functions::polygons;
 use super::result::{Column, StatementResult};
 use super::schema;
 use super::schema_change::SchemaChange;
-use super::{Code, Error, Kind, Value};
+use super::spool::{Spool, Spooler};
+use super::{Code, Error, Kind, Value, words};
+use crate::vfs::scratch_failed;
 use bytes::Bytes;
 use orion_pgtypes::Fingerprint;
 use rusqlite::types::ValueRef;
@@ -38,8 +40,8 @@ pub(super) enum Wanted {
     Nothing,
 }
 
-/// The rows that were wanted, and how many the statement returned.
-type Rows = (Vec<Vec<Value>>, u64);
+/// The rows that were wanted, in memory or in a spool, and how many the statement returned.
+type Rows = (Vec<Vec<Value>>, Option<Spool>, u64);
 
 /// What is known about a prepared statement.
 #[derive(Clone, Copy)]
@@ -114,6 +116,9 @@ impl Connection {
         if !is_inline && began >= self.next_check.get() {
             self.next_check.set(began + TIME_BETWEEN_CHECKS);
             self.link.backend().goes_on();
+        }
+        if !is_inline && writes && facts.transaction.is_none() {
+            self.link.backend().begins_write(kind_of_write(sql));
         }
         // This takes an open transaction's snapshot, so it must come after the check for the write lock.
         if facts.checks_integrity {
@@ -226,7 +231,7 @@ impl Connection {
                 }
             }
         }
-        let (rows, returned) = self.settle(result)?;
+        let (rows, spool, returned) = self.settle(result)?;
         // A statement that was prepared before a schema change knows its columns only after its first step.
         let cols = match has_columns.then(|| columns(statement, budget, counted)) {
             Some(Err(_)) if writes => nameless(statement, budget),
@@ -240,6 +245,7 @@ impl Connection {
         Ok(StatementResult {
             cols,
             rows,
+            spool,
             affected_row_count: if has_changed_rows {
                 self.counters.changes(&self.inner)
             } else {
@@ -383,13 +389,29 @@ impl Connection {
         let writes = !statement.readonly();
         let mut rows = statement.raw_query();
         let mut kept = Vec::new();
-        let mut returned = 0;
+        let (mut returned, taken, mut spooler) = (0, budget.taken(), None);
         while let Some(row) = rows.next()? {
             returned += 1;
             if wanted != Wanted::Rows {
                 continue;
             }
-            let Some(values) = values(row, budget)? else {
+            let values = match spooler {
+                Some(_) => None,
+                None => values(row, budget)?,
+            };
+            let Some(values) = values else {
+                if !writes && budget.may_spool() {
+                    let spooler = match &mut spooler {
+                        Some(spooler) => spooler,
+                        None => {
+                            spooler.insert(self.begin_spool(row, std::mem::take(&mut kept), budget, taken)?)
+                        }
+                    };
+                    match self.spool_row(spooler, row)? {
+                        true => continue,
+                        false => return Ok(None),
+                    }
+                }
                 if writes {
                     // Stopping without an interrupt would commit the rows of a RETURNING statement.
                     self.inner.get_interrupt_handle().interrupt();
@@ -399,7 +421,50 @@ impl Connection {
             };
             kept.push(values);
         }
-        Ok(Some((kept, returned)))
+        let spool = spooler.map(Spooler::finish).transpose();
+        Ok(Some((kept, spool.map_err(|it| self.spool_failed(it))?, returned)))
+    }
+
+    /// Moves the rows before `row` to a file. The budget had `taken` bytes before them.
+    #[cold]
+    fn begin_spool(
+        &self,
+        row: &Row<'_>,
+        earlier: Vec<Vec<Value>>,
+        budget: &mut Budget,
+        taken: u64,
+    ) -> rusqlite::Result<Spooler> {
+        if self.watch.is_inline() {
+            self.link.set_needs_blocking();
+            return Err(failure(rusqlite::ffi::SQLITE_INTERRUPT));
+        }
+        let mut spooler = Spooler::new(&self.options.temp, row.as_ref().column_count());
+        let moved = earlier.into_iter().try_for_each(|row| spooler.push_row(&row));
+        let deadline = budget.begin_spool(budget.taken() - taken);
+        self.watch.postpone_to(deadline);
+        (self.link.backend()).prolong(deadline.saturating_duration_since(Instant::now()));
+        moved.map(|()| spooler).map_err(|it| self.spool_failed(it))
+    }
+
+    /// Returns false if the row alone exceeds the limit on results.
+    fn spool_row(&self, spooler: &mut Spooler, row: &Row<'_>) -> rusqlite::Result<bool> {
+        for index in 0..row.as_ref().column_count() {
+            if spooler.push(value_of(row, index)?) > self.options.limits.result_bytes {
+                return Ok(false);
+            }
+        }
+        spooler
+            .end_row()
+            .map(|()| true)
+            .map_err(|it| self.spool_failed(it))
+    }
+
+    fn spool_failed(&self, fault: crate::vfs::Fault) -> rusqlite::Error {
+        failure(scratch_failed(
+            &self.link,
+            fault,
+            rusqlite::ffi::SQLITE_IOERR_WRITE,
+        ))
     }
 
     /// The error for `code`, as if SQLite had returned it.
@@ -451,8 +516,31 @@ pub(super) fn too_large() -> Error {
     Error::new(
         Code::ResponseTooLarge,
         Kind::TooLarge,
-        "the result is larger than the limit",
+        "the result is larger than the limit (limits.result_bytes); `orion db set-limits --result-bytes` changes it for a database, and a read has no such limit through a Hrana cursor, the PostgreSQL port or `orion cli`",
     )
+}
+
+/// Names a write for the clients that wait for it. It has nothing of the client's own text.
+fn kind_of_write(sql: &str) -> &'static str {
+    const KINDS: [&str; 11] = [
+        "CREATE INDEX",
+        "CREATE UNIQUE INDEX",
+        "CREATE TABLE",
+        "ALTER TABLE",
+        "DROP",
+        "INSERT",
+        "UPDATE",
+        "DELETE",
+        "VACUUM",
+        "REINDEX",
+        "ANALYZE",
+    ];
+    let first = Vec::from_iter(words(&sql[..sql.floor_char_boundary(512)]).take(3));
+    let starts = |kind: &&str| {
+        let mut first = first.iter();
+        (kind.split(' ')).all(|word| first.next().is_some_and(|it| it.eq_ignore_ascii_case(word)))
+    };
+    KINDS.into_iter().find(starts).unwrap_or_default()
 }
 
 /// What a column of a result costs, or with its name alone a parameter.

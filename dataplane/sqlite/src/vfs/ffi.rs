@@ -16,6 +16,7 @@ use super::heap;
 use super::main_file::MainFile;
 use super::pragma::{self, Answer, Known};
 use super::registry;
+use super::scratch::BUFFER_BYTES;
 use super::temp_file::TempFile;
 use rusqlite::ffi::{self, sqlite3_file, sqlite3_int64, sqlite3_io_methods, sqlite3_vfs};
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
@@ -134,10 +135,13 @@ unsafe extern "C" fn open(
                 .and_then(registry::take);
             let link = link.ok_or(ffi::SQLITE_CANTOPEN)?;
             Ok((into_state(MainFile::new(link)), &raw const MAIN))
+        } else if flags & (ffi::SQLITE_OPEN_MAIN_JOURNAL | ffi::SQLITE_OPEN_SUBJOURNAL) != 0 {
+            Ok((into_state(TempFile::open(BUFFER_BYTES)?), &raw const TEMP))
         } else if flags & ffi::SQLITE_OPEN_DELETEONCLOSE != 0 {
-            Ok((into_state(TempFile::open()?), &raw const TEMP))
+            // One statement can have thousands of these, so they get no buffer.
+            Ok((into_state(TempFile::open(0)?), &raw const TEMP))
         } else {
-            // A journal or a WAL: nothing is ever written beside the batch.
+            // A WAL or a super-journal.
             Err(ffi::SQLITE_CANTOPEN)
         }
     });
@@ -158,7 +162,8 @@ unsafe extern "C" fn open(
 }
 
 unsafe extern "C" fn delete(_vfs: *mut sqlite3_vfs, _name: *const c_char, _sync: c_int) -> c_int {
-    ffi::SQLITE_IOERR_DELETE_NOENT
+    // A journal is gone once it is closed.
+    ffi::SQLITE_OK
 }
 
 unsafe extern "C" fn access(
@@ -167,7 +172,7 @@ unsafe extern "C" fn access(
     _flags: c_int,
     exists: *mut c_int,
 ) -> c_int {
-    // SAFETY: SQLite passes a valid output pointer. No journal exists, so none is ever hot.
+    // SAFETY: SQLite passes a valid output pointer. No journal has a name, so none is ever hot.
     unsafe { *exists = 0 };
     ffi::SQLITE_OK
 }
@@ -301,13 +306,18 @@ unsafe extern "C" fn main_control(file: *mut sqlite3_file, op: c_int, argument: 
     // SAFETY: called through `MAIN`; the argument of PRAGMA is described at `pragma_control`. ABORT, because
     // after an IOERR SQLite would write past the batch.
     unsafe {
-        with_main(file, ffi::SQLITE_ABORT, |main| match op {
+        let on_panic = match op {
+            ffi::SQLITE_FCNTL_COMMIT_PHASETWO => ffi::SQLITE_FULL,
+            _ => ffi::SQLITE_ABORT,
+        };
+        with_main(file, on_panic, |main| match op {
             ffi::SQLITE_FCNTL_BEGIN_ATOMIC_WRITE => main.begin_batch(),
             ffi::SQLITE_FCNTL_COMMIT_ATOMIC_WRITE => main.commit_batch(),
             ffi::SQLITE_FCNTL_ROLLBACK_ATOMIC_WRITE => {
                 main.drop_batch();
                 Ok(())
             }
+            ffi::SQLITE_FCNTL_COMMIT_PHASETWO => main.commit_spill(),
             ffi::SQLITE_FCNTL_PRAGMA => pragma_control(main, argument.cast()),
             ffi::SQLITE_FCNTL_MMAP_SIZE => {
                 // The argument holds the requested size and receives the actual one. Nothing is mapped.

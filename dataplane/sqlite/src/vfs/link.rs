@@ -31,9 +31,11 @@ pub enum Fault {
     HeapFull,
     /// Temporary files would exceed their quota.
     TempFull,
+    /// Temporary files would take the disk's reserve.
+    DiskFull,
     /// A temporary file failed on the local disk.
     TempDisk(String),
-    /// SQLite did what it never should, for example wrote outside of a batch.
+    /// SQLite did what it never should, for example wrote without the write lock.
     Protocol(&'static str),
     /// Our own code panicked in a callback; the connection serves nothing any more.
     Panicked,
@@ -44,6 +46,8 @@ pub enum Fault {
 pub struct Settings {
     /// Bytes of changed pages in one transaction.
     pub transaction_bytes: u64,
+    /// A transaction with more bytes of changed pages is committed from a file.
+    pub large_transaction_bytes: u64,
     /// What `PRAGMA cache_size` may ask for at most, and what a connection begins with.
     pub cache_bytes: u64,
     /// Bytes of heap that SQLite may take for it.
@@ -58,6 +62,8 @@ pub struct Settings {
 pub struct Link {
     backend: Arc<dyn Backend>,
     settings: Settings,
+    /// The limit of `settings`, unless the current request is free of it.
+    transaction_bytes: AtomicU64,
     meter: Meter,
     fault: Mutex<Option<Fault>>,
     /// Spares every statement the lock.
@@ -81,6 +87,7 @@ impl Link {
         Arc::new(Link {
             backend,
             meter: Meter::new(settings.heap_bytes, settings.heap.clone()),
+            transaction_bytes: AtomicU64::new(settings.transaction_bytes),
             settings,
             fault: Mutex::new(None),
             has_fault: AtomicBool::new(false),
@@ -135,6 +142,16 @@ impl Link {
     /// Its limits.
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    /// The limit on the changed pages of a transaction that applies now.
+    pub fn transaction_bytes(&self) -> u64 {
+        self.transaction_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Replaces that limit.
+    pub fn set_transaction_bytes(&self, bytes: u64) {
+        self.transaction_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Takes the reason of the last failure.

@@ -1,12 +1,15 @@
 //! The database file as SQLite sees it. [`MainFile`] reads from the pinned view and collects a commit's
-//! batch.
+//! batch or a transaction's spill.
 //!
 //! The lock states are unlocked → shared (a view is pinned) → reserved (the backend's write lock is held) →
 //! exclusive. A batch is open only in the exclusive state, from BEGIN_ATOMIC_WRITE to its commit or rollback.
 
 use super::link::{Fault, Link};
-use super::{Batch, Refusal, View};
+use super::spill::Spill;
+use super::temp_file::failed;
+use super::{Batch, Refusal, SpilledPages, View};
 use bytes::Bytes;
+use orion_core::entry::LARGE_COMMIT_FORMAT;
 use orion_core::page::{Extent, Image, PageNo, PageSize};
 use rusqlite::ffi;
 use std::cell::Cell;
@@ -20,7 +23,11 @@ pub(super) struct MainFile {
     lock: c_int,
     pinned: Option<Pinned>,
     pending: Option<Pending>,
+    spill: Option<Box<Spill>>,
 }
+
+/// LIMIT: the largest transaction in a group whose format level has no large commits.
+const LOGGED_BYTES_MAX: u64 = 512 << 20;
 
 /// The version that the transaction reads.
 struct Pinned {
@@ -59,6 +66,7 @@ impl MainFile {
             lock: ffi::SQLITE_LOCK_NONE,
             pinned: None,
             pending: None,
+            spill: None,
         }
     }
 
@@ -77,7 +85,8 @@ impl MainFile {
     }
 
     fn read_from(&self, pinned: &Pinned, offset: u64, out: &mut [u8]) -> Result<(), c_int> {
-        let Some(size) = pinned.extent.page_size else {
+        let extent = self.extent(pinned);
+        let Some(size) = extent.page_size else {
             out.fill(0);
             return Err(ffi::SQLITE_IOERR_SHORT_READ);
         };
@@ -91,11 +100,18 @@ impl MainFile {
             let at = offset + done as u64;
             let within = (at % u64::from(size.bytes())) as usize;
             let length = (size.len() - within).min(out.len() - done);
-            let Some(no) = PageNo::at_offset(at, size).filter(|no| no.get() <= pinned.extent.page_count)
-            else {
+            let Some(no) = PageNo::at_offset(at, size).filter(|no| no.get() <= extent.page_count) else {
                 out[done..].fill(0);
                 return Err(ffi::SQLITE_IOERR_SHORT_READ);
             };
+            if let Some(spill) = &self.spill
+                && (spill.has(no) || no.get() > pinned.extent.page_count)
+            {
+                let read = spill.read_into(no, within, &mut out[done..done + length]);
+                read.map_err(|fault| self.fault(fault, ffi::SQLITE_IOERR_READ))?;
+                done += length;
+                continue;
+            }
             let image = pinned
                 .view
                 .page(no)
@@ -115,47 +131,82 @@ impl MainFile {
         Ok(())
     }
 
-    /// Takes a page of the open batch.
+    /// The extent of the pinned version with the spill on top.
+    fn extent(&self, pinned: &Pinned) -> Extent {
+        self.spill.as_ref().map_or(pinned.extent, |spill| Extent {
+            page_count: spill.page_count,
+            page_size: Some(spill.page_size),
+        })
+    }
+
+    /// Takes a page for the open batch, or else for the spill.
     pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) -> Result<(), c_int> {
-        let most = self.link.settings().transaction_bytes;
-        let Some(pending) = &mut self.pending else {
-            return Err(self.fault(
-                Fault::Protocol("a write outside of a batch"),
-                ffi::SQLITE_IOERR_WRITE,
-            ));
-        };
+        let of_spill = self.spill.as_ref().map(|spill| spill.page_size);
+        let known = of_spill.or(self.pending.as_ref().and_then(|pending| pending.page_size));
         let size = u32::try_from(bytes.len()).ok().and_then(PageSize::new);
-        let no = size
+        let place = size
             .filter(|size| offset.is_multiple_of(u64::from(size.bytes())))
-            .filter(|size| pending.page_size.is_none_or(|first| first == *size))
-            .and_then(|size| PageNo::at_offset(offset, size));
-        let Some(no) = no else {
+            .filter(|size| known.is_none_or(|first| first == *size))
+            .and_then(|size| Some((PageNo::at_offset(offset, size)?, size)));
+        let Some((no, size)) = place else {
             return Err(self.fault(Fault::Protocol("a write that is not one page"), ffi::SQLITE_ABORT));
         };
+        let Some(pending) = self.pending.as_mut().filter(|_| of_spill.is_none()) else {
+            return self.spill_page(no, size, bytes);
+        };
         pending.bytes += bytes.len() as u64;
-        if pending.bytes > most {
+        if pending.bytes > self.link.transaction_bytes() {
             return Err(self.refused(Refusal::TooLarge));
         }
-        pending.page_size = size;
+        pending.page_size = Some(size);
         pending.pages.push((no, Bytes::copy_from_slice(bytes)));
+        if pending.bytes > self.link.settings().large_transaction_bytes {
+            for (no, image) in mem::take(pending).pages {
+                self.spill_page(no, size, &image)?;
+            }
+        }
         Ok(())
     }
 
-    /// Accepts only a truncation to the current size, because page 1 determines the size of the file.
-    pub(super) fn truncate(&self, size: u64) -> Result<(), c_int> {
+    fn spill_page(&mut self, no: PageNo, size: PageSize, image: &[u8]) -> Result<(), c_int> {
+        let is_locked = self.lock >= ffi::SQLITE_LOCK_RESERVED;
+        let Some(before) = self.pinned.as_ref().filter(|_| is_locked).map(|it| it.extent) else {
+            return Err(self.fault(Fault::Protocol("a write without a lock"), ffi::SQLITE_ABORT));
+        };
+        if before.page_count > 0 && before.page_size != Some(size) {
+            return Err(self.fault(Fault::Protocol(OTHER_PAGE_SIZE), ffi::SQLITE_ABORT));
+        }
+        let new = || Box::new(Spill::new(&self.link.settings().temp, size, before.page_count));
+        let spill = self.spill.get_or_insert_with(new);
+        // After an IOERR in a batch, SQLite would write the pages again.
+        let otherwise = match self.pending {
+            Some(_) => ffi::SQLITE_ABORT,
+            None => ffi::SQLITE_IOERR_WRITE,
+        };
+        (spill.write(no, image)).map_err(|fault| failed(&self.link, fault, otherwise))?;
+        match spill.bytes() > self.link.transaction_bytes() {
+            true => Err(self.refused(Refusal::TooLarge)),
+            false => Ok(()),
+        }
+    }
+
+    /// Cuts the spill. Without one, page 1 determines the size of the file, so nothing else is accepted.
+    pub(super) fn truncate(&mut self, size: u64) -> Result<(), c_int> {
         if self.size()? == size {
             return Ok(());
         }
-        Err(self.fault(
-            Fault::Protocol("a truncation outside of a batch"),
-            ffi::SQLITE_IOERR_TRUNCATE,
-        ))
+        let cut = self.spill.as_mut().and_then(|spill| {
+            let page_count = u32::try_from(size / u64::from(spill.page_size.bytes())).ok()?;
+            Some(spill.truncate(page_count))
+        });
+        let cut = cut.unwrap_or(Err(Fault::Protocol("a truncation outside of a transaction")));
+        cut.map_err(|fault| self.fault(fault, ffi::SQLITE_IOERR_TRUNCATE))
     }
 
     /// Bytes of the file.
     pub(super) fn size(&self) -> Result<u64, c_int> {
         match &self.pinned {
-            Some(pinned) => Ok(pinned.extent.bytes()),
+            Some(pinned) => Ok(self.extent(pinned).bytes()),
             None => Ok(self.begin(ffi::SQLITE_IOERR_FSTAT)?.extent.bytes()),
         }
     }
@@ -204,7 +255,7 @@ impl MainFile {
             return;
         }
         if self.lock >= ffi::SQLITE_LOCK_RESERVED && level < ffi::SQLITE_LOCK_RESERVED {
-            self.pending = None;
+            (self.pending, self.spill) = (None, None);
             self.link.backend().release();
         }
         if level < ffi::SQLITE_LOCK_SHARED {
@@ -225,7 +276,7 @@ impl MainFile {
 
     /// `ROLLBACK_ATOMIC_WRITE`.
     pub(super) fn drop_batch(&mut self) {
-        self.pending = None;
+        (self.pending, self.spill) = (None, None);
     }
 
     /// `COMMIT_ATOMIC_WRITE`: the backend takes the batch, and its new version is read from now on.
@@ -233,20 +284,63 @@ impl MainFile {
         let (Some(pending), Some(pinned)) = (self.pending.take(), &self.pinned) else {
             return Err(self.fault(Fault::Protocol("a commit without a batch"), ffi::SQLITE_ABORT));
         };
-        let batch = pending
-            .into_batch(pinned.extent)
-            .map_err(|what| self.fault(Fault::Protocol(what), ffi::SQLITE_ABORT))?;
-        let Some(batch) = batch else {
+        let before = pinned.extent;
+        let batch = match self.spill.take() {
+            Some(spill) => self.batch_of(spill, before),
+            None => pending.into_batch(before).map_err(Fault::Protocol),
+        };
+        self.commit(batch).map_err(|fault| match fault {
+            Fault::Refused(refusal) => self.refused(refusal),
+            fault => self.fault(fault, ffi::SQLITE_ABORT),
+        })
+    }
+
+    /// `COMMIT_PHASETWO`: the backend takes the spill, if there is one.
+    pub(super) fn commit_spill(&mut self) -> Result<(), c_int> {
+        let (Some(spill), Some(pinned)) = (self.spill.take(), &self.pinned) else {
             return Ok(());
         };
-        match self.link.backend().commit(batch) {
-            Ok(view) => {
-                self.link.set_committed();
-                self.pinned = Some(Pinned::new(view));
-                Ok(())
+        let batch = self.batch_of(spill, pinned.extent);
+        (self.commit(batch)).map_err(|fault| self.fault(fault, ffi::SQLITE_FULL))
+    }
+
+    /// A spill that is not large goes through the log, like a batch.
+    fn batch_of(&self, spill: Box<Spill>, before: Extent) -> Result<Option<Batch>, Fault> {
+        let is_large = spill.bytes() > self.link.settings().large_transaction_bytes;
+        let stays_on_disk = is_large && self.link.backend().format_level() >= LARGE_COMMIT_FORMAT;
+        let pages = match stays_on_disk {
+            false if is_large && spill.bytes() > LOGGED_BYTES_MAX => {
+                return Err(Fault::Refused(Refusal::FormatLevel));
             }
-            Err(refusal) => Err(self.refused(refusal)),
-        }
+            false => spill.pages(),
+            true if spill.has(PageNo::FIRST) => spill.read(PageNo::FIRST).map(|it| vec![(PageNo::FIRST, it)]),
+            true => Ok(Vec::new()),
+        };
+        let pending = Pending {
+            page_size: Some(spill.page_size),
+            bytes: 0,
+            pages: pages.map_err(Fault::Read)?,
+        };
+        let batch = pending.into_batch(before).map_err(Fault::Protocol)?;
+        Ok(batch.map(|batch| match stays_on_disk {
+            true => Batch {
+                pages: Vec::new(),
+                spilled: Some(Arc::<Spill>::from(spill)),
+                ..batch
+            },
+            false => batch,
+        }))
+    }
+
+    fn commit(&mut self, batch: Result<Option<Batch>, Fault>) -> Result<(), Fault> {
+        let Some(mut batch) = batch? else {
+            return Ok(());
+        };
+        batch.bytes_max = self.link.transaction_bytes();
+        let view = self.link.backend().commit(batch).map_err(Fault::Refused)?;
+        self.link.set_committed();
+        self.pinned = Some(Pinned::new(view));
+        Ok(())
     }
 
     fn begin(&self, code: c_int) -> Result<Pinned, c_int> {
@@ -270,17 +364,27 @@ impl MainFile {
     }
 
     fn refused(&self, refusal: Refusal) -> c_int {
-        let code = match refusal {
-            Refusal::Stale | Refusal::NoWriteLock => ffi::SQLITE_BUSY_SNAPSHOT,
-            Refusal::Full | Refusal::TooLarge | Refusal::NoMemory => ffi::SQLITE_FULL,
-            Refusal::ReadOnly => ffi::SQLITE_READONLY,
-        };
-        self.fault(Fault::Refused(refusal), code)
+        self.fault(Fault::Refused(refusal), code_of_refusal(refusal))
     }
 
     fn fault(&self, fault: Fault, code: c_int) -> c_int {
         self.link.set_fault(fault);
         code
+    }
+}
+
+const OTHER_PAGE_SIZE: &str = "a transaction that changes the page size";
+
+/// SQLite's code for a refusal.
+pub(crate) fn code_of_refusal(refusal: Refusal) -> c_int {
+    match refusal {
+        Refusal::Stale | Refusal::NoWriteLock => ffi::SQLITE_BUSY_SNAPSHOT,
+        Refusal::ReadOnly => ffi::SQLITE_READONLY,
+        Refusal::Full
+        | Refusal::TooLarge
+        | Refusal::NoMemory
+        | Refusal::FormatLevel
+        | Refusal::TooManyCommits => ffi::SQLITE_FULL,
     }
 }
 
@@ -297,7 +401,7 @@ impl Pending {
             return Ok(None);
         };
         if before.page_count > 0 && before.page_size != Some(page_size) {
-            return Err("a batch that changes the page size");
+            return Err(OTHER_PAGE_SIZE);
         }
         // SQLite writes each page once, in order; if it ever does not, the last image wins.
         self.pages.sort_by_key(|(no, _)| *no);
@@ -317,10 +421,6 @@ impl Pending {
             return Err("a batch whose header names another page size");
         }
         pages.retain(|(no, _)| no.get() <= after.page_count);
-        Ok(Some(Batch {
-            page_count: after.page_count,
-            page_size,
-            pages,
-        }))
+        Ok(Some(Batch::new(after.page_count, page_size, pages)))
     }
 }

@@ -244,6 +244,14 @@ impl Backend for MemoryBackend {
             assert!(no.get() <= batch.page_count && image.len() == batch.page_size.len());
             pages.insert(*no, image.clone());
         }
+        if let Some(spilled) = &batch.spilled {
+            let numbers = (1..=batch.page_count).filter_map(PageNo::new);
+            pages.extend(
+                numbers
+                    .filter(|no| spilled.has(*no))
+                    .map(|no| (no, spilled.read(no).expect("read"))),
+            );
+        }
         pages.retain(|no, _| no.get() <= batch.page_count);
         let version = Arc::new(Version {
             number: before.number + 1,
@@ -255,7 +263,11 @@ impl Backend for MemoryBackend {
             unreadable: None,
         });
         state.versions.push(Arc::clone(&version));
-        state.batches.push(batch);
+        // The file would count towards the connection's quota for as long as the batch is kept.
+        state.batches.push(Batch {
+            spilled: None,
+            ..batch
+        });
         if !state.keep_pending {
             state.publish();
         }

@@ -7,23 +7,30 @@
 //! A write has four steps:
 //! 1. `xLock(SHARED)` gets a [`View`] from the backend and pins it. All reads use that view.
 //! 2. `xLock(RESERVED)` calls `Backend::reserve`, which may refuse with BUSY_SNAPSHOT, READONLY or FULL.
-//! 3. The pager keeps changed pages (`cache_spill=OFF`) and their originals (`journal_mode=MEMORY`) in
-//!    memory. The file reports `SQLITE_IOCAP_BATCH_ATOMIC`, so a commit is `BEGIN_ATOMIC_WRITE`, one `xWrite`
-//!    per changed page, and `COMMIT_ATOMIC_WRITE`.
+//! 3. The pager keeps changed pages and their originals in memory. The file reports
+//!    `SQLITE_IOCAP_BATCH_ATOMIC`, so a commit is `BEGIN_ATOMIC_WRITE`, one `xWrite` per changed page, and
+//!    `COMMIT_ATOMIC_WRITE`.
 //! 4. `COMMIT_ATOMIC_WRITE` calls `Backend::commit` with one [`Batch`]. Reads use the returned view until the
 //!    lock is released.
 //!
-//! INVARIANT: only a batch changes a database. A write outside a batch is refused, journals and WAL files
+//! A transaction that outgrows the pager's cache uses no batch, and neither does the first one of a database.
+//! SQLite then writes its journal to a temporary file, and its pages go to a `spill`, which only this
+//! transaction reads. `COMMIT_PHASETWO` commits the spill, and the end of the write lock discards it.
+//!
+//! INVARIANT: only `Backend::commit` changes a database. No journal outlives its transaction, WAL files
 //! cannot be opened, and pragmas that would need them are refused (`pragma`). Tested by
-//! `a_write_outside_of_a_batch_is_refused`.
+//! `a_write_outside_of_a_batch_is_private_until_its_commit`.
 //! INVARIANT: a refused batch returns a code after which SQLite rolls back (FULL, BUSY_SNAPSHOT, READONLY,
-//! ABORT). It never returns an IOERR, after which SQLite would write outside the batch. It never returns
-//! plain BUSY, which would leave the transaction open after a COMMIT.
+//! ABORT). It never returns an IOERR, after which SQLite would write the pages again. It never returns plain
+//! BUSY, which would leave the transaction open after a COMMIT.
+//! INVARIANT: a refused spill returns FULL. SQLite's journal is gone by then, and only FULL and IOERR make it
+//! drop its cache. Tested by `a_large_transaction_that_is_refused_leaves_nothing_in_the_cache`.
 //! INVARIANT: no panic unwinds into SQLite. A panic becomes an error and poisons the connection.
 //!
-//! `main_file`, `temp_file`, `pragma`, `quota` and `link` are safe code and make the decisions. `ffi`,
-//! `allocator`, `control`, `counters`, `function`, `heap`, `matches`, `preupdate`, `private_statement`,
-//! `table` and `table_function` use the C interface, and are the only unsafe code of the product.
+//! `main_file`, `spill`, `temp_file`, `scratch`, `pragma`, `quota` and `link` are safe code and make the
+//! decisions. `ffi`, `allocator`, `control`, `counters`, `function`, `heap`, `matches`, `preupdate`,
+//! `private_statement`, `table` and `table_function` use the C interface, and are the only unsafe code of the
+//! product.
 
 mod allocator;
 mod control;
@@ -42,6 +49,8 @@ mod preupdate;
 mod private_statement;
 mod quota;
 mod registry;
+mod scratch;
+mod spill;
 mod table;
 mod table_function;
 mod temp_file;
@@ -55,16 +64,19 @@ pub(crate) use function::without_sqlites_chance;
 pub use function::{Answer, Answers, Argument, Buffer, Call, Failure, Function, IsOver, Reads, add_function};
 pub use heap::{Held, STACK_BYTES, for_nobody};
 pub use link::{Fault, Link, Settings};
+pub(crate) use main_file::code_of_refusal;
 #[allow(deprecated, reason = "released API")]
 pub use matches::{Auxiliary, FoundRow, Match, add_auxiliaries};
-pub use orion_core::backend::{Backend, Batch, ReadError, Refusal, View};
+pub use orion_core::backend::{Backend, Batch, ReadError, Refusal, SpilledPages, View};
 pub(crate) use preupdate::{Operation, RowChange, Side, enable_row_reports, reporting_rows};
 pub(crate) use private_statement::PrivateStatement;
 pub use quota::{Quota, TempSpace};
 pub use registry::open;
+pub(crate) use scratch::ScratchFile;
 pub(crate) use table::remove_table;
 pub use table::{Rows, Table, add_table};
 pub(crate) use table_function::{TableFunction, Values, add_table_function};
+pub(crate) use temp_file::failed as scratch_failed;
 
 /// Starts SQLite with the VFS and the heap limit. It must be called before any other use of SQLite in the
 /// process, and [`open`] calls it too. Returns false if SQLite had already started, in which case the heap is

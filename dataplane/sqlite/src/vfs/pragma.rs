@@ -1,6 +1,6 @@
 //! Decides which pragmas the VFS refuses or handles itself. This module does no I/O.
 //!
-//! The VFS refuses settings that would make SQLite write outside a batch, or keep an unbounded number of
+//! The VFS refuses settings that would change how SQLite commits, or keep an unbounded number of
 //! pages on the heap. Clients never get that far, because `sql::pragmas` ignores such settings first. The VFS
 //! ignores a page size that comes too late and a cache size that is too large.
 //!
@@ -37,14 +37,15 @@ pub(super) fn decide(name: &str, value: Option<&str>, known: &Known) -> Answer {
         "cache_size" => value.map_or(Answer::Pass, |value| cache_size(&value, known)),
         "page_size" => value.map_or(Answer::Pass, |value| page_size(&value, known)),
         "default_cache_size" => fixed(&name, value.as_deref(), &[]),
-        "journal_mode" => fixed(&name, value.as_deref(), &["memory"]),
+        "journal_mode" => fixed(&name, value.as_deref(), &["delete"]),
         "locking_mode" => fixed(&name, value.as_deref(), &["normal"]),
         "synchronous" => fixed(
             &name,
             value.as_deref(),
             &["1", "2", "3", "normal", "full", "extra"],
         ),
-        "cache_spill" => fixed(&name, value.as_deref(), &["0", "off", "no", "false"]),
+        "cache_spill" if value.as_ref().is_some_and(|kib| kib.starts_with('-')) => Answer::Pass,
+        "cache_spill" => fixed(&name, value.as_deref(), &[]),
         "mmap_size" => fixed(&name, value.as_deref(), &["0"]),
         "temp_store" => fixed(&name, value.as_deref(), &["0", "1", "default", "file"]),
         _ => Answer::Pass,

@@ -11,6 +11,9 @@ use std::sync::{Arc, LazyLock};
 
 static WAITING: LazyLock<Mutex<HashMap<String, Arc<Link>>>> = LazyLock::new(Mutex::default);
 
+/// The size of the pager's cache at which a transaction begins to spill. Its journal takes as much memory.
+const SPILL_BYTES: u64 = 16 << 20;
+
 /// Opens a connection on `link`, with the settings that batch capture needs.
 pub fn open(link: &Arc<Link>) -> rusqlite::Result<Connection> {
     static NEXT: AtomicU64 = AtomicU64::new(0);
@@ -38,7 +41,8 @@ fn settle(connection: &Connection, link: &Link) -> rusqlite::Result<()> {
     // A plain BUSY never comes from us, and SQLite would also retry a BUSY_SNAPSHOT, asleep on an SQL thread.
     connection.busy_timeout(std::time::Duration::ZERO)?;
     let cache_kib = link.settings().cache_bytes / 1024;
+    let spill_kib = (link.settings().large_transaction_bytes.min(SPILL_BYTES) / 1024).max(1);
     connection.execute_batch(&format!(
-        "PRAGMA journal_mode=MEMORY; PRAGMA cache_spill=OFF; PRAGMA cache_size=-{cache_kib};"
+        "PRAGMA cache_size=-{cache_kib}; PRAGMA cache_spill=-{spill_kib};"
     ))
 }

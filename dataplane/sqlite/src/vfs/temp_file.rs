@@ -1,115 +1,63 @@
-//! Temporary files for TEMP tables, large sorts and VACUUM's copy. They are local and count towards a quota.
-//!
-//! CRASH: the files have no name, so nothing is left behind.
+//! The files that SQLite opens beside a database: TEMP tables, large sorts, VACUUM's copy and journals.
 
 use super::link::{Fault, Link};
-use super::quota::Quota;
+use super::scratch::ScratchFile;
 use rusqlite::ffi::{
     SQLITE_CANTOPEN, SQLITE_FULL, SQLITE_IOERR_READ, SQLITE_IOERR_SHORT_READ, SQLITE_IOERR_WRITE,
 };
 use std::ffi::c_int;
-use std::fs::File;
-use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 /// One open temporary file.
 pub(super) struct TempFile {
-    file: File,
-    size: u64,
+    file: ScratchFile,
     link: Arc<Link>,
 }
 
 impl TempFile {
-    /// Makes one for the connection that runs on this thread.
-    pub(super) fn open() -> Result<TempFile, c_int> {
-        let Some(link) = Link::current() else {
-            return Err(SQLITE_CANTOPEN);
-        };
-        let temp = &link.settings().temp;
-        if !temp.files.grow(1) {
-            link.set_fault(Fault::TempFull);
-            return Err(SQLITE_FULL);
-        }
-        match tempfile::tempfile_in(&temp.directory) {
-            Ok(file) => Ok(TempFile { file, size: 0, link }),
-            Err(error) => {
-                temp.files.shrink(1);
-                link.set_fault(Fault::TempDisk(error.to_string()));
-                Err(SQLITE_CANTOPEN)
-            }
-        }
+    /// Makes one for the connection that runs on this thread. It keeps up to `buffer_bytes` in memory.
+    pub(super) fn open(buffer_bytes: usize) -> Result<TempFile, c_int> {
+        let link = Link::current().ok_or(SQLITE_CANTOPEN)?;
+        let file = ScratchFile::new(&link.settings().temp, buffer_bytes);
+        Ok(TempFile { file, link })
     }
 
     /// Fills `out`, with zeros past the end.
     pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), c_int> {
-        let mut done = 0;
-        while done < out.len() {
-            match self.file.read_at(&mut out[done..], offset + done as u64) {
-                Ok(0) => {
-                    out[done..].fill(0);
-                    return Err(SQLITE_IOERR_SHORT_READ);
-                }
-                Ok(bytes) => done += bytes,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(self.failed(&error, SQLITE_IOERR_READ)),
-            }
+        (self.file.read(offset, out)).map_err(|fault| failed(&self.link, fault, SQLITE_IOERR_READ))?;
+        match offset + out.len() as u64 > self.file.size() {
+            true => Err(SQLITE_IOERR_SHORT_READ),
+            false => Ok(()),
         }
-        Ok(())
     }
 
     /// Writes, growing the file if the quota allows.
     pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) -> Result<(), c_int> {
-        let end = offset.saturating_add(bytes.len() as u64);
-        let growth = end.saturating_sub(self.size);
-        if !self.quota().grow(growth) {
-            self.link.set_fault(Fault::TempFull);
-            return Err(SQLITE_FULL);
-        }
-        self.size += growth;
-        self.file
-            .write_all_at(bytes, offset)
-            .map_err(|error| self.failed(&error, SQLITE_IOERR_WRITE))
+        (self.file.write(offset, bytes)).map_err(|fault| failed(&self.link, fault, SQLITE_IOERR_WRITE))
     }
 
     /// Cuts the file, giving back what it took.
     pub(super) fn truncate(&mut self, size: u64) -> Result<(), c_int> {
-        self.file
-            .set_len(size)
-            .map_err(|error| self.failed(&error, SQLITE_IOERR_WRITE))?;
-        if size < self.size {
-            self.quota().shrink(self.size - size);
-            self.size = size;
-        }
-        Ok(())
+        (self.file.truncate(size)).map_err(|fault| failed(&self.link, fault, SQLITE_IOERR_WRITE))
     }
 
     /// Bytes in the file.
     pub(super) fn size(&self) -> u64 {
-        self.size
+        self.file.size()
     }
 
     /// Whose file it is.
     pub(super) fn link(&self) -> &Arc<Link> {
         &self.link
     }
-
-    fn quota(&self) -> &Quota {
-        &self.link.settings().temp.quota
-    }
-
-    fn failed(&self, error: &io::Error, code: c_int) -> c_int {
-        self.link.set_fault(Fault::TempDisk(error.to_string()));
-        match error.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => SQLITE_FULL,
-            _ => code,
-        }
-    }
 }
 
-impl Drop for TempFile {
-    fn drop(&mut self) {
-        self.quota().shrink(self.size);
-        self.link.settings().temp.files.shrink(1);
-    }
+/// Records the failure of a scratch file, and returns its code for SQLite.
+pub(crate) fn failed(link: &Link, fault: Fault, otherwise: c_int) -> c_int {
+    let code = match fault {
+        Fault::TempFull | Fault::DiskFull => SQLITE_FULL,
+        _ => otherwise,
+    };
+    link.set_fault(fault);
+    code
 }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 fn settings(transaction_bytes: u64) -> Settings {
     Settings {
         transaction_bytes,
+        large_transaction_bytes: 1 << 20,
         cache_bytes: 1 << 20,
         heap_bytes: 64 << 20,
         heap: None,
@@ -42,16 +43,22 @@ fn locked(memory: &Memory) -> MainFile {
 }
 
 #[test]
-fn a_write_outside_of_a_batch_is_refused() {
+fn a_write_outside_of_a_batch_is_private_until_its_commit() {
     let memory = Memory::new();
-    let mut file = locked(&memory);
-    assert_eq!(file.write(0, &first_page(1)), Err(ffi::SQLITE_IOERR_WRITE));
+    let mut file = MainFile::new(link(&memory));
+    assert_eq!(file.write(0, &first_page(1)), Err(ffi::SQLITE_ABORT));
     assert!(matches!(file.link().take_fault(), Some(Fault::Protocol(_))));
-    file.begin_batch().expect("begins");
-    file.write(0, &first_page(1)).expect("writes");
-    file.drop_batch();
-    assert_eq!(file.write(0, &first_page(1)), Err(ffi::SQLITE_IOERR_WRITE));
-    assert!(memory.take_batches().is_empty());
+    for commits in [false, true] {
+        file.lock(ffi::SQLITE_LOCK_EXCLUSIVE).expect("locks");
+        file.write(0, &first_page(1)).expect("writes");
+        assert_eq!((file.size(), memory.extent().page_count), (Ok(512), 0));
+        if commits {
+            file.commit_spill().expect("commits");
+        }
+        file.unlock(ffi::SQLITE_LOCK_NONE);
+        assert_eq!(memory.take_batches().len(), usize::from(commits));
+        assert_eq!(file.size(), Ok(if commits { 512 } else { 0 }));
+    }
 }
 
 #[test]
@@ -151,9 +158,9 @@ fn the_first_failure_is_the_reason() {
 
 #[test]
 fn a_temporary_file_belongs_to_the_connection_that_runs() {
-    assert_eq!(TempFile::open().err(), Some(ffi::SQLITE_CANTOPEN));
+    assert_eq!(TempFile::open(0).err(), Some(ffi::SQLITE_CANTOPEN));
     let link = link(&Memory::new());
-    let mut file = link.run(TempFile::open).expect("opens");
+    let mut file = link.run(|| TempFile::open(0)).expect("opens");
     file.write(5000, &[1; 100]).expect("writes");
     assert_eq!((file.size(), link.settings().temp.quota.used()), (5100, 5100));
     assert_eq!(file.write(9990, &[1; 100]), Err(ffi::SQLITE_FULL));

@@ -8,6 +8,7 @@ pub(super) enum LimitName {
     SizeBytes,
     TransactionBytes,
     StatementTimeMs,
+    StatementTimeMaxMs,
     ResultBytes,
     Streams,
 }
@@ -31,13 +32,22 @@ pub(super) struct LimitOptions {
     streams: Option<u64>,
 }
 
+/// The change of one limit, which may be set or reset.
+pub(super) fn change(
+    value: Option<u64>,
+    name: LimitName,
+    reset: &[LimitName],
+) -> anyhow::Result<Option<Option<u64>>> {
+    match (value, reset.contains(&name)) {
+        (Some(_), true) => Err(anyhow::anyhow!("a limit cannot be both set and reset")),
+        (None, false) => Ok(None),
+        (value, _) => Ok(Some(value)),
+    }
+}
+
 impl LimitOptions {
     pub(super) fn change(&self, reset: &[LimitName]) -> anyhow::Result<LimitsChange> {
-        let of = |value: Option<u64>, name| match (value, reset.contains(&name)) {
-            (Some(_), true) => Err(anyhow::anyhow!("a limit cannot be both set and reset")),
-            (None, false) => Ok(None),
-            (value, _) => Ok(Some(value)),
-        };
+        let of = |value, name| change(value, name, reset);
         Ok(LimitsChange {
             size_bytes: of(self.size_bytes, LimitName::SizeBytes)?,
             transaction_bytes: of(self.transaction_bytes, LimitName::TransactionBytes)?,

@@ -5,6 +5,7 @@ mod fleet;
 mod groups;
 mod history;
 mod limits;
+mod long_writes;
 mod migrate;
 mod moves;
 mod observe;
@@ -64,8 +65,8 @@ enum Command {
         /// A key that makes a retry safe, even if the database has been dropped in the meantime.
         #[arg(long)]
         idempotency_key: Option<String>,
-        /// The group to create the database in [default: the placer's choice in a fleet, else the server's home
-        /// group].
+        /// The group to create the database in [default: the placer's choice in a fleet, else the server's
+        /// home group].
         #[arg(long)]
         group: Option<GroupName>,
         /// In a fleet: the region in which the placer chooses a group.
@@ -110,8 +111,11 @@ enum Command {
     /// Files apply in the order of their numbers, each once and in its own transaction. Each subfolder is a
     /// feature that owns the tables it creates. The layouts of Prisma, Drizzle, Diesel, sqlx, golang-migrate,
     /// goose, dbmate, Flyway, Atlas and node-pg-migrate work too, and their undo scripts never run. Without
-    /// --keep-going, the command stops at the first failure. It resumes when it is run again.
+    /// --keep-going, the command stops at the first failure. It resumes when it is run again. With an admin
+    /// token, there is no limit on the time or the size of a file's transaction.
     Migrate(migrate::Options),
+    #[command(flatten)]
+    LongWrites(long_writes::Command),
     /// Read every page of a database on the node and show the checksum. All members show the same checksum
     /// for the same version.
     Checksum {
@@ -124,6 +128,9 @@ enum Command {
         name: DatabaseName,
         #[command(flatten)]
         limits: LimitOptions,
+        /// The longest time that one request can ask for, in milliseconds.
+        #[arg(long)]
+        statement_time_max_ms: Option<u64>,
         /// The limits to reset to the server's defaults, comma-separated.
         #[arg(long, value_delimiter = ',', value_name = "LIMIT")]
         reset: Vec<LimitName>,
@@ -300,10 +307,21 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
         }
         Command::Export(export) => transfer::export(client, export).await,
         Command::Migrate(options) => migrate::run(client, options, format, out).await,
+        Command::LongWrites(command) => long_writes::ask(client, command, format, out).await,
         Command::Checksum { name } => format.print(&client.checksum(name).await?, fields, out),
-        Command::SetLimits { name, limits, reset } => {
+        Command::SetLimits {
+            name,
+            limits,
+            statement_time_max_ms,
+            reset,
+        } => {
             let change = ChangeDatabase {
                 limits: limits.change(reset)?,
+                statement_time_max_ms: limits::change(
+                    *statement_time_max_ms,
+                    LimitName::StatementTimeMaxMs,
+                    reset,
+                )?,
                 ..ChangeDatabase::default()
             };
             format.print(&client.change_database(name, &change).await?, fields, out)

@@ -22,6 +22,7 @@ fn sample() -> Database {
         token_keys: TokenKeys::default(),
         read_policy: ReadPolicy::Strong,
         dropped_retention_ms: None,
+        statement_time_max_ms: None,
         operation: None,
         endpoint: Some("http://h/appdb/".into()),
     }

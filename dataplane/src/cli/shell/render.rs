@@ -97,6 +97,24 @@ impl Style {
 
 /// Writes the rows of `result`.
 pub(super) fn write(result: &StatementResult, style: &Style, out: &mut impl Write) -> io::Result<()> {
+    let (is_first, is_last) = (true, true);
+    write_part(result, style, Part { is_first, is_last }, out)
+}
+
+/// The place of some rows in their result.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Part {
+    pub(super) is_first: bool,
+    pub(super) is_last: bool,
+}
+
+/// Writes a part of a result. The modes with aligned columns align each part by itself.
+pub(super) fn write_part(
+    result: &StatementResult,
+    style: &Style,
+    part: Part,
+    out: &mut impl Write,
+) -> io::Result<()> {
     if result.cols.is_empty() {
         return Ok(());
     }
@@ -107,10 +125,10 @@ pub(super) fn write(result: &StatementResult, style: &Style, out: &mut impl Writ
         .collect();
     match style.mode {
         Mode::Table => writeln!(out, "{}", table(&names, &result.rows, style)),
-        Mode::Column | Mode::Markdown => columns(&names, &result.rows, style, out),
+        Mode::Column | Mode::Markdown => columns(&names, &result.rows, style, part, out),
         Mode::List | Mode::Tabs => {
             let separator = style.chosen_separator().unwrap_or("|");
-            if style.header == Header::On {
+            if style.header == Header::On && part.is_first {
                 writeln!(out, "{}", names.join(separator))?;
             }
             result.rows.iter().try_for_each(|row| {
@@ -120,7 +138,7 @@ pub(super) fn write(result: &StatementResult, style: &Style, out: &mut impl Writ
         }
         Mode::Csv => {
             let head = Vec::from_iter(names.iter().map(|name| Value::Text((*name).to_owned())));
-            let head = Some(&head).filter(|_| style.header != Header::Off);
+            let head = Some(&head).filter(|_| style.header != Header::Off && part.is_first);
             head.into_iter().chain(&result.rows).try_for_each(|row| {
                 let cells = Vec::from_iter(row.iter().map(|value| style.csv(value)));
                 write!(out, "{}\r\n", cells.join(style.chosen_separator().unwrap_or(",")))
@@ -139,7 +157,11 @@ pub(super) fn write(result: &StatementResult, style: &Style, out: &mut impl Writ
         }
         Mode::Json => {
             let rows: Vec<_> = result.rows.iter().map(|row| object(&names, row)).collect();
-            writeln!(out, "[{}]", rows.join(","))
+            let (start, end) = (
+                if part.is_first { "[" } else { "," },
+                if part.is_last { "]\n" } else { "" },
+            );
+            write!(out, "{start}{}{end}", rows.join(","))
         }
     }
 }
@@ -162,7 +184,13 @@ fn table(names: &[&str], rows: &[Vec<Value>], style: &Style) -> Table {
 }
 
 /// The modes column and markdown. As in SQLite's shell, a result without rows prints nothing.
-fn columns(names: &[&str], rows: &[Vec<Value>], style: &Style, out: &mut impl Write) -> io::Result<()> {
+fn columns(
+    names: &[&str],
+    rows: &[Vec<Value>],
+    style: &Style,
+    part: Part,
+    out: &mut impl Write,
+) -> io::Result<()> {
     if rows.is_empty() {
         return Ok(());
     }
@@ -185,7 +213,7 @@ fn columns(names: &[&str], rows: &[Vec<Value>], style: &Style, out: &mut impl Wr
     };
     let widths = Vec::from_iter((0..names.len()).map(width));
     lines.insert(1, widths.iter().map(|width| "-".repeat(*width)).collect());
-    let has_header = is_markdown || style.header != Header::Off;
+    let has_header = part.is_first && (is_markdown || style.header != Header::Off);
     for line in &lines[if has_header { 0 } else { 2 }..] {
         let padded = line
             .iter()

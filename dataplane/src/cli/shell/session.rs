@@ -16,7 +16,7 @@ use orion_plan::{DumpShape, DumpTranslator};
 
 use super::dot::{self, Dot, HELP};
 use super::dumps::Dump;
-use super::render::{self, Mode, Style};
+use super::render::{self, Mode, Part, Style};
 use super::rows::Rows;
 use crate::cli::db;
 use crate::cli::output::warn;
@@ -86,6 +86,8 @@ pub(super) struct Outer {
 
 impl Session {
     pub(super) fn new(client: Client, mode: Mode) -> Session {
+        // A large result can take minutes.
+        let client = client.without_timeout();
         Session {
             stream: client.stream(),
             client,
@@ -284,13 +286,17 @@ impl Session {
     async fn run(&mut self, sql: String, out: &mut impl Write) -> anyhow::Result<()> {
         self.send_rows().await?;
         let start = Instant::now();
-        let result = self.execute(Statement::new(sql)).await?;
+        self.stream.options().fetches_rows = true;
+        let mut result = self.execute_as_set(Statement::new(sql)).await?;
         let elapsed = start.elapsed();
         self.progress = match self.transaction {
             Transaction::None => Progress::Committed,
             Transaction::Open | Transaction::Lost => Progress::InTransaction,
         };
-        render::write(&result, &self.style, out)?;
+        match result.more_rows.take() {
+            Some(baton) => self.print_parts(&mut result, baton, out).await?,
+            None => render::write(&result, &self.style, out)?,
+        }
         if self.timer {
             let server = result.query_duration_ms;
             writeln!(
@@ -298,6 +304,29 @@ impl Session {
                 "{:.3} ms, of which {server:.3} ms in SQLite",
                 elapsed.as_secs_f64() * 1e3
             )?;
+        }
+        Ok(())
+    }
+
+    /// Prints a large result, whose rows are fetched into `result` one part at a time.
+    async fn print_parts(
+        &self,
+        result: &mut StatementResult,
+        baton: String,
+        out: &mut impl Write,
+    ) -> anyhow::Result<()> {
+        let (mut next, mut is_first) = (Some(baton), true);
+        while let Some(baton) = next {
+            let fetched = self.client.fetch_rows(baton).await?;
+            (result.rows, next) = (fetched.rows, fetched.more_rows);
+            let is_last = next.is_none();
+            if let Err(error) = render::write_part(result, &self.style, Part { is_first, is_last }, out) {
+                if let Some(baton) = next {
+                    drop(self.client.discard_rows(baton).await);
+                }
+                return Err(error.into());
+            }
+            is_first = false;
         }
         Ok(())
     }
@@ -318,7 +347,13 @@ impl Session {
         failed.map_or(Ok(()), |(_, error)| Err(Error::from(error).into()))
     }
 
+    /// Runs a statement whose result must fit in one reply.
     pub(super) async fn execute(&mut self, statement: Statement) -> anyhow::Result<StatementResult> {
+        self.stream.options().fetches_rows = false;
+        self.execute_as_set(statement).await
+    }
+
+    async fn execute_as_set(&mut self, statement: Statement) -> anyhow::Result<StatementResult> {
         match self.request(Request::Execute(statement)).await? {
             Response::Execute(result) => Ok(result),
             _ => Err(of_another_type().into()),

@@ -219,8 +219,9 @@ impl Bases {
     }
 
     /// Creates the base of `epoch` with the content of `at`, without copying pages. It may be repeated with
-    /// the same checkpoint. The base of `at` must be kept as long as the new one.
+    /// the same checkpoint. The base of `at` must be kept while it [has clones](Bases::has_clones).
     pub async fn clone_at(&self, at: &Checkpoint, epoch: Epoch) -> Result<(), Error> {
+        self.confirm(at.database, at.epoch).await?;
         super::clone::clone_at(self, at, epoch).await
     }
 
@@ -284,6 +285,11 @@ impl Bases {
     /// before a purge.
     pub async fn without_merges<T>(&self, database: DatabaseId, wait: impl Future<Output = T>) -> T {
         self.0.merging.ended_for(database, wait).await
+    }
+
+    /// Waits until no merge of the database runs, and keeps others from starting while the result lives.
+    pub async fn lock_merges(&self, database: DatabaseId) -> impl Sized + use<> {
+        self.0.merging.lock(database).await
     }
 
     /// Ends the running merge of a database, if there is one, and waits for that.

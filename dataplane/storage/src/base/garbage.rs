@@ -4,7 +4,9 @@ use super::bases::{Bases, bounded};
 use super::{Checkpoint, Error, checkpoint};
 use orion_api::{DatabaseId, Epoch};
 use slatedb::admin::{Admin, AdminBuilder};
-use slatedb::config::{GarbageCollectorDirectoryOptions, GarbageCollectorOptions};
+use slatedb::config::{
+    GarbageCollectorDirectoryOptions, GarbageCollectorOptions, GarbageCollectorScheduleOptions,
+};
 use slatedb::{VersionedCompactions, VersionedManifest};
 
 pub(super) async fn delete_checkpoint(bases: &Bases, at: &Checkpoint) -> Result<(), Error> {
@@ -32,10 +34,7 @@ pub(super) async fn checkpoints(
     database: DatabaseId,
     epoch: Epoch,
 ) -> Result<Vec<(Checkpoint, u64)>, Error> {
-    let admin = admin(bases, database, epoch);
-    let read = admin.read_manifest(None);
-    let timeout = bases.0.options.read_timeout;
-    let manifest = bounded((database, epoch), "reading a manifest", timeout, read).await?;
+    let manifest = newest_manifest(bases, database, epoch).await?;
     let all = manifest.map_or(Vec::new(), |manifest| {
         checkpoint::all_in(&manifest, database, epoch)
     });
@@ -43,6 +42,51 @@ pub(super) async fn checkpoints(
         .into_iter()
         .map(|kept| (kept.checkpoint, kept.made_ms + 999))
         .collect())
+}
+
+async fn newest_manifest(
+    bases: &Bases,
+    database: DatabaseId,
+    epoch: Epoch,
+) -> Result<Option<VersionedManifest>, Error> {
+    let (admin, timeout) = (admin(bases, database, epoch), bases.0.options.read_timeout);
+    bounded(
+        (database, epoch),
+        "reading a manifest",
+        timeout,
+        admin.read_manifest(None),
+    )
+    .await
+}
+
+/// A clone's checkpoint has no name, and never expires.
+pub(super) async fn has_clones(bases: &Bases, database: DatabaseId, epoch: Epoch) -> Result<bool, Error> {
+    let manifest = newest_manifest(bases, database, epoch).await?;
+    let mut all = manifest.iter().flat_map(|it| it.checkpoints());
+    Ok(all.any(|found| found.name.is_none() && found.expire_time.is_none()))
+}
+
+/// Deletes the checkpoints that a clone has in the bases whose tables it shares.
+pub(super) async fn release_sources(bases: &Bases, database: DatabaseId, epoch: Epoch) -> Result<(), Error> {
+    let manifest = newest_manifest(bases, database, epoch).await?;
+    for source in manifest.iter().flat_map(|it| it.external_dbs()) {
+        let number = source.path.rsplit('/').next().and_then(|it| it.parse().ok());
+        if let (Some(number), Some(id)) = (number, source.final_checkpoint_id) {
+            let admin = admin(bases, database, Epoch(number));
+            let (delete, timeout) = (admin.delete_checkpoint(id), bases.0.options.write_timeout);
+            let deleted = bounded(
+                (database, Epoch(number)),
+                "deleting a checkpoint",
+                timeout,
+                delete,
+            )
+            .await;
+            if deleted.is_err() && newest_manifest(bases, database, Epoch(number)).await?.is_some() {
+                return deleted;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// CRASH: deletions are independent of each other; the next collection does the rest.
@@ -58,7 +102,9 @@ pub(super) async fn collect(bases: &Bases, database: DatabaseId, epoch: Epoch) -
         compactions_options: directory,
         wal_options: None,
         wal_fence_options: None,
-        detach_options: None,
+        // A clone releases its source once none of its checkpoints uses a table there. The first base is no
+        // clone.
+        detach_options: (epoch != Epoch(1)).then(GarbageCollectorScheduleOptions::default),
         // Without boundary files, a writer that pauses for longer than the age limit could silently overwrite
         // history.
         boundary_files_enabled: true,

@@ -9,6 +9,7 @@
 //! db/<database id>/<epoch>/compacted/<ulid>.sst       tables: pages, records, header
 //! db/<database id>/<epoch>/compactions/<n>.compactions  state of compactions; sealed
 //! db/<database id>/<epoch>/gc/…                       how far manifests were deleted
+//! db/<database id>/<epoch>/committed                  empty; only in the base of a large commit
 //! db/<database id>/owner/<epoch>                      see [`crate::owner`]
 //! ```
 //! `<epoch>` has 20 digits; [`numbers`] lists its exceptions. There is no `wal/`: see [`no_wal`]. [`format`]

@@ -1,10 +1,14 @@
 //! The numbers in the paths of a database's bases.
 //!
-//! A database's first base, and each one that a recovery clones, has the number of its epoch. A rebuild and a
-//! copy from another root may need several attempts in one epoch. Each attempt takes a random number, so that
-//! it never meets the objects of another.
+//! A database's first base, and each one that a recovery clones, has the number of its epoch. A rebuild, a
+//! large commit and a copy from another root may need several attempts in one epoch. Each attempt takes a
+//! random number, so that it never meets the objects of another.
+//!
+//! The base of a large commit has a version that may never be committed. So it is part of the database's
+//! history only once it is *confirmed* by an empty object `committed`.
 
 use super::{Bases, Error};
+use bytes::Bytes;
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
 use uuid::Uuid;
@@ -15,15 +19,47 @@ const RANDOM_BITS: u32 = 32;
 /// This bit marks the base of a copy from another root.
 const COPY: u64 = 1 << 62;
 
+/// This bit marks the base of a large commit.
+const COMMIT: u64 = 1 << 61;
+
 fn random(bits: u32) -> u64 {
     // The last 62 bits of a version 4 UUID are random.
     Uuid::new_v4().as_u64_pair().1 & ((1 << bits) - 1)
+}
+
+fn confirmation(database: DatabaseId, base: Epoch) -> Path {
+    Bases::path(database, base).join("committed")
 }
 
 impl Bases {
     /// A new number for a base that is rebuilt in `epoch`.
     pub fn number_for_rebuild(epoch: Epoch) -> Epoch {
         Epoch(epoch.0 << RANDOM_BITS | random(RANDOM_BITS))
+    }
+
+    /// A new number for the base of a large commit in `epoch`.
+    pub fn number_for_commit(epoch: Epoch) -> Epoch {
+        Epoch(COMMIT | Bases::number_for_rebuild(epoch).0)
+    }
+
+    /// Whether a large commit has created the base.
+    pub fn is_of_commit(base: Epoch) -> bool {
+        base.0 & (COPY | COMMIT) == COMMIT
+    }
+
+    /// Records that the log has made `base` the database's base. Only that of a large commit needs this.
+    pub async fn confirm(&self, database: DatabaseId, base: Epoch) -> Result<(), Error> {
+        if Bases::is_of_commit(base) {
+            self.store()
+                .put(&confirmation(database, base), Bytes::new())
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Whether the base is known to have only committed versions.
+    pub async fn is_confirmed(&self, database: DatabaseId, base: Epoch) -> Result<bool, Error> {
+        Ok(!Bases::is_of_commit(base) || self.store().get(&confirmation(database, base)).await?.is_some())
     }
 
     /// A new number for a base that is copied from another root.
@@ -34,7 +70,7 @@ impl Bases {
     /// The epoch in which a base was created. `None` for a copy, which belongs to no epoch until the owner
     /// chain names it.
     pub fn created_in(base: Epoch) -> Option<Epoch> {
-        match base.0 >> RANDOM_BITS {
+        match (base.0 & !COMMIT) >> RANDOM_BITS {
             _ if base.0 & COPY != 0 => None,
             0 => Some(base),
             epoch => Some(Epoch(epoch)),
@@ -49,6 +85,17 @@ impl Bases {
             .await?;
         let number = |folder: &Path| folder.filename()?.parse().ok().map(Epoch);
         Ok(folders.iter().filter_map(number).collect())
+    }
+
+    /// Whether a clone has a checkpoint in the base, and so may use its tables.
+    pub async fn has_clones(&self, database: DatabaseId, base: Epoch) -> Result<bool, Error> {
+        super::garbage::has_clones(self, database, base).await
+    }
+
+    /// Like [`Bases::delete_base`], and first releases the tables that the base shares as a clone.
+    pub async fn delete_clone(&self, database: DatabaseId, base: Epoch) -> Result<(), Error> {
+        super::garbage::release_sources(self, database, base).await?;
+        self.delete_base(database, base).await
     }
 
     /// Deletes all objects of one base, which nothing may use. This may be repeated.

@@ -35,7 +35,7 @@ pub struct Survey {
     current: Checkpoint,
     newest: VersionedManifest,
     checkpoints: Vec<Kept>,
-    /// The size of each table, by its id. The tables that a clone shares with its source are not included.
+    /// The size of each table, by its id. It has the tables that a clone shares, as long as it uses them.
     tables: HashMap<String, u64>,
     /// The number of manifests and compaction states.
     manifests: usize,
@@ -73,6 +73,14 @@ impl Bases {
         let checkpoints = checkpoint::all_in(&newest, current.database, current.epoch);
         if checkpoints.iter().all(|kept| kept.checkpoint != current) {
             return Err(Error::CheckpointGone(current));
+        }
+        let of_current = newest.checkpoints().iter().find(|found| found.id == current.id);
+        if let Some(found) = of_current.filter(|_| !newest.external_dbs().is_empty()) {
+            let used = manifest(self, current, found.manifest_id).await?;
+            for view in used.all_sst_views().chain(newest.all_sst_views()) {
+                let id = view.sst.id.value().to_string();
+                tables.entry(id).or_insert_with(|| view.estimate_size());
+            }
         }
         Ok(Survey {
             bases: self.clone(),

@@ -29,6 +29,7 @@ mod pages;
 mod pass;
 mod preload;
 mod read_ahead;
+mod scans;
 mod slot;
 mod snapshot;
 mod stored_keys;

@@ -4,6 +4,7 @@
 use super::Expiries;
 use super::cache::PageCache;
 use super::read_ahead::ReadAhead;
+use super::scans::{Scans, Window};
 use super::slot::{Content, Prior, Slot};
 use super::snapshot::Snapshot;
 use super::stored_keys::StoredKeys;
@@ -14,6 +15,7 @@ use crate::base::{self, Bases, Checkpoint, StoredPage};
 use bytes::Bytes;
 use orion_api::{DatabaseId, Version};
 use orion_core::backend::{ReadError, View};
+use orion_core::entry::NewBase;
 use orion_core::page::{self, Delta, Extent, Image, PageNo};
 use orion_core::{durable, error_chain};
 use std::sync::Arc;
@@ -49,6 +51,7 @@ pub struct Pages {
     pub(super) runtime: Handle,
     pub(super) waits: Waits,
     pub(super) cold_reads: Semaphore,
+    pub(super) scans: Scans,
     spans: Semaphore,
     records: Semaphore,
 }
@@ -74,9 +77,15 @@ impl Pages {
             runtime,
             waits: Waits::new(base_timeout),
             cold_reads: Semaphore::new(super::cold::AT_ONCE),
+            scans: Scans::default(),
             spans: Semaphore::new(super::read_ahead::SPANS_AT_ONCE),
             records: Semaphore::new(RECORDS_AT_ONCE),
         }
+    }
+
+    /// The runtime that owns the connections to the object store.
+    pub fn runtime(&self) -> &Handle {
+        &self.runtime
     }
 
     /// Enables warming of the disk cache for large databases, if the link to the object store `is_fast`.
@@ -213,6 +222,20 @@ impl Pages {
             if let Some(image) = image {
                 disk.put_with_checksum(to, no, stored.checksum, image);
             }
+        }
+    }
+
+    /// Tells the page store what a large commit on top of `before` has left as it was.
+    pub fn keep_unchanged(&self, before: &Snapshot, to: &Checkpoint, new_base: &NewBase) {
+        if let (Some(disk), Some(from)) = (self.cache.disk(), &before.checkpoint) {
+            let in_overlay = before.slots().map(|(no, _)| no.get());
+            let changed = in_overlay.chain(new_base.rewritten.iter().copied());
+            disk.advance(
+                from,
+                to,
+                before.base_limit.min(new_base.kept_pages),
+                changed.collect(),
+            );
         }
     }
 
@@ -357,22 +380,46 @@ impl Pages {
         if let Some(warming) = self.warming(snapshot, no) {
             self.runtime.spawn(warming);
         }
-        if let Some(span) = self.read_ahead.missed(snapshot.database, snapshot.extent, no) {
-            let read = async {
-                let _guard = self.spans.acquire().await;
-                self.bases.pages(checkpoint, span).await
-            };
-            let pages = match self.block_on(checkpoint, no, read) {
-                // A damaged neighbour must not fail this read.
-                Err(ReadError::Corrupt { .. }) => Vec::new(),
-                pages => pages?,
-            };
-            self.keep_stored(snapshot, &pages);
-            if let Some((_, page)) = pages.into_iter().find(|(other, _)| *other == no) {
-                return Ok(Some(page));
-            }
+        let pages = match self.fetch_span(snapshot, checkpoint, no) {
+            // A damaged neighbour must not fail this read.
+            Err(ReadError::Corrupt { .. }) => Vec::new(),
+            pages => pages?,
+        };
+        self.keep_stored(snapshot, &pages);
+        if let Some((_, page)) = pages.into_iter().find(|(other, _)| *other == no) {
+            return Ok(Some(page));
         }
         self.block_on(checkpoint, no, self.bases.page(checkpoint, no))
+    }
+
+    /// Reads the span of a missed page. Returns no pages if that is not worthwhile.
+    fn fetch_span(
+        &self,
+        snapshot: &Snapshot,
+        at: &Checkpoint,
+        no: PageNo,
+    ) -> Result<Vec<(PageNo, StoredPage)>, ReadError> {
+        let (database, extent) = (snapshot.database, snapshot.extent);
+        let is_worthwhile = self.read_ahead.missed(database, extent, no).is_some();
+        let Some(span) = self.read_ahead.span_of(extent, no) else {
+            return Ok(Vec::new());
+        };
+        if let Some(ahead) = self.scans.take(at, *span.start()) {
+            let (pages, window) = self.block_on(at, no, ahead.arrive())?;
+            self.scan_ahead((snapshot, *at), &span, window);
+            return Ok(pages);
+        }
+        if !is_worthwhile {
+            return Ok(Vec::new());
+        }
+        if let Some(is_backward) = self.read_ahead.scans_backward(database, extent, no) {
+            self.scan_ahead((snapshot, *at), &span, Window::first(is_backward));
+        }
+        let read = async {
+            let _guard = self.spans.acquire().await;
+            self.bases.pages(at, span).await
+        };
+        self.block_on(at, no, read)
     }
 
     /// Caches pages of the snapshot's checkpoint.

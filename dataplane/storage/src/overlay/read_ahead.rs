@@ -13,7 +13,7 @@
 //! LIMIT: random access to a larger database takes one round trip per page, until the disk cache has the
 //! pages (`warming.rs`).
 //!
-//! This module only decides. `pages.rs` and `cold.rs` do the reading.
+//! This module only decides. `pages.rs`, `scans.rs` and `cold.rs` do the reading.
 
 use crate::base;
 use orion_api::DatabaseId;
@@ -140,6 +140,27 @@ impl ReadAhead {
         !fits(extent, self.cache_bytes) && self.recent.lock().are_mostly_of(database)
     }
 
+    /// The pages of the span of `no`.
+    pub(super) fn span_of(&self, extent: Extent, no: PageNo) -> Option<RangeInclusive<PageNo>> {
+        let pages = self.span_pages(extent.page_size?).max(1);
+        let before = (no.get() - 1) / pages * pages;
+        Some(PageNo::new(before + 1)?..=PageNo::new(before.saturating_add(pages))?)
+    }
+
+    /// Whether this thread has just read the two spans on one side of that of `no`, and if so, whether they
+    /// come after it.
+    pub(super) fn scans_backward(&self, database: DatabaseId, extent: Extent, no: PageNo) -> Option<bool> {
+        let span = i64::from((no.get() - 1) / self.span_pages(extent.page_size?).max(1));
+        OWN.with_borrow(|own| {
+            let was_read = |at| {
+                own.of(database)
+                    .any(|it| it.was_read_whole && i64::from(it.span) == at)
+            };
+            let comes_from = |side: &i64| was_read(span + side) && was_read(span + 2 * side);
+            [-1, 1].into_iter().find(comes_from).map(|side| side > 0)
+        })
+    }
+
     /// Records a miss. Returns the range to read, if it is more than the missed page.
     pub(super) fn missed(
         &self,
@@ -165,9 +186,7 @@ impl ReadAhead {
             all.note(miss, RECENT);
             own.note(miss, RECENT_OWN);
         });
-        let before = span * pages;
-        miss.was_read_whole
-            .then_some(PageNo::new(before + 1)?..=PageNo::new(before.saturating_add(pages))?)
+        self.span_of(extent, no).filter(|_| miss.was_read_whole)
     }
 }
 

@@ -8,7 +8,7 @@ use crate::base::{Checkpoint, Header};
 use bytes::Bytes;
 use imbl::OrdMap;
 use orion_api::{DatabaseId, Epoch, Version};
-use orion_core::entry::CommitBody;
+use orion_core::entry::{CommitBody, Record};
 use orion_core::page::{Chain, Extent, Image, PageNo, PageSize};
 use std::sync::Arc;
 use std::time::Instant;
@@ -356,6 +356,16 @@ impl Snapshot {
         next.left_bytes += self.overlay_bytes.saturating_sub(next.overlay_bytes);
         next.changed_since = (next.version > upto).then_some(Instant::now());
         next
+    }
+
+    /// Returns the version that a large commit creates. Its checkpoint has all pages and records.
+    pub fn replaced_by(&self, checkpoint: Checkpoint, header: &Header, records: &[Record]) -> Snapshot {
+        let mut expiries = self.expiries.clone();
+        (records.iter()).for_each(|record| expiries.add(record.expires_at_ms, 1));
+        Snapshot {
+            left_bytes: self.left_bytes + self.overlay_bytes,
+            ..Snapshot::at_checkpoint(self.epoch, Arc::new(checkpoint), header, expiries)
+        }
     }
 
     /// Puts back what a local snapshot held.

@@ -14,11 +14,14 @@ use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 use tokio_util::task::AbortOnDropHandle;
 
 /// The bytes of ranges that are requested concurrently. Sequential requests to a store 60 ms away yield only
-/// 8 MB/s. With more, all of them would time out on a slow link.
-const AHEAD_BYTES: usize = 4 << 20;
+/// 8 MB/s. With more than the first number, all of them would time out on a slow link, so the second applies
+/// only while each range arrives within [`FAST`].
+const AHEAD_BYTES: [usize; 2] = [4 << 20, 16 << 20];
+const FAST: Duration = Duration::from_millis(250);
 
 pub(super) type Images = HashMap<PageNo, Image>;
 
@@ -78,6 +81,8 @@ pub struct Walk {
     next: Option<u32>,
     /// Running reads of the base for the next ranges.
     ahead: VecDeque<AbortOnDropHandle<Result<Images, base::Error>>>,
+    /// The ranges in a row that have arrived fast.
+    fast_ranges: usize,
     _held: Option<Arc<Checkpoint>>,
 }
 
@@ -89,6 +94,7 @@ impl Walk {
             snapshot: Arc::clone(snapshot),
             next: Some(1),
             ahead: VecDeque::new(),
+            fast_ranges: 0,
             _held: snapshot.checkpoint.as_deref().map(|at| pages.walked.hold(*at)),
         }
     }
@@ -108,7 +114,8 @@ impl Walk {
         let last = last_of(first);
         // After an error or a cancellation, the next call requests all ranges again.
         let mut ahead = std::mem::take(&mut self.ahead);
-        let ranges = AHEAD_BYTES / (at_once as usize * page_size.len());
+        let [few, many] = AHEAD_BYTES.map(|bytes| bytes / (at_once as usize * page_size.len()));
+        let ranges = (self.fast_ranges.saturating_sub(few)).clamp(few, many);
         for first in (first..=count)
             .step_by(at_once as usize)
             .take(ranges)
@@ -121,7 +128,13 @@ impl Walk {
             );
             ahead.push_back(AbortOnDropHandle::new(tokio::spawn(read)));
         }
+        let began = Instant::now();
         let stored = ahead.pop_front().ok_or(WalkError::Stopped)?.await;
+        self.fast_ranges = if began.elapsed() < FAST {
+            self.fast_ranges + 1
+        } else {
+            0
+        };
         let stored = stored.map_err(|_| WalkError::Stopped)??;
         let (pages, snapshot) = (Arc::clone(&self.pages), Arc::clone(&self.snapshot));
         // Resolving deltas may read the base, so it runs on the blocking pool.

@@ -6,8 +6,8 @@
 //! `listings` are read again and again. After each operation, `world` compares every database and every
 //! listing with the `model`.
 //!
-//! With an odd seed the servers form a fleet. Each database is then written through the server that does not have
-//! it, and the commands for all databases cover both servers.
+//! With an odd seed the servers form a fleet. Each database is then written through the server that does not
+//! have it, and the commands for all databases cover both servers.
 //!
 //! The seed decides the operations and their arguments, but not their timing. A race may need several runs.
 

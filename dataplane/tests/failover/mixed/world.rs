@@ -25,8 +25,9 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-/// Small enough that a round has flushes.
-const CONFIGURATION: &str = "materialize: {flush_bytes: 65536}\narchive: {interval_ms: 500}\n";
+/// Small enough that a round has flushes and large commits.
+const CONFIGURATION: &str = "materialize: {flush_bytes: 65536}\narchive: {interval_ms: 500}\n\
+                             limits: {large_transaction_bytes: 65536}\n";
 
 const FLEET: &str = "fleet: {name: all, rebalance: plan, interval_ms: 2000}\n";
 

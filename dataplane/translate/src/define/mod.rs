@@ -91,7 +91,9 @@ const HANDLERS: [(&str, Handler); 24] = [
         change.analyze(reader).map(|()| "VACUUM")
     }),
     ("VACUUM FULL", |_, _, _| {
-        Err(Error::unsupported("VACUUM FULL in this dialect"))
+        Err(Error::unsupported(
+            "VACUUM FULL in this dialect (run `orion db vacuum` instead)",
+        ))
     }),
     ("VACUUM", |change, reader, _| change.vacuum(reader)),
     ("ALTER SEQUENCE", |change, reader, _| {

@@ -21,11 +21,13 @@ use super::view_scope::{DatabaseViews, NodeViews, Scoped};
 use super::{Access, Error, Finished, ForwardTo, Options, Position, RequestOptions, Work, WorkResult};
 use crate::standby::Readable;
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
+use orion_api::admin::RunningWrite;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId};
 use orion_core::entry::TokenKeys;
 use orion_core::secret::Secret;
 use orion_group::group::{self, Group, Groups, State};
+use orion_sqlite::sql::Allowance;
 use orion_sqlite::vfs::Table;
 use parking_lot::Mutex;
 use read::Read;
@@ -205,11 +207,37 @@ impl Database {
         work: Box<dyn Work>,
         options: &'a RequestOptions,
     ) -> BoxFuture<'a, WorkResult<Scoped>> {
-        let work = self.views.scoped(work, options.view_scope);
+        let work = self.scoped(work, options);
         let running = self.run_uncounted(work, options);
         running
             .inspect_err(|error| self.counters.count_error(error))
             .boxed()
+    }
+
+    /// Wraps a unit with what its request may see and use.
+    pub(super) fn scoped(&self, work: Box<dyn Work>, options: &RequestOptions) -> Scoped {
+        let allowance = options.allowance.and_then(|asked| match asked {
+            Allowance::Time(time) if time <= self.queue.statement_time() => None,
+            Allowance::Time(time) => Some(Allowance::Time(time.min(self.statement_time_max()))),
+            Allowance::Unlimited => Some(asked),
+        });
+        self.views.scoped(work, options.view_scope, allowance)
+    }
+
+    /// The longest time that a request can ask for.
+    pub fn statement_time_max(&self) -> Duration {
+        self.queue.statement_time_max()
+    }
+
+    /// The write that holds the write lock or is being stored. This node must lead.
+    pub fn running_write(&self) -> Result<Option<RunningWrite>, Error> {
+        self.check_leads()?;
+        Ok(self.queue.running_write())
+    }
+
+    /// Cancels that write, unless its commit has been proposed.
+    pub fn cancel_write(&self) {
+        self.queue.cancel_write();
     }
 
     async fn run_uncounted(&self, mut work: Scoped, options: &RequestOptions) -> WorkResult<Scoped> {

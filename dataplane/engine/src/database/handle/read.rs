@@ -62,9 +62,7 @@ impl Database {
             let result = readers.take_or_open(tables.as_ref()).map(|mut reader| {
                 let is_awaited = || !reply.is_closed();
                 let run = |connection: &mut Connection| {
-                    reader
-                        .backend
-                        .spend_for(work.time(), || resume(connection, &mut work))
+                    (reader.backend).run(connection, work.time(), |it| resume(it, &mut work))
                 };
                 let progress = interruptible.run(&mut reader.connection, is_awaited, run);
                 let version = reader.backend.read_version();

@@ -4,7 +4,7 @@
 use super::{Database, stopped};
 use crate::database::deadline::{OfCommit, PARTS};
 use crate::database::hints::Unit;
-use crate::database::queue::disk_full;
+use crate::database::queue::{AwaitsCommit, disk_full};
 use crate::database::request::{Erased, GivenUp, Phase, Reply, Request, Ticket, Wait};
 use crate::database::{Error, Finished, RequestOptions, Work, WorkResult};
 use orion_api::Code;
@@ -90,7 +90,7 @@ impl Database {
         options: &RequestOptions,
     ) -> Result<Reply<W>, Error> {
         let (reply, mut receiver) = oneshot::channel();
-        let ticket = Ticket::default();
+        let (ticket, time) = (Ticket::default(), work.time());
         let request: Box<dyn Erased> = Box::new(Request {
             work,
             ticket: ticket.clone(),
@@ -117,11 +117,13 @@ impl Database {
             place,
         };
         let deadline = self.options.commit_deadline;
-        let runs_until = Instant::now() + deadline + self.queue.statement_time();
+        let runs_until = Instant::now() + deadline + time.unwrap_or_else(|| self.queue.statement_time());
         // Wait in slices of the deadline, as `deadline::within` does.
         let (mut waited, mut commit) = (0, OfCommit::new(self.queue.parts_arrived()));
+        let mut awaits: Option<AwaitsCommit<'_>> = None;
         loop {
             if let Ok(result) = tokio::time::timeout(deadline / PARTS, &mut receiver).await {
+                awaits.into_iter().for_each(AwaitsCommit::end);
                 return result.unwrap_or_else(|_| Err(stopped()));
             }
             waited += 1;
@@ -130,13 +132,13 @@ impl Database {
                 // A running statement is ended by its own time limit.
                 Phase::Running if waited < PARTS || Instant::now() < runs_until => {}
                 Phase::Queued | Phase::Running => match wait.give_up() {
-                    GivenUp::NotBegun => return Err(Error::busy()),
+                    GivenUp::NotBegun => return Err(self.queue.busy()),
                     GivenUp::Undone => return Err(ran_too_long()),
                     GivenUp::TooLate => {}
                 },
                 // Time spent queued and running does not count toward the commit's deadline.
                 Phase::Over if commit.has_passed(self.queue.parts_arrived()) => return Err(deadline_passed()),
-                Phase::Over => {}
+                Phase::Over => _ = awaits.get_or_insert_with(|| self.queue.awaits_commit()),
             }
         }
     }

@@ -48,7 +48,7 @@ impl Queue {
         }
         let mut answers = {
             let state = &mut *self.state.lock();
-            state.in_parts = None;
+            (state.in_parts, state.storing) = (None, None);
             let head = &mut state.head;
             let Some(waiting) = head
                 .in_flight

@@ -172,6 +172,7 @@ impl Queue {
         state.is_write_locked = true;
         state.runs_on = None;
         state.commits = None;
+        state.write = None;
         Some(match job {
             Job::WriteLock(grant) => Begun::WriteLock(grant),
             Job::Request { request, key } => Begun::Request {

@@ -173,11 +173,9 @@ impl Queue {
             .page_size
             .filter(|_| state.head.commit_count == commit_count_before)
         {
-            state.head.add_commit(Batch {
-                page_count: extent.page_count,
-                page_size,
-                pages: Vec::new(),
-            });
+            state
+                .head
+                .add_commit(Batch::new(extent.page_count, page_size, Vec::new()));
             state.first_pending.get_or_insert_with(Instant::now);
         }
     }

@@ -18,13 +18,14 @@
 //!    proposed, and the driver continues.
 //!
 //! LIMIT: the number of requests that wait for the write lock or for their entry, the size of an entry (a
-//! larger commit is chunked), and the number of proposals in flight.
+//! larger commit is chunked or bypasses the log), and the number of proposals in flight.
 
 mod completion;
 mod driver;
 mod entry;
 mod group_commit;
 mod keys;
+mod long_writes;
 mod pending_commits;
 mod propose;
 mod writer;
@@ -34,6 +35,7 @@ use super::counters::Counters;
 use super::handle::stopped;
 use super::head::Head;
 use super::inline::Stalls;
+use super::interrupt::Running;
 use super::lane::Lane;
 use super::request::Erased;
 use super::settings::Quotas;
@@ -42,6 +44,7 @@ use super::throttle::Throttle;
 use super::wait_queue::WaitQueue;
 use super::{Error, Options};
 use keys::Key;
+use long_writes::Storing;
 use orion_api::{Code, Version};
 use orion_group::group::{self, Group, Groups};
 use orion_sqlite::sql::Observer;
@@ -53,6 +56,7 @@ use tokio::sync::{oneshot, watch};
 use writer::Writer;
 
 pub(super) use completion::{disk_full, not_proposed, outcome_to_result};
+pub(super) use long_writes::AwaitsCommit;
 
 /// The commit queue, shared by its requests, its driver and Raft's callbacks.
 pub(super) struct Queue {
@@ -76,6 +80,10 @@ pub(super) struct Queue {
     pub(super) parts_arrived: AtomicU64,
     /// The number of moves that are waiting to roll back the transaction that holds the write lock.
     evictions: watch::Sender<usize>,
+    /// Interrupts the holder of the write lock.
+    holder: Running,
+    /// Runs large commits.
+    runtime: tokio::runtime::Handle,
 }
 
 /// While it exists, a transaction that holds the write lock between two requests is rolled back.
@@ -105,6 +113,10 @@ struct State {
     /// Set while a chunked commit is in flight. Nothing else is proposed until it completes. If it fails, the
     /// value is proposed so that the members drop its chunks.
     in_parts: Option<Abandonment>,
+    /// Set while a large commit is in flight. Nothing else is proposed until it completes.
+    storing: Option<Arc<Storing>>,
+    /// The last write of the lock's holder that ran on an SQL thread, and when its first one began.
+    write: Option<(&'static str, Instant)>,
 }
 
 impl State {
@@ -182,7 +194,10 @@ impl Queue {
         options: Arc<Options>,
         counters: Arc<Counters>,
     ) -> Arc<Queue> {
-        let head = Head::new(database.published.load_full());
+        let (head, runtime) = (
+            Head::new(database.published.load_full()),
+            group.pages.runtime().clone(),
+        );
         Arc::new(Queue {
             quotas: Quotas::new(&options),
             throttle: Throttle::new(options.cpu_quota_cores, Arc::clone(&counters.contention)),
@@ -205,11 +220,15 @@ impl Queue {
                 is_window_open: false,
                 last_write: None,
                 in_parts: None,
+                storing: None,
+                write: None,
             }),
             writer: Mutex::new(None),
             transactions: AtomicU64::new(rand::random::<u32>().into()),
             parts_arrived: AtomicU64::new(0),
             evictions: watch::Sender::new(0),
+            holder: Running::default(),
+            runtime,
         })
     }
 
@@ -290,7 +309,13 @@ impl Queue {
             .statement_time
     }
 
-    /// The number of chunks that have been applied. While it grows, a chunked commit is making progress.
+    /// The longest time that a request can ask for.
+    pub(super) fn statement_time_max(&self) -> Duration {
+        (self.options).statement_time_max(&self.database.limits.load(), self.database.policy())
+    }
+
+    /// The number of chunks that have been applied. While it grows, a chunked or a large commit is making
+    /// progress.
     pub(super) fn parts_arrived(&self) -> u64 {
         self.parts_arrived.load(Ordering::Relaxed)
     }

@@ -14,6 +14,9 @@ use orion_storage::overlay::ReadMode;
 use std::sync::Arc;
 use std::time::Instant;
 
+/// LIMIT: the memory for the transactions of one request that are not large.
+const SMALL_COMMITS_BYTES_MAX: u64 = 256 << 20;
+
 impl Queue {
     /// Returns a view of the head for a transaction that starts under the write lock. Returns `None` if the
     /// database was dropped and its pages are gone.
@@ -102,19 +105,20 @@ impl Queue {
         if bytes > self.database_bytes_max() && bytes > head.extent().bytes() {
             return Err(Refusal::Full);
         }
-        // LIMIT: all transactions of a request go into one entry, so together they have the size limit of one
-        // transaction. The batch may already hold commits of other requests.
-        let most = self
-            .transaction_bytes_max()
-            .saturating_add(self.options.entry_bytes);
+        // LIMIT: all transactions of a request go into one entry, so those in memory together have the size
+        // limit of one transaction. The batch may already hold commits of other requests.
         let pending = head.bytes_with(&batch);
         // The commits of a stream's unit may span several entries. The same limit applies to their sum.
         let own = state.commits.map_or(0, |commits| commits.bytes) + (pending - head.pending_bytes);
         let is_in_several = state
             .commits
             .is_some_and(|commits| commits.first <= head.version());
-        if pending > most || (is_in_several && own > most) {
+        let sum = if is_in_several { own.max(pending) } else { pending };
+        if sum > batch.bytes_max.saturating_add(self.options.entry_bytes) {
             return Err(Refusal::TooLarge);
+        }
+        if state.commits.is_some() && sum > SMALL_COMMITS_BYTES_MAX {
+            return Err(Refusal::TooManyCommits);
         }
         if pending > self.options.entry_bytes {
             let new = || Charge::new(&self.counters.unpublished);
@@ -149,13 +153,6 @@ impl Queue {
     fn database_bytes_max(&self) -> u64 {
         match self.database.limits.load().database_bytes {
             0 => self.options.database_bytes,
-            bytes => bytes,
-        }
-    }
-
-    fn transaction_bytes_max(&self) -> u64 {
-        match self.database.limits.load().transaction_bytes {
-            0 => self.options.sql.transaction_bytes,
             bytes => bytes,
         }
     }

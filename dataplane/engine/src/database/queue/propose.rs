@@ -3,7 +3,8 @@
 //! INVARIANT: entries are proposed in version order. Only the thread that set `is_driven` proposes. Nothing
 //! is proposed during a [`ChunkedCommit`], because the next commit's chunks would replace its chunks. A
 //! chunked commit starts only when no other proposal is in flight, because a delayed one would drop its
-//! chunks (`deferred.rs` in `orion-group`). Tested by `a_large_transaction_waits_for_in_flight_proposals`.
+//! chunks (`deferred.rs` in `orion-group`). The same holds for a large commit. Tested by
+//! `a_large_transaction_waits_for_in_flight_proposals`.
 //! INVARIANT: the commits of a request never span two entries. A batch is proposed only between requests, or
 //! before the first commit of the running request.
 
@@ -36,7 +37,9 @@ impl Queue {
     /// INVARIANT: the backpressure also applies to writes that add no page. Tested by
     /// `pending_requests_are_bounded_while_no_proposal_completes`.
     pub(super) fn is_full(&self, head: &Head) -> bool {
-        head.pending_bytes >= self.options.entry_bytes || head.answers() >= self.options.waiting_max
+        head.pending_bytes >= self.options.entry_bytes
+            || head.answers() >= self.options.waiting_max
+            || head.has_large()
     }
 
     pub(super) fn prepare_proposal(&self, state: &mut State) -> Option<ProposalDraft> {
@@ -50,7 +53,7 @@ impl Queue {
             }
             return None;
         }
-        if state.in_parts.is_some() {
+        if state.in_parts.is_some() || state.storing.is_some() {
             return None;
         }
         let in_flight_count = state
@@ -128,6 +131,9 @@ impl Queue {
     }
 
     pub(super) fn propose_pending(self: &Arc<Self>, proposal_draft: ProposalDraft) {
+        if proposal_draft.proposed.layer.is_large() {
+            return self.start_large_commit(proposal_draft);
+        }
         let Load {
             parts,
             commit,

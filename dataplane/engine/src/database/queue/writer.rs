@@ -32,7 +32,9 @@ impl Writer {
     /// Runs the rest of a request, and rolls back any transaction that it leaves open.
     fn resume(&mut self, request: &mut dyn Erased, pace: Pace) -> Progress {
         let progress = match pace {
-            Pace::Blocking(_) => self.backend.spend(|| request.resume(&mut self.connection)),
+            Pace::Blocking(_) => {
+                (self.backend).run(&mut self.connection, request.time(), |it| request.resume(it))
+            }
             Pace::Inline(until) => run_inline(&mut self.connection, &self.backend, until, |connection| {
                 request.resume(connection)
             }),

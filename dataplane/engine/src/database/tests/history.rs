@@ -35,11 +35,12 @@ fn batch(random: &mut StdRng, model: &mut Vec<Vec<u8>>, count: usize) -> Batch {
         pages.insert(at, Bytes::from(model[at].clone()));
     }
     let numbered = |(at, image)| Some((PageNo::new(at as u32 + 1)?, image));
-    Batch {
-        page_count: count as u32,
-        page_size: PageSize::new(PAGE as u32).expect("a size"),
-        pages: pages.into_iter().filter_map(numbered).collect(),
-    }
+    let size = PageSize::new(PAGE as u32).expect("a size");
+    Batch::new(
+        count as u32,
+        size,
+        pages.into_iter().filter_map(numbered).collect(),
+    )
 }
 
 fn check_view(view: &dyn View, model: &[Vec<u8>], what: &str) {

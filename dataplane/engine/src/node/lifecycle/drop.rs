@@ -91,6 +91,13 @@ impl Hosted {
         let handle = databases.open(Arc::clone(&self.group), database);
         let write_lock = handle.lock_writes(Duration::ZERO).await.ok()?;
         self.flush(database).await;
+        drop(
+            self.group
+                .pages
+                .bases
+                .confirm(database.id, database.base_epoch())
+                .await,
+        );
         Some(write_lock)
     }
 

@@ -17,25 +17,21 @@ use super::create::usable_name;
 use crate::node::{Hosted, Node};
 use bytes::Bytes;
 use orion_api::admin::IMPORT_FORMAT;
-use orion_api::{DatabaseId, DatabaseName, Epoch};
+use orion_api::{DatabaseId, DatabaseName};
 use orion_core::background_io::Urgent;
 use orion_core::entry::{self, Limits, Policy, TokenKeys};
 use orion_core::page::{Extent, PageNo, PageSize};
 use orion_core::{durable, error_chain};
-use orion_group::group::{self, ImportMarker, imported_header};
+use orion_group::group::{ImportMarker, imported_header};
 use orion_storage::base::{self, Checkpoint, Header, Writer};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 /// How much of the file is read at once. It is a multiple of every page size.
 const READ_BYTES: u64 = 4 << 20;
-
-/// How long a deposed leader waits to learn what became of its import.
-const OUTCOME_WAIT: Duration = Duration::from_secs(10);
 
 /// A checked SQLite file, and the database that it is to become.
 pub struct FileImport {
@@ -78,7 +74,7 @@ pub enum ImportError {
 }
 
 /// Keeps the sweep away from an import for as long as it exists.
-pub(super) struct Running<'a>(pub(super) &'a Hosted, pub(super) DatabaseId);
+struct Running<'a>(&'a Hosted, DatabaseId);
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
@@ -116,7 +112,8 @@ impl Node {
         let _running = Running(hosted, import.id);
         // The client waits for these writes.
         let _urgent = Urgent::new();
-        let marker = hosted.mark_import(import.id, &import.name, None).await?;
+        let marked = hosted.group.mark_base(import.id, &import.name, None).await;
+        let marker = marked.map_err(LifecycleError::from)?;
         let Err(error) = self.store_and_create(hosted, import, &marker, progress).await else {
             return Ok(());
         };
@@ -196,31 +193,13 @@ pub(super) async fn store(
 }
 
 impl Hosted {
-    pub(super) async fn mark_import(
-        &self,
-        database: DatabaseId,
-        name: &DatabaseName,
-        rebuilds: Option<Epoch>,
-    ) -> Result<ImportMarker, LifecycleError> {
-        let new = ImportMarker {
-            database,
-            name: name.clone(),
-            rebuilds,
-            is_abandoned: false,
-            version: 0,
-        };
-        self.group.write(new.stored()).await?;
-        // Only another leader can have changed it meanwhile.
-        let marker = self.group.catalog.import_marker(database);
-        Ok(marker
-            .filter(|marker| !marker.is_abandoned)
-            .ok_or(group::Error::NotLeader)?)
-    }
-
-    /// Deletes what is left of imports that no longer run.
-    pub(super) async fn sweep_imports(&self) {
+    /// Deletes what is left of imports, rebuilds and large commits that no longer run.
+    pub async fn sweep_imports(&self) {
         for marker in self.group.catalog.import_markers() {
-            if !self.running_imports.lock().contains(&marker.database) {
+            let database = self.group.catalog.get(marker.database);
+            // A rebuild and a large commit hold this lock.
+            let is_written = database.is_some_and(|it| it.writing_base.try_lock().is_err());
+            if !is_written && !self.running_imports.lock().contains(&marker.database) {
                 self.abandon_import(&marker).await;
             }
         }
@@ -229,46 +208,23 @@ impl Hosted {
     /// Frees the name and deletes the base, unless the import has created its database. After a failure the
     /// marker stays for the next sweep.
     pub(super) async fn abandon_import(&self, marker: &ImportMarker) {
-        let (id, catalog) = (marker.database, &self.group.catalog);
-        let abandoned = ImportMarker {
-            is_abandoned: true,
-            ..marker.clone()
-        };
-        // Whatever becomes of this entry, the catalog tells below whether the import can still succeed.
-        let _ = self.group.write(abandoned.stored()).await;
-        let is_decided = || catalog.import_marker(id).is_none_or(|now| now.is_abandoned);
-        let decided = tokio::time::timeout(OUTCOME_WAIT, self.group.wait_applied(is_decided)).await;
-        let current = || {
-            catalog
-                .import_marker(id)
-                .filter(|now| now.rebuilds == marker.rebuilds)
-        };
-        let may_be_in_use = match marker.rebuilds {
-            None => catalog.get(id).is_some(),
-            Some(_) => current().is_none(),
-        };
-        if decided.is_err() || !is_decided() || may_be_in_use {
+        let (id, group) = (marker.database, &self.group);
+        if !group.abandon_base(marker).await {
             return;
         }
         let discard = async {
             if let Some(base) = marker.rebuilds {
-                self.group.pages.bases.delete_base(id, base).await?;
+                group.pages.bases.delete_clone(id, base).await?;
             } else {
                 let released = self.chains.release_name(&marker.name, id, Uuid::new_v4()).await;
                 released.map_err(LifecycleError::from)?;
-                self.group.pages.bases.purge(id).await?;
+                group.pages.bases.purge(id).await?;
             }
-            if let Some(marker) = current().filter(|_| self.group.serves()) {
-                self.group
-                    .write(marker.removed())
-                    .await
-                    .map_err(LifecycleError::from)?;
-            }
-            Ok::<_, ImportError>(())
+            Ok::<_, ImportError>(group.unmark_base(marker).await.map_err(LifecycleError::from)?)
         };
         if let Err(error) = discard.await {
             let error = error_chain::text(&error);
-            tracing::warn!(database = %marker.name, error, "a failed import was not cleaned up; retrying later");
+            tracing::warn!(database = %marker.name, error, "an unused base was not deleted; retrying later");
         }
     }
 }

@@ -3,9 +3,8 @@
 
 use crate::node::Hosted;
 use orion_api::Epoch;
-use orion_core::clock::now_ms;
 use orion_core::error_chain;
-use orion_group::archive::history::History;
+use orion_group::archive::history::thin_earlier_bases;
 use orion_group::group::copies::{Departure, GrantRecord};
 use orion_storage::owner::Cause;
 use std::error::Error;
@@ -62,21 +61,14 @@ impl Hosted {
         Ok(())
     }
 
-    /// Deletes the expired restore points in the earlier bases of databases that were recovered or rebuilt.
+    /// Deletes what has expired of the earlier bases of all databases that have had several.
     pub(super) async fn thin_earlier_bases(&self) {
         let mut databases = self.group.catalog.all();
         databases.retain(|database| database.is_owned() && database.base_epoch() != Epoch(1));
         for database in databases.into_iter().take_while(|_| self.group.serves()) {
-            let thin = async {
-                if let Some(history) = History::load(&self.group.pages, database.id).await? {
-                    history
-                        .thin_earlier_bases(database.base_epoch(), now_ms())
-                        .await?;
-                }
-                Outcome::Ok(())
-            };
-            if let Err(error) = thin.await {
-                let error = error_chain::text(&*error);
+            let _one = database.writing_base.lock().await;
+            if let Err(error) = thin_earlier_bases(&self.group, &database).await {
+                let error = error_chain::text(&error);
                 tracing::warn!(database = %database.name, error, "cannot delete expired restore points; retrying later");
             }
         }

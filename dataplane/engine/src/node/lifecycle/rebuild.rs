@@ -7,7 +7,7 @@
 //! CRASH: a marker records the new base before it has any object, as for an [import](super::import). Tested by
 //! `a_rebuild_that_a_crash_ends_leaves_nothing`.
 
-use super::import::{Running, store};
+use super::import::store;
 use super::{ImportError, LifecycleError};
 use crate::node::Hosted;
 use bytes::Bytes;
@@ -43,13 +43,13 @@ impl Hosted {
             return Ok(Version(0));
         };
         let file = reconstruct(version).await?;
-        self.running_imports.lock().insert(database.id);
-        let (_running, _urgent) = (Running(self, database.id), Urgent::new());
+        let _urgent = Urgent::new();
         if let Some(earlier) = group.catalog.import_marker(database.id) {
             self.abandon_import(&earlier).await;
         }
         let base = Bases::number_for_rebuild(database.epoch);
-        let marker = self.mark_import(database.id, &database.name, Some(base)).await?;
+        let marked = group.mark_base(database.id, &database.name, Some(base)).await;
+        let marker = marked.map_err(LifecycleError::from)?;
         let header = Header {
             database: database.id,
             epoch: base,

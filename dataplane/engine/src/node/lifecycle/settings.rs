@@ -72,6 +72,12 @@ impl Hosted {
         let policy = change(database.policy());
         if policy != database.policy() {
             self.check_format("a database's own policy", POLICY_FORMAT)?;
+            if policy.statement_time_max().is_some() {
+                self.check_format(
+                    "a database's own statement_time_max_ms",
+                    entry::LARGE_COMMIT_FORMAT,
+                )?;
+            }
             let set = entry::SetPolicy {
                 database: Bytes::copy_from_slice(database.id.as_bytes()),
                 policy: Some(policy),

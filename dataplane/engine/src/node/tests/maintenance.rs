@@ -426,3 +426,71 @@ async fn a_purge_ends_the_merge_that_a_materialization_waits_for() {
     purged.expect("purged");
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_commit_is_never_thinned_before_it_is_logged() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(dir.path());
+    options.archive = None;
+    (options.base.outdated_for, options.base.garbage_age) = (Duration::ZERO, Duration::ZERO);
+    options.database.sql.large_transaction_bytes = 64 << 10;
+    let node = Node::start(options.clone()).await.expect("starts");
+    with_table(&node, "app").await;
+    let fill = "CREATE TABLE big AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 500) \
+                SELECT 0 AS round, randomblob(1000) AS filler FROM n";
+    rows(&node, "app", fill).await;
+    let group = &node.home.group;
+    let database = group.catalog.find("app").expect("there");
+    let bases = || {
+        let folders = std::fs::read_dir(dir.path().join(format!("objects/db/{}", database.id)));
+        let has_manifest = |base: &std::fs::DirEntry| {
+            std::fs::read_dir(base.path().join("manifest")).is_ok_and(|mut files| files.next().is_some())
+        };
+        folders.expect("listed").flatten().filter(has_manifest).count()
+    };
+    let commits = async {
+        for _ in 0..10 {
+            rows(
+                &node,
+                "app",
+                "UPDATE big SET round = round + 1, filler = randomblob(1000)",
+            )
+            .await;
+            insert(&node, "app", 1).await;
+        }
+    };
+    let cleanups = async {
+        loop {
+            tidy(group, &database).await.expect("tidied");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::select! {
+        () = commits => {}
+        () = cleanups => {}
+    }
+    let deadline = std::time::Instant::now() + TIMEOUT;
+    while bases() > 1 {
+        assert!(std::time::Instant::now() < deadline, "{} bases are left", bases());
+        stored(&node).await;
+        if let Left::Unmerged(_) = tidy(group, &database).await.expect("tidied") {
+            merge(group, &database, base::Tables::All).await.expect("merged");
+        }
+    }
+    node.stop().await;
+    drop(node);
+    std::fs::remove_dir_all(dir.path().join("cache")).ok();
+    let node = started(options).await;
+    let sound = rows(&node, "app", "SELECT count(*) = 500 FROM big WHERE round = 10").await;
+    assert_eq!(
+        sound,
+        rows(
+            &node,
+            "app",
+            "SELECT integrity_check = 'ok' FROM pragma_integrity_check"
+        )
+        .await
+    );
+    assert_eq!(sound, [[orion_api::Value::Integer(1)]]);
+    node.stop().await;
+}

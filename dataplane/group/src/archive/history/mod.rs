@@ -7,19 +7,22 @@
 //! 2. [`anchor`] finds a snapshot in the archive that precedes the next commit.
 //! 3. [`replay`] runs the archive through the group's state machine from there, and applies each commit that
 //!    the machine accepts to the file. At the end of a segment it continues with step 2 in the next.
+//!    At a large commit, whose pages the archive lacks, it starts again from that commit's checkpoint.
 //!
 //! INVARIANT: the result is never older than the goal. A replay succeeds only when it meets a later commit,
 //! the drop, a version that the caller has seen, or an archive object that is complete up to the goal. Tested
 //! by `a_gap_in_the_archive_fails_a_restore`.
-//! INVARIANT: nothing here writes to the object store.
+//! INVARIANT: a reconstruction does not write to the object store.
 //! LIMIT: the file takes the database's size on the local disk. The state machine takes as much memory as the
 //! overlays of a member of the group.
 
 mod anchor;
+mod earlier_bases;
 mod earliest;
 mod file;
 mod replay;
 
+pub use earlier_bases::thin_earlier_bases;
 pub use earliest::ArchiveStarts;
 pub use file::DatabaseFile;
 pub use replay::{Reconstruction, Step};
@@ -112,6 +115,8 @@ pub struct History {
     tombstone: Option<Owner>,
     /// Oldest first.
     points: Vec<Point>,
+    /// The numbers of the bases that the owners have created, also those that were never used.
+    bases: Vec<Epoch>,
 }
 
 impl History {
@@ -136,6 +141,7 @@ impl History {
                     - 1,
             }
         }));
+        let mut own_bases = Vec::new();
         for base in bases.numbers(database).await? {
             let is_named = |owner: &Owner| owner.checkpoint.is_some_and(|at| at.epoch == base);
             let epoch = match Bases::created_in(base) {
@@ -146,6 +152,12 @@ impl History {
                 }
                 None => continue,
             };
+            own_bases.extend(owners.iter().any(|owner| owner.epoch == epoch).then_some(base));
+            // INVARIANT: no restore starts from a large commit that may have failed. Tested by
+            // `the_base_of_a_failed_large_commit_is_no_restore_point`.
+            if !bases.is_confirmed(database, base).await? {
+                continue;
+            }
             let dated = match bases.dated_checkpoints(database, base).await {
                 Err(error) if error.kind() == base::Kind::Corrupt => continue,
                 dated => dated?,
@@ -173,6 +185,7 @@ impl History {
             owners,
             tombstone,
             points,
+            bases: own_bases,
         }))
     }
 
@@ -202,37 +215,6 @@ impl History {
         };
         let header = self.pages.bases.header(&checkpoint).await;
         header.map_or(0, |header| header.extent.bytes())
-    }
-
-    /// Deletes the checkpoints that are no restore points from the bases before `current`. No materialization
-    /// visits those bases, and the bases that were cloned from them keep the tables that they share.
-    pub async fn thin_earlier_bases(&self, current: Epoch, now_ms: u64) -> Result<(), base::Error> {
-        let bases = &self.pages.bases;
-        let dated = self
-            .points
-            .iter()
-            .filter_map(|it| Some((it.checkpoint?, it.made_ms)));
-        let (checkpoints, made_ms): (Vec<Checkpoint>, Vec<u64>) = dated.unzip();
-        let Some(replaced) = checkpoints.iter().position(|at| at.epoch == current) else {
-            return Ok(());
-        };
-        // A reader or a repeated recovery may still use the last checkpoint of an earlier base.
-        if made_ms[replaced].saturating_add(bases.outdated_for().as_millis() as u64) > now_ms {
-            return Ok(());
-        }
-        let kept = bases.retention().map(|it| it.restore_points(&made_ms, now_ms));
-        let mut thinned = Vec::new();
-        for (index, checkpoint) in checkpoints[..replaced].iter().enumerate() {
-            if !kept.as_ref().is_some_and(|kept| kept[index]) {
-                bases.delete_checkpoint(checkpoint).await?;
-                thinned.push(checkpoint.epoch);
-            }
-        }
-        thinned.dedup();
-        for base in thinned {
-            bases.collect_garbage(self.database, base).await?;
-        }
-        Ok(())
     }
 
     /// The version at which a segment ends, unless it is the last.

@@ -2,7 +2,7 @@
 
 use super::anchor::{Anchor, Standing, Start};
 use super::file::{Accepted, DatabaseFile};
-use super::{Error, Goal, History, Point};
+use super::{Error, Goal, History, Point, segment_of};
 use crate::archive;
 use crate::archive::chain::{self, Chain};
 use crate::archive::object::{Entries, Object};
@@ -13,10 +13,12 @@ use orion_api::{Epoch, Version};
 use orion_core::entry::{Kind, Record};
 use orion_core::{durable, error_chain};
 use orion_raft::raft::{Applied, Entry};
+use orion_storage::base::Checkpoint;
 use orion_storage::overlay::{Expiries, Snapshot, WalkError};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -68,6 +70,8 @@ pub struct Reconstruction<'a> {
 enum Reached {
     Goal,
     NextSegment,
+    /// A large commit, whose pages are in this checkpoint.
+    Checkpoint(Checkpoint),
 }
 
 /// The replay of one segment.
@@ -119,6 +123,27 @@ impl Reconstruction<'_> {
     }
 
     async fn run_from(&self, point: Point) -> Result<DatabaseFile, Error> {
+        let mut reached = self.run_to_large_commit(point).await?;
+        loop {
+            let point = match reached {
+                ControlFlow::Break(file) => return Ok(file),
+                ControlFlow::Continue(point) => point,
+            };
+            reached = match self.run_to_large_commit(point).await {
+                // No earlier checkpoint can help.
+                Err(error) if error.is_of_checkpoint() => {
+                    let (version, why) = (point.version(), error_chain::text(&error));
+                    return Err(Error::Missing(format!(
+                        "version {version} is a large commit, whose pages the log archive does not have, and {why}"
+                    )));
+                }
+                reached => reached?,
+            };
+        }
+    }
+
+    /// Runs from `point` to the goal, or to the point of the next large commit.
+    async fn run_to_large_commit(&self, point: Point) -> Result<ControlFlow<DatabaseFile, Point>, Error> {
         let history = self.history;
         let _held = point.checkpoint.map(|at| history.pages.walked.hold(at));
         let mut start = Start {
@@ -145,7 +170,7 @@ impl Reconstruction<'_> {
         let snapshot = self.snapshot_at(point, overlay).await?;
         let mut file = self.copy(&Arc::new(snapshot)).await?;
         let Some(mut anchor) = anchor else {
-            return Ok(file);
+            return Ok(ControlFlow::Break(file));
         };
         loop {
             let end = history.end_of(start.segment);
@@ -160,8 +185,16 @@ impl Reconstruction<'_> {
                 at_ms: start.at_ms,
             };
             let (run, reached) = self.replay(&history.chain(start.segment), run).await?;
-            if reached == Reached::Goal {
-                return Ok(run.file);
+            match reached {
+                Reached::Goal => return Ok(ControlFlow::Break(run.file)),
+                Reached::Checkpoint(at) => {
+                    return Ok(ControlFlow::Continue(Point {
+                        checkpoint: Some(at),
+                        made_ms: run.at_ms,
+                        segment: segment_of(&history.owners, run.epoch, at.version).unwrap_or(start.segment),
+                    }));
+                }
+                Reached::NextSegment => {}
             }
             (file, start.at_ms, start.takes_overlay) = (run.file, run.at_ms, false);
             start.version = file.version;
@@ -354,14 +387,18 @@ impl Run {
         let Some((body, chunks, at_ms)) = own else {
             return Ok(is_drop.then_some(Reached::Goal));
         };
-        let chain = entry.published.load().chain;
+        let snapshot = entry.published.load();
+        self.at_ms = at_ms;
+        if let Some(at) = snapshot.checkpoint.as_deref().filter(|_| body.new_base.is_some()) {
+            return Ok(Some(Reached::Checkpoint(*at)));
+        }
+        let chain = snapshot.chain;
         match self.file.apply(&Accepted { body, chunks, chain }) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 Err(Error::Missing(error.to_string()))
             }
             applied => Ok(applied?),
         }?;
-        self.at_ms = at_ms;
         Ok(self.reached_by_version())
     }
 

@@ -30,7 +30,7 @@ use http::{HeaderMap, Method, StatusCode, Uri, header};
 use orion_api::admin::{
     AppliedObject, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, CreateDatabase, Database,
     DatabaseChecksum, DatabaseList, Group, GroupList, IDEMPOTENCY_KEY_BYTES_MAX, ListDatabases, Metrics,
-    NodeList, ObjectList, Outcome, Precondition, ROOT,
+    NodeList, ObjectList, Outcome, Precondition, ROOT, WriteActivity,
 };
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
@@ -107,6 +107,10 @@ pub trait Admin: Send + Sync + 'static {
     async fn list_nodes(&self) -> Result<NodeList, Error>;
     /// Returns this node's metrics.
     async fn metrics(&self) -> Result<Metrics, Error>;
+    /// Returns the write that the database is busy with. With `cancels`, that write is cancelled too.
+    async fn running_write(&self, _name: DatabaseName, _cancels: bool) -> Result<WriteActivity, Error> {
+        Ok(WriteActivity::default())
+    }
     /// The import operations. Without them, the import routes return 404.
     fn imports(&self) -> Option<&dyn ImportAdmin> {
         None
@@ -164,6 +168,10 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
         )
         .route("/databases/{name}/checksum", get(checksum))
         .route("/databases/{name}/file", get(copy_database))
+        .route(
+            "/databases/{name}/running-write",
+            get(running_write).delete(cancel_write),
+        )
         .route("/groups", get(list_groups))
         .route("/groups/{name}", get(get_group).delete(end_group))
         .route("/groups/{name}/members", put(change_members))
@@ -244,6 +252,25 @@ async fn get_database(State(admin): Server, NamePath(name): NamePath) -> Result<
 ))]
 async fn checksum(State(admin): Server, NamePath(name): NamePath) -> Result<Json<DatabaseChecksum>, Error> {
     Ok(Json(admin.checksum(parse_name(&name)?).await?))
+}
+
+/// Show the write that a database is busy with, and its progress.
+#[utoipa::path(get, path = "/_orion/v1/databases/{name}/running-write", tag = "databases", params(("name" = String, Path)), responses(
+    (status = 200, body = WriteActivity, description = "the write, if there is one"),
+    (status = 404, body = ErrorBody, description = "no such database")
+))]
+async fn running_write(State(admin): Server, NamePath(name): NamePath) -> Result<Json<WriteActivity>, Error> {
+    Ok(Json(admin.running_write(parse_name(&name)?, false).await?))
+}
+
+/// Cancel the statement or the large commit that a database is busy with. Its transaction is rolled back,
+/// unless its commit has already been proposed.
+#[utoipa::path(delete, path = "/_orion/v1/databases/{name}/running-write", tag = "databases", params(("name" = String, Path)), responses(
+    (status = 200, body = WriteActivity, description = "the write that was running, if there was one"),
+    (status = 404, body = ErrorBody, description = "no such database")
+))]
+async fn cancel_write(State(admin): Server, NamePath(name): NamePath) -> Result<Json<WriteActivity>, Error> {
+    Ok(Json(admin.running_write(parse_name(&name)?, true).await?))
 }
 
 /// Download a consistent snapshot of a database as an SQLite file. Writes continue meanwhile. There is no

@@ -18,6 +18,8 @@ use utoipa::{Modify, OpenApi};
         super::create_database,
         super::get_database,
         super::checksum,
+        super::running_write,
+        super::cancel_write,
         super::copy_database,
         super::change_database,
         super::drop_database,

@@ -53,6 +53,7 @@ impl Admin for Map {
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,
             dropped_retention_ms: None,
+            statement_time_max_ms: None,
             operation: None,
             endpoint: None,
         };
@@ -197,6 +198,7 @@ async fn the_typed_client_does_what_the_routes_offer() {
     client.create_database(&wish("b")).await.expect("created");
     assert_eq!(client.get_database(&first.name).await.expect("there"), first);
     let change = ChangeDatabase {
+        statement_time_max_ms: None,
         limits: LimitsChange {
             streams: Some(Some(3)),
             ..LimitsChange::default()

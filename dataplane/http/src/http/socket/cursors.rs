@@ -1,13 +1,15 @@
 //! The results of a cursor, which the client fetches in parts.
 //!
-//! As over HTTP, the batch has run completely before the first entry is sent. So an open cursor holds memory,
-//! but no snapshot and no lock.
+//! As over HTTP, the batch has run completely before the first entry is sent. So an open cursor holds memory
+//! or a temporary file, but no snapshot and no lock.
 
-use crate::wire::{Encoding, SocketResponse, entries};
+use crate::hrana::Databases;
+use crate::http::entries::Entries;
+use crate::wire::{Encoding, SocketResponse};
 use orion_api::Code;
-use orion_api::hrana::{CursorEntry, Error, Outcome};
+use orion_api::hrana::{Error, Outcome};
 use orion_core::memory_pool::Reservation;
-use std::iter::Peekable;
+use orion_session::Session;
 use std::time::{Duration, Instant};
 
 /// A fetch ends after this many bytes, even if the client has asked for more entries.
@@ -17,30 +19,39 @@ const FETCH_BYTES: usize = 256 << 10;
 const IDLE: Duration = Duration::from_secs(60);
 
 /// An open cursor.
-pub(super) struct Cursor {
+pub(super) struct Cursor<D: Databases> {
     /// The remaining entries, or the error for every fetch.
-    rest: Result<Rest, Error>,
+    rest: Result<Rest<D>, Error>,
     fetched_at: Instant,
 }
 
-struct Rest {
-    entries: Peekable<Box<dyn Iterator<Item = CursorEntry> + Send>>,
+struct Rest<D: Databases> {
+    entries: Entries<D>,
     reservation: Reservation,
 }
 
-impl Cursor {
+impl<D: Databases> Cursor<D> {
     /// `reservation` covers the outcome.
-    pub(super) fn new(result: Result<(Outcome, Reservation), Error>) -> Cursor {
-        let rest = result.map(|(outcome, reservation)| {
-            let entries: Box<dyn Iterator<Item = _> + Send> = Box::new(entries(outcome));
-            Rest {
-                entries: entries.peekable(),
-                reservation,
-            }
+    pub(super) fn new(result: Result<(Outcome, Reservation), Error>, session: &Session<D>) -> Cursor<D> {
+        let rest = result.map(|(outcome, reservation)| Rest {
+            entries: Entries::new(outcome, || session.clone()),
+            reservation,
         });
         Cursor {
             rest,
             fetched_at: Instant::now(),
+        }
+    }
+
+    /// Whether [`Cursor::refill`] must come before the next fetch.
+    pub(super) fn is_drained(&self) -> bool {
+        self.rest.as_ref().is_ok_and(|rest| rest.entries.must_fetch())
+    }
+
+    /// Gets the next rows of a large result.
+    pub(super) async fn refill(&mut self) {
+        if let Ok(rest) = &mut self.rest {
+            rest.entries.fetch().await;
         }
     }
 
@@ -62,7 +73,7 @@ impl Cursor {
             bytes += encoded.len();
             entries.push(encoded.into());
         }
-        let done = rest.entries.peek().is_none();
+        let done = rest.entries.is_done();
         if done {
             rest.reservation = rest.reservation.another();
         }
@@ -74,7 +85,7 @@ impl Cursor {
 
     /// Frees the results if the client has stopped fetching them.
     pub(super) fn expire(&mut self, now: Instant) {
-        let has_results = self.rest.as_mut().is_ok_and(|rest| rest.entries.peek().is_some());
+        let has_results = self.rest.as_ref().is_ok_and(|rest| !rest.entries.is_done());
         if has_results && now.saturating_duration_since(self.fetched_at) > IDLE {
             let message = format!(
                 "the cursor's results were discarded after {} s without a fetch",

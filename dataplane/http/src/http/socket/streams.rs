@@ -8,6 +8,7 @@
 use super::cursors::Cursor;
 use super::invalid;
 use super::reader::Cost;
+use crate::hrana::Databases;
 use orion_api::Code;
 use orion_api::hrana::{Error, Request};
 use std::collections::{HashMap, VecDeque};
@@ -42,13 +43,22 @@ pub(super) struct Job {
 }
 
 /// The streams and cursors of a socket.
-#[derive(Default)]
-pub(super) struct Streams {
+pub(super) struct Streams<D: Databases> {
     by_id: HashMap<i32, Stream>,
     /// The streams that have a queued request and are not running one.
     ready: VecDeque<i32>,
     /// The stream of each cursor id in use, and the cursor once its batch has run.
-    cursors: HashMap<i32, (i32, Option<Cursor>)>,
+    cursors: HashMap<i32, (i32, Option<Cursor<D>>)>,
+}
+
+impl<D: Databases> Default for Streams<D> {
+    fn default() -> Streams<D> {
+        Streams {
+            by_id: HashMap::new(),
+            ready: VecDeque::new(),
+            cursors: HashMap::new(),
+        }
+    }
 }
 
 struct Stream {
@@ -61,7 +71,7 @@ struct Stream {
     lost_at: Option<Instant>,
 }
 
-impl Streams {
+impl<D: Databases> Streams<D> {
     pub(super) fn open(&mut self, id: i32) -> Result<(), Error> {
         if self.by_id.contains_key(&id) {
             return Err(invalid(format!("stream {id} is already open")));
@@ -208,14 +218,15 @@ impl Streams {
         self.check_open(*stream_id).map(|()| *stream_id)
     }
 
-    pub(super) fn fill_cursor(&mut self, id: i32, cursor: Cursor) {
+    pub(super) fn fill_cursor(&mut self, id: i32, cursor: Cursor<D>) {
         if let Some((_, place)) = self.cursors.get_mut(&id) {
             *place = Some(cursor);
         }
     }
 
-    pub(super) fn cursor(&mut self, id: i32) -> Result<&mut Cursor, Error> {
-        let cursor = self.cursors.get_mut(&id).and_then(|(_, cursor)| cursor.as_mut());
+    /// Takes a cursor for a fetch, after which it returns by [`Streams::fill_cursor`].
+    pub(super) fn take_cursor(&mut self, id: i32) -> Result<Cursor<D>, Error> {
+        let cursor = self.cursors.get_mut(&id).and_then(|(_, cursor)| cursor.take());
         cursor.ok_or_else(|| no_cursor(id))
     }
 

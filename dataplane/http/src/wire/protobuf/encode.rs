@@ -7,7 +7,7 @@ use super::replies::{
     self as proto, CursorEntryKind, ServerMessageKind, SocketResponseKind, StreamResponseKind,
 };
 use super::requests::{self, ValueKind};
-use crate::wire::{ServerMessage, SocketResponse, entries};
+use crate::wire::{ServerMessage, SocketResponse};
 use orion_api::Value;
 use orion_api::hrana::{
     BatchResult, Column, CursorEntry, CursorReply, DescribeResult, Error, Outcome, PipelineReply, Response,
@@ -28,16 +28,17 @@ pub(crate) fn write_pipeline_reply(out: &mut Vec<u8>, reply: PipelineReply) {
     body.encode(out).expect(VEC_GROWS);
 }
 
-pub(in crate::wire) fn write_cursor_reply(out: &mut Vec<u8>, head: CursorReply, outcome: Outcome) {
+pub(in crate::wire) fn write_cursor_head(out: &mut Vec<u8>, head: CursorReply) {
     let head = proto::PipelineBody {
         baton: head.baton,
         base_url: head.base_url,
         results: Vec::new(),
     };
     head.encode_length_delimited(out).expect(VEC_GROWS);
-    for entry in entries(outcome).map(cursor_entry) {
-        entry.encode_length_delimited(out).expect(VEC_GROWS);
-    }
+}
+
+pub(in crate::wire) fn write_delimited_entry(out: &mut Vec<u8>, entry: CursorEntry) {
+    cursor_entry(entry).encode_length_delimited(out).expect(VEC_GROWS);
 }
 
 pub(in crate::wire) fn write_entry(out: &mut Vec<u8>, entry: CursorEntry) {

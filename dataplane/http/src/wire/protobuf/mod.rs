@@ -12,4 +12,4 @@ mod requests;
 
 pub(super) use decode::{client_message, cursor, pipeline};
 pub(crate) use encode::write_pipeline_reply;
-pub(super) use encode::{server_message, write_cursor_reply, write_entry};
+pub(super) use encode::{server_message, write_cursor_head, write_delimited_entry, write_entry};

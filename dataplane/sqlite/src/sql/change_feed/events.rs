@@ -4,7 +4,7 @@ use super::switch::TABLE;
 use crate::sql::quoted;
 use crate::sql::statement::{failure, owned, value_of};
 use crate::sql::table_info::TableInfo;
-use crate::vfs::{Fault, Held, Link, Operation, Refusal, RowChange, Side};
+use crate::vfs::{Fault, Held, Link, Operation, Refusal, RowChange, ScratchFile, Side, scratch_failed};
 use foldhash::fast::RandomState;
 use orion_api::hrana::Plain;
 use rusqlite::types::ValueRef;
@@ -64,9 +64,13 @@ impl Table {
     }
 }
 
+/// LIMIT: the events in memory. Earlier ones go to a temporary file.
+const IN_MEMORY_BYTES: usize = 4 << 20;
+
 /// The events of one statement. They count against the limits of the transaction and of the heap.
 pub(super) struct Events<'a> {
     link: &'a Link,
+    earlier: Option<ScratchFile>,
     bytes: Vec<u8>,
     held: Held,
 }
@@ -75,13 +79,23 @@ impl<'a> Events<'a> {
     pub(super) fn new(link: &'a Link) -> Events<'a> {
         Events {
             link,
+            earlier: None,
             bytes: Vec::new(),
             held: Held::default(),
         }
     }
 
-    pub(super) fn as_bytes(&self) -> &[u8] {
-        &self.bytes
+    /// Gives all events to `take` in order, in parts that need not end with a line.
+    pub(super) fn read(&self, mut take: impl FnMut(&[u8]) -> rusqlite::Result<()>) -> rusqlite::Result<()> {
+        if let Some(file) = &self.earlier {
+            for offset in (0..file.size()).step_by(IN_MEMORY_BYTES) {
+                let mut part = vec![0; (file.size() - offset).min(IN_MEMORY_BYTES as u64) as usize];
+                let read = file.read(offset, &mut part);
+                read.map_err(|fault| failure(scratch_failed(self.link, fault, ffi::SQLITE_IOERR_READ)))?;
+                take(&part)?;
+            }
+        }
+        take(&self.bytes)
     }
 
     pub(super) fn push_change(&mut self, table: &Table, row: &RowChange<'_>) -> rusqlite::Result<()> {
@@ -142,13 +156,27 @@ impl<'a> Events<'a> {
     }
 
     #[cold]
-    fn grow(&mut self, needed: usize) -> io::Result<()> {
-        let limit = usize::try_from(self.link.settings().transaction_bytes).unwrap_or(usize::MAX);
-        if needed > limit {
+    fn grow(&mut self, more: usize) -> io::Result<()> {
+        let earlier = self.earlier.as_ref().map_or(0, ScratchFile::size);
+        let limit =
+            usize::try_from(self.link.transaction_bytes().saturating_sub(earlier)).unwrap_or(usize::MAX);
+        if self.bytes.len() + more > limit {
             self.link.set_fault(Fault::Refused(Refusal::TooLarge));
             return Err(io::ErrorKind::StorageFull.into());
         }
-        let capacity = (needed + needed / 2).max(512).min(limit);
+        if self.bytes.len() + more > IN_MEMORY_BYTES {
+            let file = (self.earlier).get_or_insert_with(|| ScratchFile::new(&self.link.settings().temp, 0));
+            if let Err(fault) = file.append(&self.bytes) {
+                self.link.set_fault(fault);
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            self.bytes.clear();
+        }
+        let needed = self.bytes.len() + more;
+        let capacity = (needed + needed / 2)
+            .max(512)
+            .min(limit)
+            .max(self.bytes.capacity());
         if !self.held.add(capacity - self.bytes.capacity()) {
             return Err(io::ErrorKind::OutOfMemory.into());
         }
@@ -161,7 +189,7 @@ impl Write for Events<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let needed = self.bytes.len() + bytes.len();
         if needed > self.bytes.capacity() {
-            self.grow(needed)?;
+            self.grow(bytes.len())?;
         }
         self.bytes.extend_from_slice(bytes);
         Ok(bytes.len())

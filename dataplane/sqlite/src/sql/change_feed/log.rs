@@ -67,7 +67,7 @@ impl Log {
         self.last.take_reprepared()
     }
 
-    /// Appends the events of one statement. `transaction` holds the id of its transaction's first row.
+    /// Appends events of the current statement. `transaction` holds the id of its transaction's first row.
     pub(super) fn append(&mut self, events: &[u8], transaction: &Cell<Option<i64>>) -> rusqlite::Result<()> {
         if events.is_empty() {
             return Ok(());
@@ -79,6 +79,7 @@ impl Log {
         transaction.set(Some(first));
         for (id, piece) in (next..=i64::MAX).zip(pieces) {
             self.insert.run(&[id, new_tag(), first, now], Some(piece))?;
+            self.last_id = id;
         }
         Ok(())
     }

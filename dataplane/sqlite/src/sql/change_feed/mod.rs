@@ -209,7 +209,7 @@ impl Connection {
             }
             // A full-text index writes its pending terms at the release.
             self.counters.hiding(sqlite, || {
-                recorder.log.append(events.as_bytes(), &self.feed.transaction)?;
+                events.read(|part| recorder.log.append(part, &self.feed.transaction))?;
                 recorder.release.run(&[], None)
             })
         })?;

@@ -360,7 +360,11 @@ fn heap_limit_in_a_child_process() {
     let (_, mut connection) = writer_with(|limits| limits.heap_bytes = 20 << 20);
     script(&mut connection, "CREATE TABLE t(a); INSERT INTO t VALUES (1)");
     let values = vec!["randomblob(1000000)"; 200].join(",");
-    let many = "WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i+1 FROM n WHERE i<50) INSERT INTO t SELECT randomblob(1000000) FROM n";
+    let many = &format!(
+        "WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i+1 FROM n WHERE i<50) \
+         INSERT INTO t SELECT iif(i < 50, i, max({})) FROM n",
+        ["randomblob(1000000)"; 50].join(",")
+    );
     for sql in [format!("SELECT {values}"), many.to_owned()] {
         let error = error(&mut connection, &sql);
         assert_eq!(

@@ -423,7 +423,7 @@ fn incremental_vacuum_runs_to_its_end() {
 }
 
 #[test]
-fn a_vacuum_that_does_not_fit_names_incremental_vacuum() {
+fn a_vacuum_that_does_not_fit_names_the_command_that_has_no_limit() {
     let (_, mut connection) = writer_with(|limits| limits.transaction_bytes = 256 << 10);
     script(&mut connection, "CREATE TABLE t(a)");
     for _ in 0..5 {
@@ -433,7 +433,7 @@ fn a_vacuum_that_does_not_fit_names_incremental_vacuum() {
         );
     }
     let error = error(&mut connection, "VACUUM");
-    assert!(error.message().contains("incremental_vacuum"), "{error}");
+    assert!(error.message().contains("orion db vacuum"), "{error}");
     assert_eq!(error.kind(), Kind::Denied);
     assert_eq!(count(&mut connection), 100);
 }

@@ -3,6 +3,7 @@
 mod progress;
 mod report;
 
+use super::long_writes::with_progress;
 use crate::cli::hint;
 use crate::cli::output::Format;
 use anyhow::{Context, anyhow, bail};
@@ -192,11 +193,10 @@ impl Fleet<'_> {
         if self.is_stopping.get() {
             return report;
         }
-        // The database's own time limit ends a file, and TCP keepalive detects a dead server.
         let client = self
             .client
             .with_database(report.database.as_str())
-            .within(Duration::from_secs(3600));
+            .without_timeout();
         let mut runner = Runner::new(&client, self.migrations).retrying(RETRY_FOR);
         let work = async {
             match self.options.dry_run {
@@ -204,6 +204,7 @@ impl Fleet<'_> {
                 false => runner.run().await.map(|()| runner.applied().to_vec()),
             }
         };
+        let work = with_progress(self.client, &report.database, work);
         let result = self.abandon.run_until_cancelled(work).await;
         let files = match &result {
             Some(Ok(files)) => files,

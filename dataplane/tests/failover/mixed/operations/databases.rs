@@ -73,6 +73,22 @@ fn creation(name: DatabaseName, place: &Place) -> CreateDatabase {
     }
 }
 
+/// Commits transactions that go to the object store, while the database's writers go on.
+pub async fn commit_large(world: &mut World) {
+    let Some(database) = world.pick(Database::is_live) else {
+        return;
+    };
+    world.note(format_args!("commit large transactions to {database}"));
+    let (server, name) = (world.server_of(&database), &database.name);
+    let fill = "CREATE TABLE ballast AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 300) \
+                SELECT i, randomblob(1000) AS filler FROM n";
+    server.value(name, fill).await;
+    server.value(name, "UPDATE ballast SET i = i + 1").await;
+    let sum = server.value(name, "SELECT sum(i) FROM ballast").await;
+    assert_eq!(sum, orion_api::Value::Integer(45_450), "{database}");
+    server.value(name, "DROP TABLE ballast").await;
+}
+
 pub async fn drop(world: &mut World) {
     let Some(database) = world.pick(Database::is_live) else {
         return;

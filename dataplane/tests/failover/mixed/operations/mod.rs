@@ -43,6 +43,7 @@ macro_rules! operation {
 pub static ALL: &[Operation] = &[
     operation!("create", 2, Never, databases::create),
     operation!("place", 1, Never, databases::place),
+    operation!("large", 3, WithMoves, databases::commit_large),
     operation!("drop", 1, WithMoves, databases::drop),
     operation!("undrop", 1, Never, databases::undrop),
     operation!("branch", 1, WithMoves, databases::branch),

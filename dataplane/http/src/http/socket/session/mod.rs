@@ -15,6 +15,7 @@
 mod requests;
 
 use super::Closing;
+use super::cursors::Cursor;
 use super::handshake::Subprotocol;
 use super::outbox::Outbox;
 use super::reader::{Reader, Received, Terms};
@@ -31,7 +32,7 @@ use orion_api::DatabaseId;
 use orion_api::hrana::{Error, PipelineRequest, Request};
 use orion_core::memory_pool::Reservation;
 use orion_session::{Reply, Session as Client};
-use requests::Awaiting;
+use requests::{Awaiting, Fetch};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -69,7 +70,7 @@ struct Session<D: Databases> {
     /// The database that memory is charged to, if this node has it.
     database: Option<DatabaseId>,
     texts: Texts,
-    streams: Streams,
+    streams: Streams<D>,
     running: FuturesUnordered<BoxFuture<'static, Done<D>>>,
     /// The requests that have no response in the outbox yet.
     unanswered: usize,
@@ -94,6 +95,7 @@ enum Login {
 enum Done<D: Databases> {
     Hello(Result<Client<D>, Error>),
     Pipeline(i32, Awaiting, Result<Reply, Error>),
+    Refilled(Fetch, Cursor<D>),
 }
 
 /// Serves a socket until it closes.
@@ -165,6 +167,10 @@ impl<D: Databases> Session<D> {
                 Some(done) = self.running.next() => match done {
                     Done::Hello(checked) => self.greet(checked).map(|()| None),
                     Done::Pipeline(stream_id, awaiting, result) => self.finish(stream_id, awaiting, result),
+                    Done::Refilled(fetch, cursor) => {
+                        self.answer_fetch(fetch, cursor);
+                        Ok(None)
+                    }
                 }
                 .map(|since| {
                     if let Some(since) = since.filter(|_| lost.is_terminated()) {

@@ -27,6 +27,14 @@ pub(super) struct Awaiting {
     may_begin: bool,
 }
 
+/// A request for the next entries of a cursor.
+pub(super) struct Fetch {
+    stream_id: i32,
+    cursor_id: i32,
+    max_count: u32,
+    ticket: Ticket,
+}
+
 /// Where a request goes when it arrives.
 enum Routed {
     Answered(SocketResponse),
@@ -119,12 +127,13 @@ impl<D: Databases> Session<D> {
             }
             Action::Close => return self.closed(stream_id, ticket),
             Action::Fetch(cursor_id, max_count) => {
-                let cursor = self.streams.cursor(cursor_id);
-                match cursor.and_then(|cursor| cursor.fetch(max_count, self.subprotocol.encoding)) {
-                    Ok((response, reservation)) => self.respond(ticket, Ok(response), Some(reservation)),
-                    Err(error) => self.respond(ticket, Err(error), None),
-                }
-                return self.streams.resume(stream_id);
+                let fetch = Fetch {
+                    stream_id,
+                    cursor_id,
+                    max_count,
+                    ticket,
+                };
+                return self.start_fetch(fetch);
             }
             Action::CloseCursor(cursor_id) => {
                 self.streams.remove_cursor(cursor_id);
@@ -143,6 +152,29 @@ impl<D: Databases> Session<D> {
         self.start(stream_id, baton, requests, awaiting);
     }
 
+    fn start_fetch(&mut self, fetch: Fetch) {
+        match self.streams.take_cursor(fetch.cursor_id) {
+            Ok(mut cursor) if cursor.is_drained() => self.running.push(Box::pin(async move {
+                cursor.refill().await;
+                Done::Refilled(fetch, cursor)
+            })),
+            Ok(cursor) => self.answer_fetch(fetch, cursor),
+            Err(error) => {
+                self.respond(fetch.ticket, Err(error), None);
+                self.streams.resume(fetch.stream_id);
+            }
+        }
+    }
+
+    pub(super) fn answer_fetch(&mut self, fetch: Fetch, mut cursor: Cursor<D>) {
+        match cursor.fetch(fetch.max_count, self.subprotocol.encoding) {
+            Ok((response, reservation)) => self.respond(fetch.ticket, Ok(response), Some(reservation)),
+            Err(error) => self.respond(fetch.ticket, Err(error), None),
+        }
+        self.streams.fill_cursor(fetch.cursor_id, cursor);
+        self.streams.resume(fetch.stream_id);
+    }
+
     pub(super) fn start(
         &mut self,
         stream_id: i32,
@@ -150,10 +182,11 @@ impl<D: Databases> Session<D> {
         requests: Vec<Request>,
         awaiting: Awaiting,
     ) {
-        let (client, bytes) = (
-            self.client.clone(),
-            awaiting.request.as_ref().map_or(0, |it| it.cost.bytes),
-        );
+        let client = match awaiting.cursor {
+            Some(_) => self.client.fetching_rows(),
+            None => self.client.clone(),
+        };
+        let bytes = awaiting.request.as_ref().map_or(0, |it| it.cost.bytes);
         let is_refused = self.streams.is_lost(stream_id) && awaiting.request.is_some();
         self.running.push(Box::pin(async move {
             let message = "the stream has ended after an earlier error; nothing was done; open a new stream";
@@ -198,7 +231,8 @@ impl<D: Databases> Session<D> {
                     .as_ref()
                     .map(|_| SocketResponse::OpenCursor)
                     .map_err(Error::clone);
-                self.streams.fill_cursor(cursor_id, Cursor::new(result));
+                self.streams
+                    .fill_cursor(cursor_id, Cursor::new(result, &self.client));
                 self.respond(ticket, opened, None);
             }
             (Some(ticket), None, Ok((Outcome::Ok(response), reservation))) => {
