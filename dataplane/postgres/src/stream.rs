@@ -230,8 +230,8 @@ impl Stream {
     async fn run_until_cancelled(&self, pipeline: PipelineRequest, options: Options) -> Result<Reply, Error> {
         // The timeout below must come first, because its error is the one that clients know.
         let time = options.timeout.filter(|_| !options.awaits_lock);
-        let patient = time.map(|time| self.session.asking_for(time.saturating_add(COMMIT_GRACE * 2)));
-        let session = patient.as_ref().unwrap_or(&self.session);
+        let extended = time.map(|time| self.session.asking_for(time.saturating_add(COMMIT_GRACE * 2)));
+        let session = extended.as_ref().unwrap_or(&self.session);
         let fetching = options.fetches_rows.then(|| session.fetching_rows());
         let mut running =
             pin!((fetching.as_ref().unwrap_or(session)).pipeline(pipeline, options.bytes as u64));

@@ -17,9 +17,10 @@ pub(super) const LISTEN: &str = "127.0.0.1:8091";
 pub(super) const DATABASE: &str = "default";
 /// A server without a configuration has one group.
 pub(super) const GROUP: &str = "default";
-/// Logs starts, stops and events that need attention.
+/// Logs starts, stops and events that need attention. `slatedb::db` warns of the backpressure that every large
+/// commit meets.
 pub(super) const LOG_FILTER: &str =
-    "info,openraft=error,slatedb=warn,object_store=warn,fjall=warn,lsm_tree=warn";
+    "info,openraft=error,slatedb=warn,slatedb::db=error,object_store=warn,fjall=warn,lsm_tree=warn";
 
 /// Together with the log this fits on a disk of 10 GiB. When full, it needs about 80 MiB of memory.
 pub(super) const DISK_CACHE_BYTES: u64 = 4 << 30;

@@ -147,10 +147,10 @@ async fn a_name_is_never_missing_after_its_create() {
     drop(subscriber);
     client.until("PUBLISH news 4", ":0").await;
     for token in [None, Some("another-token")] {
-        let stranger = orion_api::client::Client::new(a.url(), token).expect("a client");
+        let outsider = orion_api::client::Client::new(a.url(), token).expect("a client");
         for database in ["app", "missing"] {
             let refused =
-                crate::site::value(&stranger.with_database(database), count, &Default::default()).await;
+                crate::site::value(&outsider.with_database(database), count, &Default::default()).await;
             assert_eq!(
                 refused.expect_err("refused").kind(),
                 orion_api::Kind::Unauthenticated

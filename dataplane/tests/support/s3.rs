@@ -96,26 +96,31 @@ impl S3Server {
         let mut builder = S3ServiceBuilder::new(files);
         builder.set_auth(SimpleAuth::from_single(KEY_ID, SECRET));
         builder.set_access(PrunedListing);
-        S3Server::in_front_of(builder.build(), Arc::default(), seed, listener)
+        S3Server::in_front_of(builder.build(), directory.into(), Arc::default(), seed, listener)
     }
 
     /// Opens another endpoint for the same objects, with its own faults. Two separate servers on one
     /// directory would take each other's temporary files.
     pub fn another_endpoint(&self, seed: u64, listener: TcpListener) -> io::Result<S3Server> {
         let Front {
-            service, conditional, ..
+            service,
+            directory,
+            conditional,
+            ..
         } = self.front.clone();
-        S3Server::in_front_of(service, conditional, seed, listener)
+        S3Server::in_front_of(service, directory, conditional, seed, listener)
     }
 
     fn in_front_of(
         service: S3Service,
+        directory: Arc<Path>,
         conditional: Arc<tokio::sync::Mutex<()>>,
         seed: u64,
         listener: TcpListener,
     ) -> io::Result<S3Server> {
         let front = Front {
             service,
+            directory,
             faults: Arc::new(Mutex::new((FaultRates::default(), StdRng::seed_from_u64(seed)))),
             failing: Arc::default(),
             requests: Arc::default(),
@@ -176,15 +181,43 @@ impl Drop for S3Server {
 
 /// Makes the cost of a listing depend on its prefix, as in S3, and not on the size of the bucket.
 ///
-/// `s3s-fs` walks the whole bucket unless the request has a delimiter. A delimiter that no key contains does
-/// not change the result.
+/// `s3s-fs` reads every folder on the way to the prefix, so the prefix's [`Folder`] poses as the bucket.
 struct PrunedListing;
+
+/// The deepest existing folder of a listing's prefix, with a final slash.
+#[derive(Clone)]
+struct Folder(String);
+
+impl Folder {
+    fn of(uri: &http::Uri, directory: &Path) -> Option<Folder> {
+        let prefix = uri
+            .query()?
+            .split('&')
+            .find_map(|pair| pair.strip_prefix("prefix="))?;
+        let prefix = prefix.replace("%2F", "/");
+        let mut folders = prefix.rmatch_indices('/').map(|(end, _)| &prefix[..=end]);
+        let found = folders.find(|it| directory.join(BUCKET).join(it).is_dir())?;
+        Some(Folder(found.to_owned()))
+    }
+
+    /// Makes the keys of a listing start at the real bucket.
+    fn prepend_to(&self, listing: &[u8]) -> Vec<u8> {
+        let text = String::from_utf8_lossy(listing).into_owned();
+        let prepend = |text: String, tag| text.replace(tag, &format!("{tag}{}", self.0));
+        ["<Key>", "<Prefix>"].into_iter().fold(text, prepend).into()
+    }
+}
 
 #[async_trait::async_trait]
 impl S3Access for PrunedListing {
     async fn list_objects_v2(&self, request: &mut S3Request<ListObjectsV2Input>) -> S3Result<()> {
-        let delimiter = &mut request.input.delimiter;
-        delimiter.get_or_insert_with(|| "[in no key]".to_owned());
+        if let Some(Folder(folder)) = request.extensions.get() {
+            let input = &mut request.input;
+            input.bucket = format!("{}/{folder}", input.bucket);
+            for key in [&mut input.prefix, &mut input.start_after].into_iter().flatten() {
+                *key = key.strip_prefix(folder).unwrap_or(key).to_owned();
+            }
+        }
         Ok(())
     }
 }
@@ -208,6 +241,7 @@ async fn accept(listener: TcpListener, front: Front) {
 #[derive(Clone)]
 struct Front {
     service: S3Service,
+    directory: Arc<Path>,
     faults: Arc<Mutex<(FaultRates, StdRng)>>,
     failing: Arc<Mutex<Option<String>>>,
     requests: Arc<Mutex<Vec<String>>>,
@@ -252,7 +286,11 @@ impl Front {
         let is_conditional = request.method() == Method::PUT
             && (request.headers().contains_key(header::IF_NONE_MATCH)
                 || request.headers().contains_key(header::IF_MATCH));
-        let (parts, body) = request.into_parts();
+        let (mut parts, body) = request.into_parts();
+        let folder = Folder::of(&parts.uri, &self.directory);
+        if let Some(folder) = &folder {
+            parts.extensions.insert(folder.clone());
+        }
         let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
         let guard = match is_conditional {
             true => Some(self.conditional.lock().await),
@@ -261,7 +299,7 @@ impl Front {
         let request = http::Request::from_parts(parts, s3s::Body::from(body));
         let answer = self.service.call(request).await;
         let answer = answer.map_err(|error| io::Error::other(format!("{error:?}")))?;
-        let (parts, mut body) = answer.into_parts();
+        let (mut parts, mut body) = answer.into_parts();
         // After the end of a range, `s3s-fs` goes on reading to the end of the file.
         let length = parts.headers.get(header::CONTENT_LENGTH);
         let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
@@ -272,6 +310,10 @@ impl Front {
             bytes.extend_from_slice(&frame.map_err(io::Error::other)?.into_data().unwrap_or_default());
         }
         drop(guard);
+        if let Some(folder) = folder {
+            bytes = folder.prepend_to(&bytes);
+            parts.headers.remove(header::CONTENT_LENGTH);
+        }
         Ok(Response::from_parts(parts, bytes.into()))
     }
 

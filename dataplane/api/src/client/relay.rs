@@ -53,8 +53,8 @@ where
             || ["x-orion-statement-time-ms", "x-orion-more-rows"]
                 .iter()
                 .any(|name| request.headers().contains_key(*name));
-        let patience = if is_long { NO_TIMEOUT } else { REQUEST_TIMEOUT };
-        match tokio::time::timeout(patience, self.http.request(request)).await {
+        let limit = if is_long { NO_TIMEOUT } else { REQUEST_TIMEOUT };
+        match tokio::time::timeout(limit, self.http.request(request)).await {
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(error)) if error.is_connect() => Err(Error::connect(&self.root, error)),
             Ok(Err(error)) => Err(Error::lost(&self.root, error)),

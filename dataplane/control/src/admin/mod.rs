@@ -304,10 +304,10 @@ impl Admin for NodeAdmin {
         })
     }
 
-    async fn create_database(&self, wish: CreateDatabase) -> Result<Created, Error> {
-        let (hosted, cause) = match (&wish.group, wish.region.as_deref()) {
+    async fn create_database(&self, spec: CreateDatabase) -> Result<Created, Error> {
+        let (hosted, cause) = match (&spec.group, spec.region.as_deref()) {
             (None, region) => (
-                self.placement.group_for(&wish.name, region)?,
+                self.placement.group_for(&spec.name, region)?,
                 PlacementCause::Placed,
             ),
             (Some(group), None) => (self.hosted(group)?, PlacementCause::Named),
@@ -319,34 +319,34 @@ impl Admin for NodeAdmin {
             }
         };
         let group = &hosted.group.name;
-        limits::check(&wish.limits)?;
-        let limits = limits::wished(&wish.limits);
-        let operation = wish
+        limits::check(&spec.limits)?;
+        let limits = limits::wished(&spec.limits);
+        let operation = spec
             .idempotency_key
             .as_ref()
-            .map(|key| operation(&wish.name, key));
+            .map(|key| operation(&spec.name, key));
         let existing = || {
-            let info = self.node.get(wish.name.as_str()).ok()?;
-            let is_same = wish.group.as_ref().is_none_or(|wished| *wished == info.group)
+            let info = self.node.get(spec.name.as_str()).ok()?;
+            let is_same = spec.group.as_ref().is_none_or(|asked| *asked == info.group)
                 && match operation {
                     Some(operation) => info.id.as_bytes() == operation.as_bytes(),
                     None => info.limits == limits,
                 };
             Some(match is_same {
                 true => Ok(Created::Existing(self.database(info))),
-                false => Err(error(group, LifecycleError::Exists(wish.name.clone()))),
+                false => Err(error(group, LifecycleError::Exists(spec.name.clone()))),
             })
         };
-        let turn = self.name_locks.begin(&wish.name).await;
+        let turn = self.name_locks.begin(&spec.name).await;
         if existing().is_some() {
             // INVARIANT: a lagging member catches up first, because the database may have been dropped.
             // Tested by `a_member_that_lags_takes_no_dropped_database_for_existing`.
-            Databases::catch_up_with(&self.node.of(wish.name.as_str()).group).await?;
+            Databases::catch_up_with(&self.node.of(spec.name.as_str()).group).await?;
         }
         if let Some(existing) = existing() {
             return existing;
         }
-        let (node, in_group, name) = (Arc::clone(&self.node), group.clone(), wish.name.clone());
+        let (node, in_group, name) = (Arc::clone(&self.node), group.clone(), spec.name.clone());
         let placement = Arc::clone(&self.placement);
         let created = to_its_end(async move {
             let _guard = turn;

@@ -32,7 +32,7 @@ pub(crate) async fn announce(placement: Arc<Placement>, source: Arc<Hosted>, rec
     let told = async {
         let fleet = placement.fleet().ok_or_else(no_fleet)?;
         let Some(to) = fleet.directory.route_to_group(&record.peer, Need::Known).await? else {
-            // The target is outside the fleet, and whoever started the move has told it.
+            // The target is outside the fleet, and the client that started the move has notified it.
             return Ok(());
         };
         let mailbox = source.chains.mailbox(record.database, record.epoch, record.id);

@@ -39,7 +39,7 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
 /// How long another group or the store may take before a request goes on without it.
-const PATIENCE: Duration = Duration::from_secs(3);
+const PEER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// LIMIT: the size of another group's reply.
 const REPLY_BYTES_MAX: usize = 16 << 20;
@@ -123,7 +123,7 @@ impl Fleet {
         let read_at = self.known.lock().read_at;
         if read_at.is_none_or(|at| at + age < asked_at) {
             let began = Instant::now();
-            let read = timeout(PATIENCE, self.reports.all()).await;
+            let read = timeout(PEER_TIMEOUT, self.reports.all()).await;
             let mut known = self.known.lock();
             match read {
                 Ok(Ok(groups)) => (known.groups, known.read_at) = (groups, Some(began)),
@@ -223,7 +223,7 @@ impl Fleet {
                 error.error,
             ))
         };
-        timeout(PATIENCE, exchange).await.unwrap_or_else(|why| {
+        timeout(PEER_TIMEOUT, exchange).await.unwrap_or_else(|why| {
             self.directory.note_unreachable(to);
             Err(failed(&why))
         })

@@ -147,23 +147,24 @@ impl Region {
         best.map(|(index, _)| index)
     }
 
-    /// The widest gap that is not among the `tried`.
-    fn widest_gap(&self, tried: &BTreeSet<(Measure, [usize; 2])>) -> Option<(Measure, [usize; 2])> {
+    /// The gaps that are not among the `tried`, widest first.
+    fn gaps(&self, tried: &BTreeSet<(Measure, [usize; 2])>) -> Vec<(Measure, [usize; 2])> {
         let all = || 0..self.groups.len();
         let targets = Vec::from_iter(all().filter(|to| self.groups[*to].refusal().is_none()));
-        let mut widest = (GAP, None);
+        let mut gaps = Vec::new();
         for measure in Measure::ALL {
             let levels = Vec::from_iter(all().map(|group| self.level(measure, group)));
             for from in all().filter(|from| !self.groups[*from].movable.is_empty()) {
                 for to in &targets {
                     let (gap, key) = (levels[from] - levels[*to], (measure, [from, *to]));
-                    if gap > widest.0 && !tried.contains(&key) {
-                        widest = (gap, Some(key));
+                    if gap > GAP && !tried.contains(&key) {
+                        gaps.push((gap, key));
                     }
                 }
             }
         }
-        widest.1
+        gaps.sort_by(|a, b| b.0.total_cmp(&a.0));
+        gaps.into_iter().map(|(_, key)| key).collect()
     }
 
     fn take(&mut self, measure: Measure, index: usize, [from, to]: [usize; 2]) -> PlannedMove {
@@ -201,13 +202,14 @@ impl Region {
 
     fn plan(mut self) -> Vec<PlannedMove> {
         let (mut moves, mut tried) = (Vec::new(), BTreeSet::new());
-        while moves.len() < MOVES_MAX
-            && let Some((measure, pair)) = self.widest_gap(&tried)
-        {
-            match self.best(measure, pair) {
-                Some(index) => moves.push(self.take(measure, index, pair)),
-                None => drop(tried.insert((measure, pair))),
-            }
+        while moves.len() < MOVES_MAX {
+            let next = self.gaps(&tried).into_iter().find_map(|(measure, pair)| {
+                let best = self.best(measure, pair);
+                tried.extend(best.is_none().then_some((measure, pair)));
+                Some((measure, best?, pair))
+            });
+            let Some((measure, index, pair)) = next else { break };
+            moves.push(self.take(measure, index, pair));
         }
         moves
     }

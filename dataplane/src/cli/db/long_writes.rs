@@ -48,8 +48,8 @@ pub(super) async fn ask(
                 statement_time: Some(StatementTime::Unlimited),
                 ..SqlOptions::default()
             };
-            let patient = client.with_database(name.as_str()).without_timeout();
-            with_progress(client, name, patient.execute(Statement::new("VACUUM"), &options)).await?;
+            let untimed = client.with_database(name.as_str()).without_timeout();
+            with_progress(client, name, untimed.execute(Statement::new("VACUUM"), &options)).await?;
             return match describe(client, name).await {
                 Ok(database) => format.print(&database, fields, out),
                 // A token for the database alone cannot use the admin API.

@@ -7,8 +7,7 @@
 //! tell.
 //!
 //! LIMIT: with too many unmerged tables, a SlateDB flush blocks forever, and so do later writes. So the
-//! writer counts the tables before each batch and each flush, and merges first if there are [`TABLES_HIGH`]
-//! or more.
+//! writer counts the tables before each batch and each flush, and merges first if there are too many.
 
 use super::bases::{Bases, bounded, bounded_upload};
 use super::blocks::Blocks;
@@ -32,9 +31,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// SlateDB's limit on unmerged tables, at which it blocks without an error. This module stays far below it.
-const TABLES_LIMIT: usize = 256;
+const TABLES_LIMIT: usize = 4096;
 
-/// The number of unmerged tables at which a writer merges before it continues.
+/// A writer merges before it continues if this many unmerged tables cover one key, because a read may search
+/// each of them.
+///
+/// INVARIANT: tables that do not overlap count as one, up to half of [`TABLES_LIMIT`]. An import or a large
+/// commit writes hundreds in key order while a client waits. Tested by `pages_in_order_wait_for_no_merge`.
 pub(super) const TABLES_HIGH: usize = 64;
 
 /// How often a writer that waits for a merge counts the tables again.
@@ -267,7 +270,7 @@ impl Writer {
     /// `a_base_that_is_wiped_under_its_writer_is_not_built_upon`. (A single missing table is detected only
     /// when it is read.)
     pub async fn checkpoint(&mut self, version: Version) -> Result<Checkpoint, Error> {
-        self.free_memory(TABLES_HIGH).await?;
+        self.limit_tables().await?;
         let seen = self.see().await;
         self.spend_on_failure(seen)?;
         let options = CheckpointOptions {
@@ -414,25 +417,41 @@ impl Writer {
         if batch.writes.is_empty() {
             return Ok(());
         }
-        self.free_memory(TABLES_HIGH).await?;
+        self.limit_tables().await?;
         let write = self.slate.write(batch.writes);
         let written = bounded_upload(&self.bases, self.base(), "a write", write).await;
         self.spend_on_failure(written.map(|_| ()))
     }
 
-    /// Merges, or waits for a merge, if at least `tables` tables are unmerged. See the LIMIT in the module
-    /// head.
-    async fn free_memory(&mut self, tables: usize) -> Result<(), Error> {
+    /// Whether too many tables are unmerged.
+    fn must_merge(&self) -> bool {
+        let manifest = self.slate.manifest();
+        let tables = manifest.l0();
+        if tables.len() < TABLES_HIGH {
+            return false;
+        }
+        // The deepest overlap is at the first key of some table.
+        let mut firsts = Vec::from_iter(tables.iter().map(|it| it.sst.info.first_entry.as_ref()));
+        let mut lasts = Vec::from_iter(tables.iter().filter_map(|it| it.sst.info.last_entry.as_ref()));
+        firsts.sort_unstable();
+        lasts.sort_unstable();
+        let ended_before = |first| lasts.partition_point(|last| Some(*last) < first);
+        let mut depths = (firsts.iter().zip(1..)).map(|(first, begun)| begun - ended_before(*first));
+        tables.len() >= TABLES_LIMIT / 2 || depths.any(|depth| depth >= TABLES_HIGH)
+    }
+
+    /// Merges, or waits for a merge, if too many tables are unmerged. See the LIMIT in the module head.
+    async fn limit_tables(&mut self) -> Result<(), Error> {
         if self.spent {
             return Err(Error::Spent);
         }
-        while self.tables() >= tables {
+        while self.must_merge() {
             let bases = self.bases.clone();
             let guard = bases.0.merging.lock(self.database);
             let guard = tokio::time::timeout(POLL_INTERVAL, guard).await;
             // Another task may have merged enough tables by now.
             self.refresh().await?;
-            if guard.is_ok() && self.tables() >= tables {
+            if guard.is_ok() && self.must_merge() {
                 compaction::compact(&bases, self.base(), Tables::Due).await?;
                 return self.refresh().await;
             }

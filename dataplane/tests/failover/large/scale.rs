@@ -121,7 +121,7 @@ async fn a_cold_scan() {
     import(&site, folder.path());
     site.archived().await;
     site.kill();
-    std::fs::remove_dir_all(site.nodes[0].data.join("cache")).expect("the disk cache");
+    std::fs::remove_dir_all(site.nodes[0].data.join("pages")).expect("the disk cache");
     site.start().await;
     site.store.make(FaultRates {
         slow: 1000,

@@ -269,6 +269,25 @@ async fn a_writer_goes_on_beside_the_merge_of_all_tables() {
 }
 
 #[tokio::test]
+async fn pages_in_order_wait_for_no_merge() {
+    let (bases, database) = (Bases::new(Store::memory(), options()), DatabaseId::random());
+    let mut writer = bases.writer(database, EPOCH).await.expect("open");
+    let count = 2 * TABLES_HIGH;
+    for number in 1..=count as u32 {
+        writer
+            .put_record(&number.to_be_bytes(), 0, b"")
+            .await
+            .expect("put");
+        writer.checkpoint(Version(number.into())).await.expect("stored");
+    }
+    assert_eq!((writer.tables(), writer.runs()), (count, 0));
+    for version in 1..=TABLES_HIGH as u64 {
+        materialize(&mut writer, 1000 + version, 1..=1).await;
+    }
+    assert!(writer.runs() > 0, "tables that overlap are merged");
+}
+
+#[tokio::test]
 async fn many_tables_are_merged_a_few_at_a_time() {
     for tables in [Tables::Due, Tables::All] {
         let (store, database) = (Store::memory(), DatabaseId::random());
