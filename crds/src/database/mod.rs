@@ -5,7 +5,7 @@ mod source;
 mod status;
 
 pub use migrations::{MigrationSource, MigrationSummary};
-pub use source::{BranchOf, Restore, Source, SqlDump};
+pub use source::{BranchOf, Restore, RestoreInPlace, Source, SqlDump};
 pub use status::{
     DatabaseStatus, Phase, PlacementStatus, StandbyState, StandbyStatus, reason, type_ as condition,
 };
@@ -147,6 +147,9 @@ pub struct DatabaseSpec {
     /// The initial contents. Omit it for an empty database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
+    /// Restores the database to an earlier state, or resets it to its parent, once for each `id`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_in_place: Option<RestoreInPlace>,
     /// Schema migrations. Each file is applied once, after `source` and `changeFeed`. Files that are added to
     /// the ConfigMap later are applied too.
     #[serde(default, skip_serializing_if = "Option::is_none")]

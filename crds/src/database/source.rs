@@ -1,4 +1,4 @@
-//! The initial contents of a database (`spec.source`).
+//! The initial contents of a database (`spec.source`), and their replacement (`spec.restoreInPlace`).
 
 use crate::reference::KeyRef;
 use crate::schema::{Rule, rule};
@@ -34,12 +34,48 @@ pub struct Source {
     /// A SQL script that initializes the database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql_dump: Option<SqlDump>,
-    /// An independent copy of another Database of this namespace, in the same object-store root.
+    /// A branch of another Database of this namespace, in the same object-store root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch_of: Option<BranchOf>,
-    /// An independent copy of a live or dropped database in the same object-store root, by its id.
+    /// A branch of a live or dropped database in the same object-store root, by its id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Restore>,
+    /// With `branchOf` or `restore`: copies all pages, so that the database shares no object with its source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copy: bool,
+}
+
+const IN_PLACE_RULES: [Rule; 2] = [
+    rule(
+        "has(self.time) || has(self.version) || (has(self.fromParent) && self.fromParent)",
+        "restoreInPlace: set time, version or fromParent",
+    ),
+    rule(
+        "!has(self.time) || !has(self.version)",
+        "restoreInPlace: set either time or version",
+    ),
+];
+
+/// A one-time request to replace the contents of a database. It keeps its id, Secrets and settings.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = IN_PLACE_RULES))]
+pub struct RestoreInPlace {
+    /// Identifies the request. A new value triggers another restore. A request that the object has before it
+    /// has its database is not carried out.
+    #[schemars(length(min = 1, max = 36))]
+    pub id: String,
+    /// The time to restore to. The database gets every write that was acknowledged before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub time: Option<String>,
+    /// The version to restore, such as `status.replacedVersion`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub version: Option<i64>,
+    /// Resets a branch to its parent. Without a time or a version, it gets the parent's present state.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_parent: bool,
 }
 
 /// A SQL script that runs once.

@@ -61,6 +61,13 @@ pub struct DatabaseStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub earliest_restorable_time: Option<String>,
+    /// The last `spec.restoreInPlace.id` that was carried out or refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 36))]
+    pub handled_restore: Option<String>,
+    /// The version that the last restore in place has replaced. A restore of this version undoes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_version: Option<i64>,
     /// The URL that clients connect to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
@@ -185,6 +192,8 @@ pub mod type_ {
     pub const SERVICE_READY: &str = "ServiceReady";
     /// The database contains what `source` specifies.
     pub const SOURCE_LOADED: &str = "SourceLoaded";
+    /// The request in `restoreInPlace` was carried out. Present only if that field is set.
+    pub const RESTORED: &str = "Restored";
     /// All files of `migrations` are applied. Present only if that field is set.
     pub const MIGRATED: &str = "Migrated";
     /// The change feed has been set as `changeFeed` specifies. Present only if that field is set.
@@ -221,9 +230,10 @@ pub mod reason {
     pub const REFUSED: &str = "Refused";
     /// The script in `source` has not run yet: it is missing, or has an error.
     pub const SOURCE_NOT_LOADED: &str = "SourceNotLoaded";
-    /// The restore or branch in `source` is running, or waits for its source.
+    /// The restore or branch in `source` or `restoreInPlace` is running, or waits for its source.
     pub const RESTORING: &str = "Restoring";
-    /// The restore or branch in `source` was refused or has failed, so the database does not exist.
+    /// The restore or branch in `source` or `restoreInPlace` was refused or has failed, and has changed
+    /// nothing.
     pub const RESTORE_FAILED: &str = "RestoreFailed";
     /// Migrations are being applied, or wait for their turn.
     pub const MIGRATING: &str = "Migrating";

@@ -161,7 +161,8 @@ impl fmt::Display for NodeId {
 /// The text is not a valid database or group name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{what} name {name:?} must be 1 to {max} characters of a-z, 0-9, '-', '_' and '.', and begin with a letter or digit"
+    "{what} name {name:?} must be 1 to {max} characters of a-z, 0-9, '-', '_' and '.', and begin with a letter or digit{}",
+    if name.contains('@') { "; this is no place for a view of the past, but `orion db branch` takes --at" } else { "" }
 )]
 pub struct InvalidName {
     what: &'static str,

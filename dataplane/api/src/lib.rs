@@ -11,6 +11,7 @@ pub mod hrana;
 mod id;
 pub mod insights;
 pub mod json;
+mod moment;
 mod number;
 pub mod pem;
 mod public_key;
@@ -21,5 +22,6 @@ pub use error::{Code, Kind};
 pub use id::{
     DatabaseId, DatabaseName, Epoch, GroupName, InvalidName, InvalidNodeId, LogIndex, NodeId, Version,
 };
+pub use moment::{InvalidMoment, Moment};
 pub use public_key::{InvalidPublicKey, PublicKey};
 pub use value::Value;

@@ -29,7 +29,7 @@ pub(crate) fn optional<'de, D: Deserializer<'de>, T: Whole>(deserializer: D) -> 
 }
 
 /// Wraps a present field in `Some`, so that `null` can be distinguished from an absent field.
-pub(crate) fn wished<'de, D: Deserializer<'de>, T: Whole>(
+pub(crate) fn nullable<'de, D: Deserializer<'de>, T: Whole>(
     deserializer: D,
 ) -> Result<Option<Option<T>>, D::Error> {
     optional(deserializer).map(Some)

@@ -5,7 +5,7 @@
 //   data-target   on a form: replace only this element with the reply
 //   data-repeat   on that element: the job still runs, so send the same fields again
 //   data-csv      on a button: save this file
-//   data-more     on that button: post this baton to data-url, and append the reply to the file
+//   data-more     on that button: post this baton and data-at to data-url, and append the reply to the file
 
 const ROOT = "/_orion/console/";
 /** The name of the header, and the key in local storage. */
@@ -192,11 +192,12 @@ async function onSubmit(event) {
 /**
  * @param {string} url
  * @param {string} baton
+ * @param {string} at the moment of a view of the past, or empty
  * @returns {Promise<Blob>}
  */
-async function fetchRest(url, baton) {
+async function fetchRest(url, baton, at) {
     const headers = { [SESSION]: localStorage.getItem(SESSION) ?? "" };
-    const response = await fetch(url, { method: "POST", headers, body: new URLSearchParams({ baton }) });
+    const response = await fetch(url, { method: "POST", headers, body: new URLSearchParams({ baton, at }) });
     if (!response.ok) throw new Error("the server no longer has the rows");
     return response.blob();
 }
@@ -210,7 +211,7 @@ async function download(button) {
     if (more) {
         button.disabled = true;
         try {
-            parts.push(await fetchRest(url, more));
+            parts.push(await fetchRest(url, more, button.dataset.at ?? ""));
         } catch (error) {
             return showFailure(`The download failed; run the statement again: ${describe(error)}`);
         }

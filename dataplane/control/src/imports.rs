@@ -12,6 +12,7 @@ use orion_api::admin::{IMPORT_PART_BYTES, Import, ImportPhase, StartImport};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
 use orion_core::{durable, entry, error_chain};
+use orion_engine::database::Content;
 use orion_engine::node::{FileImport, Hosted, ImportError, LifecycleError, Node};
 use orion_http::http::admin::{Error, ImportAdmin};
 use orion_placement::pinned_at_creation;
@@ -179,8 +180,7 @@ impl Imports {
             limits: job.limits,
             policy: job.policy,
             token_keys: None,
-            file: Arc::clone(&job.file),
-            extent,
+            content: Content::File(Arc::clone(&job.file), extent),
             cancel: upload.cancel.clone(),
         };
         let progress = |bytes| upload.state.send_modify(|state| state.done_bytes = bytes);
@@ -190,9 +190,10 @@ impl Imports {
             .map_err(|why| match why {
                 ImportError::Create(why) => error(&job.hosted.group.name, why),
                 ImportError::Cancelled => cancelled(),
-                ImportError::Store(_) | ImportError::File(_) | ImportError::History(_) => {
-                    Error::new(Code::Unavailable, error_chain::text(&why))
-                }
+                ImportError::Store(_)
+                | ImportError::File(_)
+                | ImportError::History(_)
+                | ImportError::Source(_) => Error::new(Code::Unavailable, error_chain::text(&why)),
             })
     }
 }

@@ -2,9 +2,11 @@
 //!
 //! - `admin` implements the routes of [`orion_http::http::admin`] on a node, and `limits` checks their limits.
 //! - `jobs` runs the requests that take long: `imports`, and the restores and repairs of `history`.
+//! - `expiry` drops databases at the end of their time to live.
 //! - `manifests` stores objects in a group's catalog, and reconciles them with the operator's planner.
 
 mod admin;
+mod expiry;
 mod history;
 mod imports;
 mod jobs;
@@ -59,6 +61,7 @@ impl Control {
             Arc::clone(&placement),
         ));
         let (databases, stop) = (Arc::clone(&node.databases), tasks.stop_token());
+        tasks.spawn(expiry::keep_dropping(Arc::clone(&node), Arc::clone(&admin)));
         let reconciler = Arc::new(Reconciler {
             manifests,
             admin: Arc::clone(&admin),

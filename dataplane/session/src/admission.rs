@@ -8,7 +8,7 @@ use crate::names::{self, Meant};
 use crate::observe::current;
 use crate::{Caller, NodeDatabases};
 use orion_api::hrana::{Outcome, PipelineRequest};
-use orion_api::{Code, DatabaseId, Kind, Version};
+use orion_api::{Code, DatabaseId, Kind, Moment, Version};
 use orion_core::memory_pool::MemoryPool;
 use orion_engine::database::{
     Access, Admission, Allowance, CodeLabel, Error, ForwardTo, Purpose, Recheck, RequestOptions, ViewScope,
@@ -90,12 +90,14 @@ impl<D: Databases> Sessions<D> {
             Ok(meant) => self.find(meant, caller).await,
             Err(error) => Err(error.clone()),
         };
+        let stated = caller.name.as_ref().ok().and_then(Option::as_deref);
+        let moment = stated.and_then(|name| Moment::split(name).1);
         // Only the database's next owner knows the keys to verify the token with.
         if let Err(error) = &found
             && (matches!(error.elsewhere, Some(ForwardTo::Moving | ForwardTo::Moved(_)))
                 || self.directory.is_some() && matches!(error.code, Code::Overloaded | Code::Unavailable))
         {
-            return Err(error.clone());
+            return Err(with_moment(error.clone(), moment));
         }
         let known = found.as_ref().ok();
         let named = || meant.as_ref().ok()?.names().last();
@@ -106,6 +108,18 @@ impl<D: Databases> Sessions<D> {
         let (name, database) =
             found.map_err(|error| hidden(error, &grant, meant.as_ref().map_or(&[], Meant::names)))?;
         let access = grant.access(database.id(), &name).map_err(not_this_one)?;
+        let is_named = meant.is_ok_and(|meant| meant.names().contains(&name));
+        let (name, database, access) = match moment {
+            None => (name, database, access),
+            Some(moment) => {
+                let name = format!("{name}@{moment}");
+                let access = grant.access(database.id(), &name).map_err(refused)?;
+                let invalid = |why| Error::new(Code::InvalidRequest, format!("database {name:?}: {why}"));
+                let view = self.databases.view(&database, moment.parse().map_err(invalid)?);
+                let view = view.await?;
+                (name, view, access)
+            }
+        };
         current::note_database(&name);
         if !database.secret().is_known() {
             return Err(Error::new(
@@ -116,7 +130,7 @@ impl<D: Databases> Sessions<D> {
         let preferences = caller.preferences.as_ref().map_err(Error::clone)?;
         let mut options = preferences.options(&database)?;
         let waits = options.min_applied.is_some();
-        let recheck = waits.then(|| self.recheck(token, database.id(), &name));
+        let recheck = waits.then(|| self.recheck(token, database.present_id(), &name));
         (options.access, options.purpose) = (access, purpose);
         options.admission = Admission::Token { keys, recheck };
         if grant.is_admin() {
@@ -129,7 +143,6 @@ impl<D: Databases> Sessions<D> {
                 options.allowance = Some(Allowance::Time(Duration::MAX));
             }
         }
-        let is_named = meant.is_ok_and(|meant| meant.names().contains(&name));
         let may_warn = !is_named && !self.has_warned_of_default.load(Ordering::Relaxed);
         Ok(Admitted {
             default_version: may_warn.then(|| database.version()).flatten(),
@@ -212,7 +225,10 @@ impl<D: Databases> Sessions<D> {
         name: &str,
         options: &mut RequestOptions,
     ) -> Result<(), Error> {
-        let (recheck, keys) = (self.recheck(token, database.id(), name), database.token_keys());
+        let (recheck, keys) = (
+            self.recheck(token, database.present_id(), name),
+            database.token_keys(),
+        );
         options.access = options.access.min(recheck.access(keys.as_deref())?);
         let recheck = options.min_applied.is_some().then_some(recheck);
         options.admission = Admission::Token { keys, recheck };
@@ -411,6 +427,15 @@ impl<D: Databases> Sessions<D> {
             None => Err(names::not_found(name)),
         }
     }
+}
+
+/// INVARIANT: a request for the past keeps its moment on the way to another group, or it would read the
+/// present. Tested by `a_view_of_the_past_follows_its_database_to_another_server`.
+fn with_moment(mut error: Error, moment: Option<&str>) -> Error {
+    if let (Some(ForwardTo::Moved(to)), Some(moment)) = (&mut error.elsewhere, moment) {
+        Arc::make_mut(to).name.push_str(&format!("@{moment}"));
+    }
+    error
 }
 
 fn accepts_stale(caller: &Caller) -> bool {

@@ -12,7 +12,7 @@
 
 use crate::Error;
 use crate::forward::Verdict;
-use orion_api::{Code, DatabaseId, DatabaseName, GroupName, Kind};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName, Kind, Moment};
 use orion_core::error_chain;
 use orion_core::token_bucket::TokenBucket;
 use orion_engine::database::ForwardTo;
@@ -250,7 +250,7 @@ impl Directory {
         if verdict.kind.is_none() {
             return false;
         }
-        let Some(known) = self.routes.get(&to.name) else {
+        let Some(known) = self.routes.get(name_of(to)) else {
             return false;
         };
         // The name may have passed to another database.
@@ -260,7 +260,7 @@ impl Directory {
             _ => return false,
         };
         let now = match known.value.id == to.id {
-            true => Box::pin(self.refresh(&to.name, asker)).await,
+            true => Box::pin(self.refresh(name_of(to), asker)).await,
             false => Ok(Some(known.value)),
         };
         if now.is_err() {
@@ -273,10 +273,10 @@ impl Directory {
         if let Some(address) = self.addresses.lock().get_mut(&to.group) {
             address.is_doubted = true;
         }
-        if let Some(known) = self.routes.get(&to.name).filter(|known| !known.is_doubted) {
+        if let Some(known) = self.routes.get(name_of(to)).filter(|known| !known.is_doubted) {
             let is_doubted = true;
             self.routes
-                .insert(to.name.clone(), Checked { is_doubted, ..known });
+                .insert(name_of(to).to_owned(), Checked { is_doubted, ..known });
         }
     }
 
@@ -407,6 +407,11 @@ impl Directory {
             budget.take(refill, Instant::now());
         }
     }
+}
+
+/// The name of the database, without the moment of a view of the past.
+fn name_of(to: &Redirect) -> &str {
+    Moment::split(&to.name).0
 }
 
 async fn bounded<T>(read: impl Future<Output = Result<T, owner::Error>>) -> Result<T, Error> {

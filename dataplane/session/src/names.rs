@@ -1,6 +1,6 @@
 //! Determines which database a request is for. The first of these sources that names one decides:
 //!
-//! 1. The name that the caller states.
+//! 1. The name that the caller states. It may end with `@` and a moment, which `admission` resolves.
 //! 2. The first labels of its host, if such a database exists. For `app.team.svc` and `app.team`, the
 //!    candidates are `team.app` (the name of a database whose group is in another namespace) and then `app`.
 //!    With any third label other than `svc`, only the first label is used.
@@ -11,7 +11,7 @@
 //! source 1 or 3 must exist. Sources 2 and 4 are guesses, because the host may be any name for this machine.
 
 use crate::{Caller, Error};
-use orion_api::{Code, DatabaseId};
+use orion_api::{Code, DatabaseId, Moment};
 use std::net::IpAddr;
 
 /// The candidate names for a request's database.
@@ -31,7 +31,10 @@ impl Meant {
     /// The candidates that a caller's name and host give.
     pub(crate) fn of(caller: &Caller) -> Result<Meant, Error> {
         Ok(match caller.name.clone()? {
-            Some(name) => Meant::Named(name),
+            Some(mut name) => {
+                name.truncate(Moment::split(&name).0.len());
+                Meant::Named(name)
+            }
             None => (caller.host.as_deref().and_then(names_of)).map_or(Meant::Unsaid, Meant::Host),
         })
     }

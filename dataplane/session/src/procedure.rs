@@ -5,7 +5,7 @@
 
 use crate::hrana::pool_exhausted;
 use bytes::Bytes;
-use orion_api::{Code, DatabaseId, Value};
+use orion_api::{Code, DatabaseId, Value, Version};
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::{Access, Database, Error, Position, Progress, Recorded, RequestOptions, Work};
 use orion_sqlite::sql::{self, Args, Budget, Connection, StatementResult};
@@ -67,6 +67,9 @@ pub struct Transaction<'a> {
     pub database: DatabaseId,
     /// The format level of that database's group. A procedure must store nothing that needs a higher one.
     pub format_level: u32,
+    /// The version that the database's last restore in place has created, or 0. Counters in its tables may
+    /// have gone back then.
+    pub restored_version: Version,
 }
 
 impl Transaction<'_> {
@@ -167,6 +170,7 @@ pub async fn call<P: Procedure>(
         procedure,
         database: database.id(),
         format_level: database.format_level(),
+        restored_version: Box::new(database.restored_version()),
         reservation,
         result: None,
         result_bytes: 0,
@@ -196,6 +200,7 @@ struct Unit<P: Procedure> {
     procedure: P,
     database: DatabaseId,
     format_level: u32,
+    restored_version: Box<dyn Fn() -> Version + Send + Sync>,
     reservation: Reservation,
     result: Option<Result<P::Output, Error>>,
     result_bytes: u64,
@@ -220,6 +225,7 @@ impl<P: Procedure> Work for Unit<P> {
             access: self.procedure.access(),
             database: self.database,
             format_level: self.format_level,
+            restored_version: (self.restored_version)(),
         };
         let mut result = transaction.complete(&self.procedure).map_err(|abort| abort.0);
         let mut budget = transaction.budget;

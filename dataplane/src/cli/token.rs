@@ -47,6 +47,10 @@ enum Command {
         /// read-only.
         #[arg(long, conflicts_with = "database")]
         admin: bool,
+        /// Also allow reading the past of its databases, by names such as shop@v12. The past holds deleted
+        /// rows.
+        #[arg(long)]
+        history: bool,
         /// How long the token is valid, such as 90s, 15m, 12h or 30d, or "never" for a token that does not
         /// expire.
         #[arg(long, short, default_value = "30d", value_parser = parse_lifetime)]
@@ -111,6 +115,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
             database,
             access,
             admin,
+            history,
             expires,
             subject,
         } => {
@@ -120,6 +125,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
                 id: database.clone(),
                 a: Some((*access).into()),
                 admin: *admin,
+                history: *history,
                 exp: expires.0.map(|lifetime| (now + lifetime).as_secs() as f64),
                 iat: Some(now.as_secs() as f64),
                 ..Claims::default()
@@ -198,6 +204,7 @@ mod tests {
             database: Some("appdb".into()),
             access: Access::Ro,
             admin: false,
+            history: false,
             expires: parse_lifetime("1h").expect("valid"),
             subject: None,
         };

@@ -17,8 +17,8 @@ pub(super) const LISTEN: &str = "127.0.0.1:8091";
 pub(super) const DATABASE: &str = "default";
 /// A server without a configuration has one group.
 pub(super) const GROUP: &str = "default";
-/// Logs starts, stops and events that need attention. `slatedb::db` warns of the backpressure that every large
-/// commit meets.
+/// Logs starts, stops and events that need attention. `slatedb::db` warns of the backpressure that every
+/// large commit meets.
 pub(super) const LOG_FILTER: &str =
     "info,openraft=error,slatedb=warn,slatedb::db=error,object_store=warn,fjall=warn,lsm_tree=warn";
 

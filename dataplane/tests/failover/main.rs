@@ -6,6 +6,7 @@
 #![allow(clippy::print_stdout, reason = "seeds and counts, to diagnose a failed run")]
 
 mod automatic;
+mod branches;
 mod crashes;
 mod dropped;
 mod fleet;

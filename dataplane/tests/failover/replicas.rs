@@ -32,14 +32,14 @@ fn number(body: &[u8], field: &str) -> u64 {
 }
 
 /// A client of database `app` that keeps its file in memory.
-struct Replica {
+pub struct Replica {
     generation: u64,
     frames: usize,
     file: Vec<u8>,
 }
 
 impl Replica {
-    async fn new(url: &str) -> Replica {
+    pub async fn new(url: &str) -> Replica {
         let generation = number(
             &get(&format!("{url}/app/info"), None).await.1,
             "current_generation",
@@ -54,7 +54,7 @@ impl Replica {
     }
 
     /// Pulls from the server at `url`, compares the result with `site`, and returns the number of frames.
-    async fn sync(&mut self, url: &str, site: &Site) -> usize {
+    pub async fn sync(&mut self, url: &str, site: &Site) -> usize {
         let mut pulled = 0;
         loop {
             let (generation, start) = (self.generation, self.frames + 1);

@@ -182,7 +182,7 @@ async fn a_branch_and_its_parent_are_independent() {
     site.kill();
     site.start().await;
     let is_purged = async || {
-        root.files(&format!("db/{parent}"))
+        root.files(&format!("db/{parent}/owner"))
             .is_empty()
             .then_some(())
             .ok_or(())
@@ -327,6 +327,8 @@ async fn a_restore_reaches_back_across_a_recovery_and_into_a_group_on_other_serv
             source: RestoreSource::Id(source.id),
             time_ms,
             version: Some(source.version),
+            copy: false,
+            ttl_ms: None,
         };
         let job = until(
             "it ends",
@@ -348,6 +350,8 @@ async fn a_restore_reaches_back_across_a_recovery_and_into_a_group_on_other_serv
         source: RestoreSource::Id(source.id),
         time_ms: Some(first - 3_600_000),
         version: Some(source.version),
+        copy: false,
+        ttl_ms: None,
     };
     let start = async || eu.admin().restore(&request).await;
     let job = until("it ends", start, |it| it.phase.has_ended()).await;
@@ -381,6 +385,8 @@ async fn a_restore_that_a_crash_ends_leaves_nothing_and_can_be_repeated() {
             source: RestoreSource::Name(name("app")),
             time_ms: None,
             version: None,
+            copy: false,
+            ttl_ms: None,
         };
         // The server may die before it answers.
         let _ = site.admin().restore(&request).await;

@@ -61,7 +61,7 @@ pub use place::{group_of, name_in_group, possible_names, present_group, qualifie
 pub use placement::{FleetSeen, PlacementSeen};
 pub use restore::{
     HISTORY_AGE_MAX, Origin, OriginSeen, RemoteVersion, RestoreAttempts, RestoreOutcome, RestoreSeen,
-    names_point, needs_origin, origin_id,
+    names_point, needed_parent, needs_origin, origin_id, restore_delay,
 };
 pub use rotation::Rotation;
 pub use secrets::{keys_secret_name, main_secret_name, shared_secret};
@@ -99,7 +99,7 @@ pub struct DatabaseObserved {
     pub source: SourceSeen,
     /// Its migrations, and the last attempt to apply them or its change feed.
     pub sql: SqlSeen,
-    /// The restore or branch that creates it.
+    /// The restore or branch that creates it, or its restore in place.
     pub restore: RestoreSeen,
     /// Its earliest restorable time, as Unix time in milliseconds.
     pub earliest_ms: Seen<Option<u64>>,
@@ -180,6 +180,8 @@ pub enum DatabaseAction {
     Create(CreateDatabase),
     /// Start or poll the job that creates it as a copy of another database.
     Restore(StartRestore),
+    /// Start or poll the job that replaces its contents.
+    RestoreInPlace(DatabaseName, OperationId, orion_api::admin::RestoreInPlace),
     /// Run the script that it begins with.
     Load(DatabaseName),
     /// Set its change feed, or apply its migrations.
@@ -207,6 +209,7 @@ impl DatabaseAction {
             DatabaseAction::AddFinalizer => "AddFinalizer",
             DatabaseAction::Create(_) => "Create",
             DatabaseAction::Restore(_) => "Restore",
+            DatabaseAction::RestoreInPlace(..) => "RestoreInPlace",
             DatabaseAction::Load(_) => "Load",
             DatabaseAction::RunSql(_) => "RunSql",
             DatabaseAction::Change(..) => "Change",

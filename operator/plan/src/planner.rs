@@ -31,6 +31,8 @@ pub(super) struct Planner<'a> {
     pub(super) migrations: Option<MigrationSummary>,
     /// The next value of `status.changeFeed`.
     pub(super) change_feed: Option<bool>,
+    pub(super) handled_restore: Option<String>,
+    pub(super) replaced_version: Option<i64>,
 }
 
 impl<'a> Planner<'a> {
@@ -44,6 +46,8 @@ impl<'a> Planner<'a> {
             moving_to: status.and_then(|status| status.moving_to.clone()),
             migrations: status.and_then(|status| status.migrations.clone()),
             change_feed: status.and_then(|status| status.change_feed),
+            handled_restore: status.and_then(|status| status.handled_restore.clone()),
+            replaced_version: status.and_then(|status| status.replaced_version),
             standbys: status.map(|status| status.standbys.clone()).unwrap_or_default(),
         }
     }
@@ -91,7 +95,11 @@ impl<'a> Planner<'a> {
         self.place(actual.as_ref(), now);
         if let Some(actual) = &actual {
             self.keep_standbys(actual);
-            self.apply_sql(actual);
+            if self.restore_in_place(actual) {
+                self.apply_sql(actual);
+            }
+        } else {
+            self.repeat_restored();
         }
         actual
     }

@@ -11,7 +11,8 @@ use orion_crds::condition::Status;
 use orion_crds::database::{DatabaseStatus, Phase, condition, reason};
 
 /// Conditions that a database serves in spite of.
-const ADVICE: [&str; 4] = [
+const ADVICE: [&str; 5] = [
+    condition::RESTORED,
     condition::STANDBYS_FRESH,
     condition::PLACEMENT_MATCHES_SPEC,
     condition::TOKENS_ROTATED,
@@ -105,6 +106,8 @@ impl Planner<'_> {
                 Some(_) => before.handled_group_ref.or_else(|| Some(group.clone())),
                 None => before.handled_group_ref,
             },
+            handled_restore: self.handled_restore.take(),
+            replaced_version: self.replaced_version,
             moving_to: self.moving_to.take(),
             group: Some(group).filter(|group| !group.name.is_empty()),
             placement: self

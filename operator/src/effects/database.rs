@@ -160,6 +160,7 @@ async fn reconcile(shared: &Shared, database: &Database) -> Result<Duration, Err
         || is_not_loaded
         || reconciler.observed.objects.as_ref().is_some_and(has_conflict);
     let again = match (is_ready, (is_busy && !was_refused) || was_unanswered) {
+        _ if let Some(delay) = orion_plan::restore_delay(&reconciler.observed, &status) => delay,
         (true, _) if status.phase == Some(Phase::Moving) => AGAIN_MOVING,
         (false, _) if status.phase == Some(Phase::Moving) => {
             AGAIN_MOVING.max(backoff(&status, AGAIN_WAITING))
@@ -481,6 +482,9 @@ impl<'a> Reconciler<'a> {
                 Ok(())
             }
             (DatabaseAction::RunSql(task), _) => self.run_sql(&task).await,
+            (DatabaseAction::RestoreInPlace(name, id, request), _) => {
+                self.restore_in_place(&name, id, &request).await
+            }
             (DatabaseAction::Restore(request), _) => self.restore(&request).await,
             (DatabaseAction::Drop(name, id), Some(node)) => {
                 writes.next()?;

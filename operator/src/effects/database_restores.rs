@@ -8,13 +8,13 @@ use super::nodes::{ANSWER, LIST_BYTES_MAX};
 use super::{Error, Shared, unix_now};
 use crate::cache::{ObjectKey, group_ref};
 use crate::plan::{
-    HISTORY_AGE_MAX, Origin, OriginSeen, RemoteVersion, RestoreOutcome, Seen, names_point, needs_origin,
-    origin_id, present_group, recorded_id,
+    HISTORY_AGE_MAX, Origin, OriginSeen, RemoteVersion, RestoreOutcome, Seen, names_point, needed_parent,
+    needs_origin, origin_id, present_group, recorded_id,
 };
 use kube::ResourceExt;
-use orion_api::DatabaseId;
-use orion_api::admin::{DatabaseState, StartRestore};
+use orion_api::admin::{DatabaseState, Job, OperationId, RestoreInPlace, StartRestore};
 use orion_api::client::Client;
+use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::Database;
 use orion_crds::database::Phase;
 use orion_crds::reference::GroupRef;
@@ -25,6 +25,9 @@ impl Reconciler<'_> {
     pub(super) async fn see_restore(&mut self) -> Result<(), Error> {
         let (shared, database) = (self.shared, self.database);
         if recorded_id(database).is_some() {
+            if let Some(parent) = needed_parent(&self.observed) {
+                self.observed.restore.origin = find_origin(shared, database, parent).await?;
+            }
             return Ok(());
         }
         if let Some(recalled) = shared.kept.restores.recall(database, Instant::now()) {
@@ -49,16 +52,27 @@ impl Reconciler<'_> {
             return Ok(());
         };
         self.shared.writes.next()?;
-        let outcome = match node.restore(request).await {
-            Ok(job) => RestoreOutcome::of_job(job),
-            Err(error) => RestoreOutcome::of_error(error.code(), &error.to_string()),
-        };
+        let outcome = outcome_of(node.restore(request).await);
         if outcome.is_completed() {
             self.observed.actual = found(node, request.database.name.as_str()).await;
         }
         self.observed.restore.outcome = Some(outcome);
         let attempts = &self.shared.kept.restores;
         attempts.note(self.database, &self.observed.restore, Instant::now());
+        Ok(())
+    }
+
+    /// Starts or polls a restore in place.
+    pub(super) async fn restore_in_place(
+        &mut self,
+        name: &DatabaseName,
+        id: OperationId,
+        request: &RestoreInPlace,
+    ) -> Result<(), Error> {
+        if let Some(node) = &self.node {
+            self.shared.writes.next()?;
+            self.observed.restore.outcome = Some(outcome_of(node.restore_in_place(name, id, request).await));
+        }
         Ok(())
     }
 
@@ -96,6 +110,13 @@ impl Reconciler<'_> {
     }
 }
 
+fn outcome_of(answer: Result<Job, orion_api::client::Error>) -> RestoreOutcome {
+    match answer {
+        Ok(job) => RestoreOutcome::of_job(job),
+        Err(error) => RestoreOutcome::of_error(error.code(), &error.to_string()),
+    }
+}
+
 /// Asks the groups in the root of `database` for the database with this id, its own group first.
 ///
 /// INVARIANT: for a tenant, only groups in its group's namespace are asked. A tenant can run a group of its
@@ -127,9 +148,11 @@ async fn find_origin(shared: &Shared, database: &Database, id: DatabaseId) -> Re
     }
     Ok(match silent {
         // Only the owner knows the newest version, and the name that a tenant needs.
-        Some(group) if is_tenant || !names_point(database) => OriginSeen::Pending(format!(
-            "the group {group} may have the database {id}, and does not answer"
-        )),
+        Some(group) if is_tenant || !names_point(database) || recorded_id(database).is_some() => {
+            OriginSeen::Pending(format!(
+                "the group {group} may have the database {id}, and does not answer"
+            ))
+        }
         _ => OriginSeen::Found(Origin {
             id,
             name: None,

@@ -62,9 +62,9 @@ pub use orion_plan::{
     PromotionSeen, PromotionSubject, RemoteVersion, RestoreAttempts, RestoreOutcome, RestoreSeen, Rotation,
     Seen, SourceSeen, StandbyAction, StandbySeen, SubjectSeen, Surroundings, TargetSeen, claims, group_of,
     is_adopted, is_finished, is_loaded, is_made_for, keys_secret_name, main_secret_name, name_in_group,
-    names_point, needs_origin, next_attempt, note_limits, operation_of, origin_id, plan_database, plan_move,
-    possible_names, present_group, promotion_id, qualified, recorded_id, relocated, seeding, shared_secret,
-    shown_size, standby_groups, target_of, text_of, wants_move,
+    names_point, needed_parent, needs_origin, next_attempt, note_limits, operation_of, origin_id,
+    plan_database, plan_move, possible_names, present_group, promotion_id, qualified, recorded_id, relocated,
+    seeding, shared_secret, shown_size, standby_groups, target_of, text_of, wants_move,
 };
 pub use recovery::RecoverySeen;
 pub(crate) use status::EARLIER_DATABASES;

@@ -50,6 +50,8 @@ async fn history(State(node): Own, Path(name): Path<String>) -> Answer {
     let cluster = node.cluster.lock().expect("no panic");
     match cluster.databases.get(&name).zip(cluster.restores.earliest_ms) {
         Some((database, earliest_ms)) => ok(&History {
+            shared_bytes: None,
+            own_bytes: None,
             database_id: database.id,
             earliest_ms: Some(earliest_ms),
             latest_ms: None,

@@ -170,6 +170,8 @@ impl Shared {
             .parse()
             .expect("an id");
         let made = Database {
+            parent: None,
+            expires_at_ms: None,
             id,
             name: desired.name,
             state: DatabaseState::Active,

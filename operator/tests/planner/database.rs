@@ -50,6 +50,8 @@ pub fn actual(id: &str) -> DatabaseInfo {
         statement_time_max_ms: None,
         endpoint: None,
         operation: None,
+        parent: None,
+        expires_at_ms: None,
     }
 }
 

@@ -126,7 +126,9 @@ impl World {
                 DatabaseAction::Change(_, change) => refused = self.change(change).err().or(refused),
                 DatabaseAction::ApplyObjects => self.objects_are_right = true,
                 DatabaseAction::Drop(..) => self.drop_it(&object),
-                DatabaseAction::Load(_) | DatabaseAction::Restore(_) => panic!("there is no source"),
+                DatabaseAction::Load(_) | DatabaseAction::Restore(_) | DatabaseAction::RestoreInPlace(..) => {
+                    panic!("there is no source")
+                }
                 DatabaseAction::RunSql(_) => panic!("there are no migrations and no change feed"),
                 DatabaseAction::StartMove(..)
                 | DatabaseAction::CancelMove(..)

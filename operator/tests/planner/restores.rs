@@ -251,3 +251,53 @@ fn the_earliest_restorable_time_advances_in_steps() {
         seen.database.status = Some(status);
     }
 }
+
+#[test]
+fn a_restore_in_place_runs_once_and_never_for_a_new_object() {
+    let seen_with = |id: &str, status| {
+        let mut object = database(json!({"adopt": ID, "restoreInPlace": {"id": id, "version": 3}}));
+        object.status = status;
+        observed(object, Seen::Known(Some(actual(ID))))
+    };
+    let job_of = |seen: &DatabaseObserved| {
+        (plan_database(seen, NOW).actions.into_iter()).find_map(|action| match action {
+            DatabaseAction::RestoreInPlace(_, id, request) => Some((id, request.version)),
+            _ => None,
+        })
+    };
+    let adopting = seen_with("old", None);
+    let status = plan_database(&adopting, NOW).status;
+    assert_eq!(
+        (job_of(&adopting), status.database_id.as_deref()),
+        (None, Some(ID))
+    );
+    assert_eq!(job_of(&seen_with("old", Some(status.clone()))), None);
+
+    let mut seen = seen_with("new", Some(status));
+    let job = job_of(&seen).expect("it starts");
+    assert_eq!(job.1, Some(Version(3)));
+    seen.restore.outcome = Some(RestoreOutcome::Interrupted("no leader".into()));
+    assert_eq!(job_of(&seen), Some(job));
+    let completed = RestoreOutcome::of_job(Job {
+        phase: JobPhase::Completed,
+        replaced_version: Some(Version(7)),
+        ..Job::default()
+    });
+    for (outcome, reason, replaced) in [
+        (completed, reason::AS_WISHED, Some(7)),
+        (
+            RestoreOutcome::Refused("too old".into()),
+            reason::RESTORE_FAILED,
+            None,
+        ),
+    ] {
+        seen.restore.outcome = Some(outcome);
+        let later = seen_with("new", Some(plan_database(&seen, NOW).status));
+        let status = plan_database(&later, NOW).status;
+        let restored = find(&status.conditions, condition::RESTORED).expect("it stays");
+        assert_eq!(
+            (job_of(&later), restored.reason.as_str(), status.replaced_version),
+            (None, reason, replaced)
+        );
+    }
+}

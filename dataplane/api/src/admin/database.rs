@@ -67,6 +67,24 @@ pub struct Database {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, format = "uuid")]
     pub operation: Option<OperationId>,
+    /// The database that this one was branched or restored from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Parent>,
+    /// When the database's time to live ends and it is dropped, as Unix time in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at_ms: Option<u64>,
+}
+
+/// The source of a branch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Parent {
+    /// Its id.
+    #[schema(value_type = String, format = "uuid")]
+    pub id: DatabaseId,
+    /// Its name, if the node that served the request knows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub name: Option<DatabaseName>,
 }
 
 /// A checksum of one node's copy of a database. Members at the same epoch and version have the same checksum.
@@ -180,7 +198,7 @@ pub struct LimitsChange {
     /// Maximum database size (page count times page size).
     #[serde(
         default,
-        deserialize_with = "crate::number::wished",
+        deserialize_with = "crate::number::nullable",
         skip_serializing_if = "Option::is_none"
     )]
     #[schema(value_type = Option<u64>)]
@@ -188,7 +206,7 @@ pub struct LimitsChange {
     /// Maximum total size of the pages that one transaction changes.
     #[serde(
         default,
-        deserialize_with = "crate::number::wished",
+        deserialize_with = "crate::number::nullable",
         skip_serializing_if = "Option::is_none"
     )]
     #[schema(value_type = Option<u64>)]
@@ -196,7 +214,7 @@ pub struct LimitsChange {
     /// Maximum execution time of the statements of one request.
     #[serde(
         default,
-        deserialize_with = "crate::number::wished",
+        deserialize_with = "crate::number::nullable",
         skip_serializing_if = "Option::is_none"
     )]
     #[schema(value_type = Option<u64>)]
@@ -204,7 +222,7 @@ pub struct LimitsChange {
     /// Maximum size of the result of one request.
     #[serde(
         default,
-        deserialize_with = "crate::number::wished",
+        deserialize_with = "crate::number::nullable",
         skip_serializing_if = "Option::is_none"
     )]
     #[schema(value_type = Option<u64>)]
@@ -212,7 +230,7 @@ pub struct LimitsChange {
     /// Maximum number of open streams.
     #[serde(
         default,
-        deserialize_with = "crate::number::wished",
+        deserialize_with = "crate::number::nullable",
         skip_serializing_if = "Option::is_none"
     )]
     #[schema(value_type = Option<u64>)]
@@ -253,7 +271,7 @@ pub struct ChangeDatabase {
     /// node's default.
     #[serde(
         default,
-        deserialize_with = "crate::number::wished",
+        deserialize_with = "crate::number::nullable",
         skip_serializing_if = "Option::is_none"
     )]
     #[schema(value_type = Option<u64>)]
@@ -261,11 +279,19 @@ pub struct ChangeDatabase {
     /// The longest time that one request can ask for. `null` restores the node's default.
     #[serde(
         default,
-        deserialize_with = "crate::number::wished",
+        deserialize_with = "crate::number::nullable",
         skip_serializing_if = "Option::is_none"
     )]
     #[schema(value_type = Option<u64>)]
     pub statement_time_max_ms: Option<Option<u64>>,
+    /// Drops the database this long from now. `null` removes its time to live.
+    #[serde(
+        default,
+        deserialize_with = "crate::number::nullable",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(value_type = Option<u64>)]
+    pub ttl_ms: Option<Option<u64>>,
 }
 
 /// Body of `POST /databases`. If the database already exists with the same settings, the request returns it

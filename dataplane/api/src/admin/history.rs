@@ -30,6 +30,42 @@ pub struct StartRestore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u64>)]
     pub version: Option<Version>,
+    /// Copies all pages. Otherwise the new database shares its source's objects where it can.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copy: bool,
+    /// Drops the new database this long after its creation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl_ms: Option<u64>,
+}
+
+/// Body of `PUT /databases/{name}/restores/{job}`. It gives a database, or one of its tables, another state.
+/// The database keeps its id and its settings, and the state before stays restorable.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[serde(expecting = "an object with time_ms, version or from_parent")]
+pub struct RestoreInPlace {
+    /// The id that the database must have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = "uuid")]
+    pub database_id: Option<DatabaseId>,
+    /// Restores every write that was acknowledged before this Unix time in milliseconds, and none that began
+    /// later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_ms: Option<u64>,
+    /// Restores this version. It is required for a parent on other servers, as in a restore to a new
+    /// database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<u64>)]
+    pub version: Option<Version>,
+    /// Takes the state from the database's parent. Without a time or a version, that is its present state.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_parent: bool,
+    /// Restores only this table, with its indexes and triggers. It replaces the present table of that name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub table: Option<String>,
+    /// With `table`: creates the table under this new name, and replaces nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_table: Option<String>,
 }
 
 /// Selects the database that a restore copies.
@@ -60,6 +96,13 @@ pub struct Job {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u64>)]
     pub version: Option<Version>,
+    /// For a restore in place, the version that it has replaced. Restoring that version undoes the job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<u64>)]
+    pub replaced_version: Option<Version>,
+    /// Whether the result shares objects with its source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shares_objects: bool,
     /// The damage that a completed verification has found. The list is empty for a sound database.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<String>,
@@ -134,4 +177,10 @@ pub struct History {
     /// When the database was dropped. It is absent for a live database, whose history reaches the present.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest_ms: Option<u64>,
+    /// The size of the tables in the object store that the present state takes from other databases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_bytes: Option<u64>,
+    /// The size of its other tables. Both sizes are absent if `max_age_ms` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_bytes: Option<u64>,
 }

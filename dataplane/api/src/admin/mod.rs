@@ -22,7 +22,7 @@ mod transfer;
 
 pub use database::{
     ChangeDatabase, CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState,
-    IDEMPOTENCY_KEY_BYTES_MAX, Limits, LimitsChange, ListDatabases, POLICY_FORMAT, Precondition,
+    IDEMPOTENCY_KEY_BYTES_MAX, Limits, LimitsChange, ListDatabases, POLICY_FORMAT, Parent, Precondition,
 };
 #[allow(deprecated, reason = "re-exports the former names")]
 pub use deprecated::{Trouble, TroubleKind};
@@ -30,7 +30,7 @@ pub use fleet::{
     ChangePin, DatabaseLoad, Explanation, FLEET_FORMAT, Fleet, FleetGroup, LOCAL_HEADER, PlacementCause,
     PlannedMove, Rebalance,
 };
-pub use history::{GetHistory, History, Job, JobPhase, RestoreSource, StartRestore};
+pub use history::{GetHistory, History, Job, JobPhase, RestoreInPlace, RestoreSource, StartRestore};
 pub use import::{IMPORT_FORMAT, IMPORT_PART_BYTES, Import, ImportPart, ImportPhase, StartImport};
 pub use metrics::{BlobMetrics, IdempotencyMetrics, Metrics, PlacementMetrics, RaftMetrics, StorageMetrics};
 pub use moves::{

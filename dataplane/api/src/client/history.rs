@@ -5,7 +5,7 @@
 
 use super::{Client, Error};
 use crate::DatabaseName;
-use crate::admin::{History, Job, OperationId, StartRestore};
+use crate::admin::{History, Job, OperationId, RestoreInPlace, StartRestore};
 use http::{HeaderMap, Method};
 use std::time::Duration;
 
@@ -21,6 +21,18 @@ impl Client {
     /// [`DatabaseId::is_of_key`](crate::DatabaseId::is_of_key).
     pub async fn restore(&self, request: &StartRestore) -> Result<Job, Error> {
         self.call(Method::POST, "/restores", request).await
+    }
+
+    /// Gives a database or one of its tables an earlier state, or its parent's. A job of the same id is
+    /// applied only once.
+    pub async fn restore_in_place(
+        &self,
+        name: &DatabaseName,
+        job: OperationId,
+        request: &RestoreInPlace,
+    ) -> Result<Job, Error> {
+        self.call(Method::PUT, &format!("/databases/{name}/restores/{job}"), request)
+            .await
     }
 
     /// Reads every page of a database from the object store, and runs SQLite's integrity check.

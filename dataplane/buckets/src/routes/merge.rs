@@ -5,7 +5,7 @@ use super::{Reply, invalid};
 use crate::job::Job;
 use crate::json;
 use crate::peer::{Acknowledgement, Message};
-use crate::state::{Actor, State};
+use crate::state::State;
 use crate::store::keys::{self, BATCH_KEYS_MAX};
 use crate::store::{Bucket, FORMAT};
 use orion_api::Code;
@@ -44,7 +44,7 @@ pub(super) async fn merge(mut request: Request) -> Reply {
             keys::merge(transaction, &mut bucket, key, state.clone())?;
         }
         Ok(Acknowledgement {
-            replica: Actor::new(position, bucket.nonce),
+            replica: keys::actor(transaction, position, bucket.nonce),
         })
     });
     request.need_worker().await?;

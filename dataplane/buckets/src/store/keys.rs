@@ -151,7 +151,7 @@ pub(crate) fn change(
     let row = Row::find_or_new(transaction, bucket, key)?;
     let mut state = row.decode()?;
     let writer = Writer {
-        actor: Actor::new(position, row.nonce),
+        actor: actor(transaction, position, row.nonce),
         now_ms: now_ms(),
         ttl_seconds: bucket.ttl_seconds,
     };
@@ -304,4 +304,13 @@ fn purge_key(transaction: &mut Transaction<'_>, bucket: &Bucket, key: &str) -> R
     let sql = &format!("DELETE FROM orion_bucket_keys AS k WHERE {PURGEABLE} AND bucket = ?2 AND key = ?3");
     let args = [integer(now_ms() - TOMBSTONE_MS), text(&bucket.name), text(key)];
     Ok(transaction.execute(sql, args)? > 0)
+}
+
+/// The actor of the row with this `nonce`. A restore in place changes it, because the row's counts go back,
+/// and peers would ignore the writes that repeat them.
+pub(crate) fn actor(transaction: &Transaction<'_>, position: Position, nonce: i64) -> Actor {
+    Actor::new(
+        position,
+        nonce.wrapping_add_unsigned(transaction.restored_version.0),
+    )
 }

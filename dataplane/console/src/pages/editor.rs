@@ -13,6 +13,8 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http::header;
 use maud::html;
+use orion_api::Moment;
+use orion_api::client::Client;
 use serde::Deserialize;
 use std::io;
 use std::sync::Arc;
@@ -25,6 +27,17 @@ pub(crate) const CONCURRENT_SCRIPTS: usize = 4;
 #[derive(Deserialize)]
 pub(crate) struct Fields {
     sql: String,
+    /// A time or a version, or empty for the present.
+    #[serde(default)]
+    at: String,
+}
+
+/// A client for the database's past at `at`, or for its present.
+fn client_at(database: &Database, at: &str) -> Result<(Client, Option<Moment>), Error> {
+    let at = (!at.trim().is_empty()).then(|| Moment::parse_relative(at));
+    let at = at.transpose().map_err(Error::invalid)?;
+    let past = |at| database.client.with_database(&format!("{}@{at}", database.name));
+    Ok((at.map_or_else(|| database.client.clone(), past), at))
 }
 
 pub(crate) async fn show(database: Database, Form(selection): Form<Selection>) -> Page {
@@ -37,6 +50,8 @@ pub(crate) async fn show(database: Database, Form(selection): Form<Selection>) -
                 autofocus spellcheck="false" autocapitalize="off" { (sql.unwrap_or_default()) }
             footer {
                 button.primary { "Run" }
+                input #at name="at" aria-label="As of" placeholder="As of: now" autocomplete="off"
+                    title="Read the past: -10m, 2027-01-31T09:30:00Z or v12";
                 p.hint {
                     kbd { "Ctrl" } " or " kbd { "⌘" } " + " kbd { "Enter" }
                     " runs all statements, up to the first error."
@@ -57,10 +72,15 @@ pub(crate) async fn run(
     let permit = Arc::clone(&console.scripts)
         .try_acquire_owned()
         .map_err(|_| Error::Busy)?;
-    let report = script::run(&database.client, console.host.split(&fields.sql)).await?;
+    let (client, at) = client_at(&database, &fields.at)?;
+    let report = script::run(&client, console.host.split(&fields.sql)).await?;
     // A large result would stall the other connections of this thread.
     let render = move || {
-        let html = results::render(&database.name, &report)?.into_string();
+        let html = html! {
+            @if let Some(at) = at { p.hint { "This is the database as of " (at) ". It is read-only." } }
+            (results::render(&database.name, at, &report)?)
+        };
+        let html = html.into_string();
         Ok(Html(Bytes::from_owner(Reply {
             html,
             _permit: permit,
@@ -72,11 +92,16 @@ pub(crate) async fn run(
 #[derive(Deserialize)]
 pub(crate) struct Rest {
     baton: String,
+    #[serde(default)]
+    at: String,
 }
 
 /// Sends the rest of a large result as CSV. A failure cuts the reply off, which the browser reports.
-pub(crate) async fn rest(database: Database, Form(Rest { baton }): Form<Rest>) -> Result<Response, Error> {
-    let client = database.client;
+pub(crate) async fn rest(
+    database: Database,
+    Form(Rest { baton, at }): Form<Rest>,
+) -> Result<Response, Error> {
+    let (client, _) = client_at(&database, &at)?;
     let first = client.fetch_rows(baton).await?;
     let start = csv::encode_rows(&first.rows)?;
     let others = stream::try_unfold((client, first.more_rows), |(client, baton)| async move {

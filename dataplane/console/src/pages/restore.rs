@@ -99,6 +99,8 @@ pub(crate) async fn submit(
         source: RestoreSource::Name(source.name.clone()),
         time_ms,
         version: None,
+        copy: false,
+        ttl_ms: None,
     };
     let job = source.client.restore(&request).await?;
     match (&job.error, job.phase) {

@@ -11,7 +11,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use maud::{Markup, html};
 use orion_api::hrana::StatementResult;
-use orion_api::{DatabaseName, Value};
+use orion_api::{DatabaseName, Moment, Value};
 
 /// LIMIT: the rows of one grid, and the cells of all grids of a script. More would make the browser slow.
 const ROWS_MAX: usize = 1000;
@@ -21,7 +21,7 @@ const CELLS_MAX: usize = 30_000;
 const TEXT_BYTES_MAX: usize = 1000;
 const BLOB_BYTES_MAX: usize = 24;
 
-pub(super) fn render(database: &DatabaseName, report: &Report) -> Result<Markup, Error> {
+pub(super) fn render(database: &DatabaseName, at: Option<Moment>, report: &Report) -> Result<Markup, Error> {
     let results = report.steps.iter().filter_map(|(_, result)| result.as_ref().ok());
     let columns: usize = results.map(|result| result.cols.len()).sum();
     let rows_max = (CELLS_MAX / columns.max(1)).clamp(1, ROWS_MAX);
@@ -39,7 +39,7 @@ pub(super) fn render(database: &DatabaseName, report: &Report) -> Result<Markup,
                     header {
                         code.statement { (sql[..sql.floor_char_boundary(TEXT_BYTES_MAX)]) }
                         @match result {
-                            Ok(result) => (summary(database, result)?),
+                            Ok(result) => (summary(database, at, result)?),
                             Err(_) => (badge(Tone::Bad, "failed")),
                         }
                     }
@@ -66,7 +66,7 @@ fn failure(report: &Report) -> Markup {
     notice(Tone::Bad, text)
 }
 
-fn summary(database: &DatabaseName, result: &StatementResult) -> Result<Markup, Error> {
+fn summary(database: &DatabaseName, at: Option<Moment>, result: &StatementResult) -> Result<Markup, Error> {
     let outcome = match result.cols.is_empty() {
         true => format::counted(result.affected_row_count, "row") + " changed",
         false if result.more_rows.is_some() => {
@@ -80,7 +80,8 @@ fn summary(database: &DatabaseName, result: &StatementResult) -> Result<Markup, 
             // Base64, because HTML parsers change carriage returns and NUL characters.
             @let file = STANDARD.encode(csv::encode(result)?);
             button type="button" data-file={ (database) ".csv" } data-csv=(file)
-                data-more=[&result.more_rows] data-url=(database_url(database, "/rows")) { "Download CSV" }
+                data-more=[&result.more_rows] data-url=(database_url(database, "/rows"))
+                data-at=[at] { "Download CSV" }
         }
     })
 }

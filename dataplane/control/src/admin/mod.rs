@@ -14,7 +14,7 @@ use orion_api::admin::{
     AppliedObject, BlobMetrics, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers,
     CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, Group, GroupList,
     IdempotencyMetrics, Limits, ListDatabases, Member, Metrics, Node as NodeObject, NodeList, ObjectList,
-    PlacementCause, PlacementMetrics, RaftMetrics, RaftState, Role, StorageMetrics, TOKEN_KEYS_MAX,
+    Parent, PlacementCause, PlacementMetrics, RaftMetrics, RaftState, Role, StorageMetrics, TOKEN_KEYS_MAX,
     TokenKeys, WriteActivity,
 };
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, LogIndex, NodeId};
@@ -67,7 +67,7 @@ pub(super) struct NodeAdmin {
     name_locks: NameLocks,
     copies: Arc<Semaphore>,
     imports: Imports,
-    histories: Histories,
+    histories: Arc<Histories>,
     manifests: Arc<Manifests>,
     auth: SharedAuth,
     placement: Arc<Placement>,
@@ -83,7 +83,7 @@ impl NodeAdmin {
     ) -> NodeAdmin {
         NodeAdmin {
             imports: Imports::new(Arc::clone(&node)),
-            histories: Histories::new(Arc::clone(&node)),
+            histories: Histories::new(&node, Arc::clone(&placement)),
             node,
             url,
             started_at_ms: now_ms(),
@@ -101,6 +101,11 @@ impl NodeAdmin {
         Database {
             endpoint: (state != DatabaseState::Dropped).then(|| format!("{url}/{}/", info.name)),
             operation: info.operation,
+            parent: info.policy.parent().map(|id| Parent {
+                id,
+                name: self.node.name_of(id),
+            }),
+            expires_at_ms: info.policy.expires_at_ms(),
             id: info.id,
             name: info.name,
             state,
@@ -471,6 +476,10 @@ impl Admin for NodeAdmin {
                 Some(retention) => policy.with_retention(retention.map(Duration::from_millis)),
                 None => policy,
             };
+            let policy = match change.ttl_ms {
+                Some(ttl_ms) => policy.with_expiry(ttl_ms.map(|ttl_ms| now_ms().saturating_add(ttl_ms))),
+                None => policy,
+            };
             let policy = match change.statement_time_max_ms {
                 Some(time) => policy.with_statement_time_max(time.map(Duration::from_millis)),
                 None => policy,
@@ -696,7 +705,7 @@ impl Admin for NodeAdmin {
     }
 
     fn history(&self) -> Option<&dyn HistoryAdmin> {
-        Some(&self.histories)
+        Some(&*self.histories)
     }
 
     fn placement(&self) -> Option<&dyn PlacementAdmin> {

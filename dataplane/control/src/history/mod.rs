@@ -1,22 +1,24 @@
-//! Implements the history routes: the restorable period, restores (`restore.rs`) and repairs (`repair.rs`).
-//!
-//! All three jobs first put one version of a database into a local file. SQLite can check such a file, an
-//! import can store it, and memory does not grow with its size.
+//! Implements the history routes: the restorable period, new databases from old states (`restore.rs`),
+//! restores in place (`in_place.rs`) and repairs (`repair.rs`). `source.rs` finds the states, also for views
+//! of the past.
 
+mod in_place;
 mod repair;
 mod restore;
+mod source;
 
 use super::admin::error;
 use super::jobs::{Jobs, Running, cancelled, disk_error};
 use async_trait::async_trait;
-use k8s_openapi::jiff::Timestamp;
-use orion_api::admin::{self, GetHistory, Job, JobPhase, OperationId, StartRestore};
-use orion_api::{Code, DatabaseId, DatabaseName, Epoch, GroupName};
+use orion_api::admin::{self, GetHistory, Job, JobPhase, OperationId, RestoreInPlace, StartRestore};
+use orion_api::{Code, DatabaseId, DatabaseName, Epoch, GroupName, Moment};
 use orion_core::clock::now_ms;
 use orion_core::error_chain;
+use orion_engine::database;
 use orion_engine::node::{DatabaseInfo, ImportError, LifecycleError, Node};
 use orion_group::archive::history::{self, ArchiveStarts, History, Step};
 use orion_http::http::admin::{Error, HistoryAdmin};
+use orion_placement::Placement;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -32,19 +34,35 @@ type Earliest = (Epoch, Instant, Option<u64>);
 #[derive(Clone)]
 pub(super) struct Histories {
     node: Arc<Node>,
+    placement: Arc<Placement>,
     jobs: Jobs,
     starts: Arc<ArchiveStarts>,
     earliest: Arc<Mutex<HashMap<DatabaseId, Earliest>>>,
 }
 
 impl Histories {
-    pub(super) fn new(node: Arc<Node>) -> Histories {
-        Histories {
-            jobs: Jobs::new(Arc::clone(&node)),
-            node,
+    /// Also serves the node's views of the past, for as long as the result lives.
+    pub(super) fn new(node: &Arc<Node>, placement: Arc<Placement>) -> Arc<Histories> {
+        let histories = Arc::new(Histories {
+            jobs: Jobs::new(Arc::clone(node)),
+            node: Arc::clone(node),
+            placement,
             starts: Arc::default(),
             earliest: Arc::default(),
-        }
+        });
+        let weak = Arc::downgrade(&histories);
+        node.databases
+            .set_reconstruct(Box::new(move |id, moment, bytes_max| {
+                let histories = weak.upgrade();
+                Box::pin(async move {
+                    let histories = histories.ok_or_else(database::Error::moving)?;
+                    (histories.view(id, moment, bytes_max).await).map_err(|error| database::Error {
+                        elsewhere: error.elsewhere,
+                        ..database::Error::new(error.code, error.message)
+                    })
+                })
+            }));
+        histories
     }
 
     /// Reads the history of a database from the object store.
@@ -107,7 +125,15 @@ impl HistoryAdmin for Histories {
                 earliest_ms
             }
         };
+        let entry = self.node.groups.find(name.as_str()).filter(|_| max_age.is_zero());
+        let stored = match entry.map(|(_, entry)| entry.published.load().checkpoint.as_deref().copied()) {
+            Some(Some(at)) => self.node.pages().bases.stored_bytes(&at).await.ok(),
+            Some(None) => Some(Default::default()),
+            None => None,
+        };
         Ok(admin::History {
+            shared_bytes: stored.map(|it| it.shared),
+            own_bytes: stored.map(|it| it.own),
             database_id: info.id,
             earliest_ms: self.within_life(earliest_ms, Some(&info)),
             latest_ms: info.dropped_at_ms,
@@ -120,6 +146,15 @@ impl HistoryAdmin for Histories {
 
     async fn fork(&self, request: StartRestore) -> Result<Job, Error> {
         self.start_restore(request, restore::Keys::OfSource).await
+    }
+
+    async fn restore_in_place(
+        &self,
+        name: DatabaseName,
+        job: OperationId,
+        request: RestoreInPlace,
+    ) -> Result<Job, Error> {
+        self.start_in_place(name, job, request).await
     }
 
     async fn verify(&self, name: DatabaseName, job: OperationId) -> Result<Job, Error> {
@@ -159,10 +194,15 @@ fn failed(group: &GroupName, why: impl Into<ImportError>) -> Error {
             let message = format!("it did not exist at that time; choose a time from {from} on");
             Error::new(Code::InvalidRequest, message)
         }
+        ImportError::History(why @ Why::TooManyChanges(_)) => Error::new(
+            Code::RequestTooLarge,
+            format!("{why}, which is too much for a view; make a branch with `orion db branch --at`"),
+        ),
+        ImportError::Source(why) if why.is_of_damage() => Error::new(Code::Corrupt, error_chain::text(&why)),
         ImportError::History(why) if why.is_of_checkpoint() || matches!(why, Why::Missing(_)) => {
             Error::new(Code::Corrupt, error_chain::text(&why))
         }
-        why @ (ImportError::History(_) | ImportError::Store(_)) => unavailable(why),
+        why @ (ImportError::History(_) | ImportError::Store(_) | ImportError::Source(_)) => unavailable(why),
     }
 }
 
@@ -171,8 +211,5 @@ fn not_leader(group: &GroupName, why: orion_group::group::Error) -> Error {
 }
 
 fn time(at_ms: u64) -> String {
-    let at = i64::try_from(at_ms)
-        .ok()
-        .and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    at.map_or_else(|| format!("{at_ms} ms"), |at| at.to_string())
+    Moment::TimeMs(at_ms).to_string()
 }

@@ -41,7 +41,7 @@ impl Histories {
     }
 
     /// A served database whose group this node leads.
-    async fn led(&self, name: &DatabaseName) -> Result<(Arc<Hosted>, Arc<Database>), Error> {
+    pub(super) async fn led(&self, name: &DatabaseName) -> Result<(Arc<Hosted>, Arc<Database>), Error> {
         let last = self.named(name).await?.pop();
         let hosted = self.node.of(name.as_str());
         let group = &hosted.group;
@@ -112,11 +112,12 @@ impl Histories {
                 file: Arc::clone(&scratch.file),
                 dir: scratch.dir(),
                 keeps_records: true,
+                overlay_bytes_max: 0,
                 progress: &|step| running.show(step),
             };
             let file = running
                 .cancel
-                .run_until_cancelled(Box::pin(reconstruction.run()))
+                .run_until_cancelled(Box::pin(reconstruction.run::<DatabaseFile>()))
                 .await;
             Ok(file.ok_or(ImportError::Cancelled)??)
         };

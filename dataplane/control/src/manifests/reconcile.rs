@@ -307,8 +307,13 @@ impl Reconciler {
         for round in 0..ROUNDS {
             let mut actions = plan_database(&observed, &now()).actions;
             // Each poll of a restore waits for the job, so a reconcile polls only once.
-            let is_repeated_poll =
-                |action: &DatabaseAction| round > 0 && matches!(action, DatabaseAction::Restore(_));
+            let is_repeated_poll = |action: &DatabaseAction| {
+                round > 0
+                    && matches!(
+                        action,
+                        DatabaseAction::Restore(_) | DatabaseAction::RestoreInPlace(..)
+                    )
+            };
             actions.retain(|action| !is_for_standby(action) && !is_repeated_poll(action));
             if actions.is_empty() {
                 break;
@@ -349,6 +354,7 @@ impl Reconciler {
         let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
         let next = match status.phase {
             Some(Phase::Moving) if is_ready => Next::After(AGAIN_MOVING),
+            _ if let Some(delay) = orion_plan::restore_delay(&observed, &status) => Next::After(delay),
             _ if awaits_sql(&status) => Next::Waiting,
             _ if is_ready && !awaits_standby && !wants_move(&observed.database) => Next::Settled,
             _ if let Some(outcome) = &observed.restore.outcome => Next::After(outcome.again()),
@@ -509,6 +515,11 @@ impl Reconciler {
                     ));
                 }
                 self.admin.drop_database(name, Some(id)).await
+            }
+            DatabaseAction::RestoreInPlace(name, id, request) => {
+                let answer = self.history()?.restore_in_place(name, id, request).await;
+                observed.restore.outcome = Some(super::restores::outcome_of(answer));
+                return Ok(());
             }
             DatabaseAction::Restore(request) => return self.restore(hosted, observed, request).await,
             DatabaseAction::Load(_) => {

@@ -1,16 +1,17 @@
-//! Carries out `source.restore` and `source.branchOf`, and samples each database's earliest restorable time.
+//! Carries out `source.restore`, `source.branchOf` and `restoreInPlace`, and samples each database's earliest
+//! restorable time.
 
 use super::reconcile::{Reconciler, read};
 use super::{DATABASES, value};
-use orion_api::admin::{Database as Made, GetHistory, StartRestore};
+use orion_api::admin::{Database as Made, GetHistory, Job, StartRestore};
 use orion_api::{Code, DatabaseId};
 use orion_crds::Database;
 use orion_engine::node::Hosted;
 use orion_group::group::ObjectKey;
-use orion_http::http::admin::{Admin, Error};
+use orion_http::http::admin::{Admin, Error, HistoryAdmin};
 use orion_plan::{
-    DatabaseObserved, HISTORY_AGE_MAX, Origin, OriginSeen, RestoreOutcome, RestoreSeen, Seen, needs_origin,
-    origin_id, recorded_id,
+    DatabaseObserved, HISTORY_AGE_MAX, Origin, OriginSeen, RestoreOutcome, RestoreSeen, Seen, needed_parent,
+    needs_origin, origin_id, recorded_id,
 };
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -88,18 +89,22 @@ impl Reconciler {
     /// Recalls the last attempt of a restore, or else looks up its origin.
     pub(super) fn see_restore(&self, observed: &DatabaseObserved) -> RestoreSeen {
         let database = &observed.database;
+        // There are no tenants here, and the job reads the versions of this node's groups by itself.
+        let origin = |id| Origin {
+            id,
+            name: None,
+            remote: None,
+        };
         if recorded_id(database).is_some() {
-            return RestoreSeen::default();
+            return RestoreSeen {
+                origin: (needed_parent(observed).map(origin)).map_or(OriginSeen::Unasked, OriginSeen::Found),
+                outcome: None,
+            };
         }
         match self.manifests.restores.recall(database, Instant::now()) {
             Some(recalled) => recalled,
             None if needs_origin(observed) => {
-                // There are no tenants here, and the job reads the versions of this node's groups by itself.
-                let found = origin_id(database, |name| self.database_object(name)).map(|id| Origin {
-                    id,
-                    name: None,
-                    remote: None,
-                });
+                let found = origin_id(database, |name| self.database_object(name)).map(origin);
                 RestoreSeen {
                     origin: found.map_or_else(|seen| seen, OriginSeen::Found),
                     outcome: None,
@@ -120,6 +125,11 @@ impl Reconciler {
         read(&value(&object)).ok()
     }
 
+    pub(super) fn history(&self) -> Result<&dyn HistoryAdmin, Error> {
+        let unsupported = || Error::new(Code::NotFound, "this server does not support restores");
+        self.admin.history().ok_or_else(unsupported)
+    }
+
     /// Starts or polls the job.
     pub(super) async fn restore(
         &self,
@@ -129,17 +139,7 @@ impl Reconciler {
     ) -> Result<(), Error> {
         let name = request.database.name.clone();
         request.database.group = Some(hosted.group.name.clone());
-        let unsupported = || Error::new(Code::NotFound, "this server does not support restores");
-        let outcome = match self
-            .admin
-            .history()
-            .ok_or_else(unsupported)?
-            .restore(request)
-            .await
-        {
-            Ok(job) => RestoreOutcome::of_job(job),
-            Err(error) => RestoreOutcome::of_error(Some(error.code), &error.message),
-        };
+        let outcome = outcome_of(self.history()?.restore(request).await);
         let is_completed = outcome.is_completed();
         observed.restore.outcome = Some(outcome);
         let attempts = &self.manifests.restores;
@@ -148,5 +148,12 @@ impl Reconciler {
             observed.actual = Seen::Known(self.get_database(hosted, name).await?);
         }
         Ok(())
+    }
+}
+
+pub(super) fn outcome_of(answer: Result<Job, Error>) -> RestoreOutcome {
+    match answer {
+        Ok(job) => RestoreOutcome::of_job(job),
+        Err(error) => RestoreOutcome::of_error(Some(error.code), &error.message),
     }
 }

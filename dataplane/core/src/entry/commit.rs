@@ -116,6 +116,9 @@ pub struct NewBase {
     /// Page numbers in rising order.
     #[prost(uint32, repeated, tag = "3")]
     pub rewritten: Vec<u32>,
+    /// Whether the commit is a restore in place; see [`Policy::restored`](super::Policy::restored).
+    #[prost(bool, tag = "4")]
+    pub is_restore: bool,
 }
 
 impl CommitBody {

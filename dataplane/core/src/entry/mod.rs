@@ -38,7 +38,8 @@ use crate::page::{Image, PageNo};
 /// Level 2 added token keys of databases, level 3 their policies and the end of groups, level 4 the removal
 /// of old tombstones, and level 5 imports, moves between groups, failover, the times of commits, embedded
 /// replicas and the change feed. Level 6 added the last state of dropped databases, their transfer to another
-/// group, revocations that outlast a drop, the streams of the Redis protocol, and large commits.
+/// group, revocations that outlast a drop, the streams of the Redis protocol, large commits, and
+/// branches that share objects.
 pub const FORMAT_LEVEL: u32 = 6;
 
 /// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.
@@ -53,6 +54,10 @@ pub const REDIS_STREAM_FORMAT: u32 = 6;
 
 /// The level since which a commit can have its pages in a [`NewBase`], and a [`Policy`] a longest time.
 pub const LARGE_COMMIT_FORMAT: u32 = 6;
+
+/// The level since which a base can use the tables of another database, a database can be restored in place,
+/// and a [`Policy`] can have a parent and an expiry.
+pub const BRANCH_FORMAT: u32 = 6;
 
 /// The level since which tombstones leave the catalog.
 pub const FORGET_FORMAT: u32 = 4;

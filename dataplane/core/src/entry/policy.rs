@@ -1,8 +1,8 @@
 //! Per-database policies. They override the node's defaults and move with the database.
 
-use orion_api::Epoch;
 use orion_api::admin::PlacementCause;
 use orion_api::hrana::ReadPolicy;
+use orion_api::{DatabaseId, Epoch, Version};
 use std::time::Duration;
 
 /// The index in this array is the policy's number in log entries, so new policies must be appended.
@@ -28,6 +28,16 @@ pub struct Policy {
     /// The longest time that a request can ask for, or 0 for the node's default. Since level 6.
     #[prost(uint64, tag = "4")]
     statement_time_max_ms: u64,
+    /// The first half of the parent's id. This and the following fields exist since level 6.
+    #[prost(fixed64, tag = "5")]
+    parent_high: u64,
+    #[prost(fixed64, tag = "6")]
+    parent_low: u64,
+    #[prost(uint64, optional, tag = "7")]
+    expiry_ms: Option<u64>,
+    /// Only the state machine sets this.
+    #[prost(uint64, tag = "8")]
+    restored_version: u64,
 }
 
 /// A cause's number in log entries is its index in this array plus one, so new causes must be appended.
@@ -83,6 +93,46 @@ impl Placed {
 }
 
 impl Policy {
+    /// The policy of a new database that was made from `parent`.
+    pub fn with_parent(self, parent: DatabaseId) -> Policy {
+        let id = u128::from_be_bytes(*parent.as_bytes());
+        Policy {
+            parent_high: (id >> 64) as u64,
+            parent_low: id as u64,
+            ..self
+        }
+    }
+
+    /// The database that this one was branched or restored from.
+    pub fn parent(&self) -> Option<DatabaseId> {
+        let id = u128::from(self.parent_high) << 64 | u128::from(self.parent_low);
+        (id != 0).then(|| DatabaseId::from_bytes(id.to_be_bytes()))
+    }
+
+    /// The policy with another end of the time to live.
+    pub fn with_expiry(self, expiry_ms: Option<u64>) -> Policy {
+        Policy { expiry_ms, ..self }
+    }
+
+    /// When the database is to be dropped, in Unix milliseconds.
+    pub fn expires_at_ms(&self) -> Option<u64> {
+        self.expiry_ms
+    }
+
+    /// The policy with another [`Policy::restored`].
+    pub fn with_restored(self, version: Version) -> Policy {
+        Policy {
+            restored_version: version.0,
+            ..self
+        }
+    }
+
+    /// The version that the last restore in place has created, or 0. Every page counts as changed in it,
+    /// whatever older version the base records for the page.
+    pub fn restored(&self) -> Version {
+        Version(self.restored_version)
+    }
+
     /// The policy with another record of its placement.
     pub fn with_placed(self, placed: Placed) -> Policy {
         Policy {

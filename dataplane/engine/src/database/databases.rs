@@ -7,6 +7,7 @@ use super::RequestOptions;
 use super::counters::Counters;
 use super::handle::Database;
 use super::hints::Hints;
+use super::past::PastViews;
 use super::threads::SqlThreads;
 use super::view_scope::{MakeViews, NodeViews};
 use super::{Error, ForwardTo, Options, Redirect};
@@ -36,6 +37,7 @@ pub struct Databases {
     open: Mutex<HashMap<Key, Arc<Database>>>,
     views: OnceLock<Arc<Database>>,
     scoped_views: NodeViews,
+    pub(super) past: PastViews,
     /// The groups that this node follows as a standby.
     pub standbys: Standbys,
 }
@@ -74,6 +76,7 @@ impl Databases {
             open: Mutex::default(),
             views: OnceLock::new(),
             scoped_views: NodeViews::default(),
+            past: PastViews::new(),
             standbys: Standbys::default(),
         })
     }
@@ -221,7 +224,7 @@ impl Databases {
         }
     }
 
-    fn database(&self, group: Arc<Group>, entry: &Arc<group::Database>) -> Arc<Database> {
+    pub(super) fn database(&self, group: Arc<Group>, entry: &Arc<group::Database>) -> Arc<Database> {
         Database::new(
             Arc::clone(entry),
             (group, Arc::clone(&self.groups)),
@@ -341,6 +344,7 @@ impl Databases {
             for database in idle {
                 database.close_connections();
             }
+            self.past.close_idle();
             // All groups of a node share them.
             if let Some(home) = self.groups.all().first() {
                 home.pages.bases.close_idle(idle_after * IDLE_BASES_TIMES);

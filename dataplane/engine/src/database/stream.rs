@@ -346,10 +346,7 @@ impl Stream {
     /// Waits for the write lock.
     async fn acquire_write_lock(&self, options: &RequestOptions) -> Result<WriteLockGuard, Error> {
         if options.access == Access::Read {
-            return Err(Error::new(
-                Code::AuthForbidden,
-                "this token may only read; use one that may write",
-            ));
+            return Err(self.database.read_only());
         }
         let confirmed = self.database.wait_to_write(options).await;
         confirmed.map_err(|error| self.bound(error))?;
@@ -508,6 +505,7 @@ impl Watched {
         tokio::select! {
             () = is_over, if self.term.is_some() => Loss::LeadsNoMore,
             () = database.queue.evicted(), if self.term.is_some() => Loss::Moved,
+            () = database.queue.restored_since(self.began) => Loss::Moved,
             () = self.revoked.cancelled() => Loss::TimedOut,
             () = tokio::time::sleep_until(deadline.into()) => Loss::TimedOut,
         }

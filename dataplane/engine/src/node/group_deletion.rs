@@ -218,11 +218,11 @@ impl Hosted {
                 databases: retained::users(&self.group.catalog.all()),
                 delete_at_ms: self.history_ends_at_ms(),
             };
-            let store = self.store.clone();
+            let (store, bases) = (self.store.clone(), Arc::clone(&self.group.pages.bases));
             let task = AbortOnDropHandle::new(tokio::spawn(async move {
                 let kept = retained::keep(&store, &archive).await;
                 kept.map_err(|error| error_chain::text(&error))?;
-                history::sweep(&store).await;
+                history::sweep(&bases).await;
                 Ok(())
             }));
             let outcome = task.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string())));

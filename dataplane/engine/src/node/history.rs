@@ -8,7 +8,7 @@ use orion_core::entry::{Inherit, Kind, TOMBSTONE_FORMAT, TokenKeys};
 use orion_core::error_chain;
 use orion_group::archive::retained;
 use orion_group::group::{self, Database};
-use orion_storage::store::Store;
+use orion_storage::base::Bases;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -34,7 +34,7 @@ impl Hosted {
     }
 
     /// Waits a few seconds at most until the archive has all applied entries. Returns whether it has them.
-    pub(super) async fn try_to_archive(&self) -> bool {
+    pub async fn try_to_archive(&self) -> bool {
         let archived = self.wait_until_archived(self.group.applied_index().0);
         timeout(ARCHIVE_WAIT_MAX, archived).await.is_ok()
     }
@@ -85,9 +85,17 @@ impl Hosted {
     }
 }
 
-/// Deletes the archives of ended and lost groups that nothing needs any more.
-pub(super) async fn sweep(store: &Store) {
-    if let Err(error) = retained::sweep(store, now_ms()).await {
+/// Deletes the archives of ended and lost groups, and the tables of purged databases, that nothing needs any
+/// more.
+pub(super) async fn sweep(bases: &Bases) {
+    if let Err(error) = bases.sweep_pinned().await {
+        let error = error_chain::text(&error);
+        tracing::warn!(
+            error,
+            "cannot delete the tables that former branches have used; retrying later"
+        );
+    }
+    if let Err(error) = retained::sweep(bases.store(), now_ms()).await {
         let error = error_chain::text(&error);
         tracing::warn!(
             error,

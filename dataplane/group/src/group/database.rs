@@ -165,6 +165,15 @@ impl Database {
         Database::new(&create, Database::VIEWS, DatabaseName::of_views())
     }
 
+    /// An entry that shows an earlier version of this database under another id. It belongs to no catalog.
+    pub fn view(&self, id: DatabaseId, snapshot: Arc<Snapshot>) -> Database {
+        Database {
+            secret: self.secret.clone(),
+            published: snapshot.into(),
+            ..Database::new(&self.create_entry(**self.limits.load()), id, self.name.clone())
+        }
+    }
+
     /// The id of [that database](Database::of_views).
     pub const VIEWS: DatabaseId = DatabaseId::from_bytes([0; 16]);
 

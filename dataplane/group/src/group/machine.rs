@@ -212,7 +212,9 @@ impl Machine {
                 Ok(None)
             }
             Kind::SetPolicy(set) => {
-                self.active(&set.database)?.set_policy(set.policy);
+                let database = self.active(&set.database)?;
+                let restored = database.policy().restored();
+                database.set_policy(Some(set.policy.unwrap_or_default().with_restored(restored)));
                 Ok(None)
             }
             Kind::SetReplica(set) => {
@@ -347,6 +349,10 @@ impl Machine {
         };
         let marker = self.catalog.rebuild_marker(database.id, header.epoch)?;
         self.note_stored(database);
+        // This precedes the publication, so that a reader of the new version sees it.
+        if new_base.is_restore {
+            database.set_policy(Some(database.policy().with_restored(header.version)));
+        }
         block_in_place_if(true, || {
             self.catalog.mark(database.id, false);
             self.pages.keep_unchanged(&before, &checkpoint, new_base);

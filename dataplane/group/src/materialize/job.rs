@@ -5,7 +5,7 @@ use super::{Error, orphans};
 use crate::archive::history::thin_earlier_bases;
 use crate::group::{self, Group};
 use bytes::Bytes;
-use orion_api::Version;
+use orion_api::{DatabaseId, Epoch, Version};
 use orion_core::clock::now_ms;
 use orion_core::entry::{self, Kind};
 use orion_core::page::{Image, PageNo, PageSize};
@@ -27,6 +27,9 @@ const GIVEN_UP_WHILE_WRITTEN: usize = 3;
 
 /// Freeing fewer pages than this does not justify the requests of a merge.
 const FREED_PAGES_MIN: u32 = 256;
+
+/// Records that are read from a checkpoint at once.
+const RECORDS_AT_ONCE: usize = 256;
 
 /// A base that is kept open between materializations.
 pub struct OpenBase {
@@ -249,12 +252,29 @@ pub(super) async fn write_overlay(
     writer: &mut Writer,
     now_ms: u64,
 ) -> Result<(), Error> {
-    write_pages(pages, snapshot, writer).await?;
+    write_pages(pages, snapshot, changed(snapshot), writer).await?;
     write_records(snapshot, writer, now_ms).await
 }
 
+/// Creates a base of `database` that shares the checkpoint of `source`, and writes the pages of its overlay
+/// as `version`. The base gets no records. After a failure the caller must delete it.
+pub async fn start_from(
+    pages: &Arc<Pages>,
+    source: &Arc<Snapshot>,
+    (database, base): (DatabaseId, Epoch),
+    version: Version,
+) -> Result<Writer, Error> {
+    let mut writer = match &source.checkpoint {
+        Some(at) => pages.bases.share(at, database, base).await?,
+        None => pages.bases.writer(database, base).await?,
+    };
+    let changed = source.slots().map(|(no, _)| (no, version)).collect();
+    write_pages(pages, source, changed, &mut writer).await?;
+    Ok(writer)
+}
+
 /// Reads what [`store`] would read for the snapshot's pages, and writes nothing.
-pub(crate) async fn check(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>) -> Result<(), Error> {
+pub async fn check(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>) -> Result<(), Error> {
     for part in changed(snapshot).chunks(pages_at_once(snapshot)) {
         resolve(pages, snapshot, part.to_vec()).await?;
     }
@@ -277,9 +297,14 @@ fn changed(snapshot: &Snapshot) -> Vec<(PageNo, Version)> {
 }
 
 /// Writes the changed pages and deletes the truncated ones.
-async fn write_pages(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>, writer: &mut Writer) -> Result<(), Error> {
+async fn write_pages(
+    pages: &Arc<Pages>,
+    snapshot: &Arc<Snapshot>,
+    changed: Vec<(PageNo, Version)>,
+    writer: &mut Writer,
+) -> Result<(), Error> {
     fail::fail_point!("materialize::before_pages");
-    for part in changed(snapshot).chunks(pages_at_once(snapshot)) {
+    for part in changed.chunks(pages_at_once(snapshot)) {
         let images = resolve(pages, snapshot, part.to_vec()).await?;
         writer.put_pages(images).await?;
     }
@@ -308,6 +333,23 @@ async fn resolve(
         part.into_iter().map(image).collect::<Result<Vec<_>, Error>>()
     });
     resolved.await.map_err(|_| Error::Stopped)?
+}
+
+/// Writes all unexpired records of the snapshot to a base that has none.
+pub(super) async fn copy_records(
+    bases: &Bases,
+    snapshot: &Snapshot,
+    writer: &mut Writer,
+) -> Result<(), Error> {
+    let mut after = snapshot.expiries.earliest().map(|_| (now_ms(), Bytes::new()));
+    while let (Some(checkpoint), Some((at_ms, key))) = (&snapshot.checkpoint, &after) {
+        let some = bases.records(checkpoint, (*at_ms, key), RECORDS_AT_ONCE).await?;
+        after = some.last().map(|last| (last.expires_at_ms, last.key.clone()));
+        for record in some.iter().filter(|it| !it.value.is_empty()) {
+            (writer.put_record(&record.key, record.expires_at_ms, &record.value)).await?;
+        }
+    }
+    write_records(snapshot, writer, 0).await
 }
 
 async fn write_records(snapshot: &Snapshot, writer: &mut Writer, now_ms: u64) -> Result<(), Error> {

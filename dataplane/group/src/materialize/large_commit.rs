@@ -11,6 +11,8 @@
 //!    stands.
 //! 5. [Confirm](Bases::confirm) the base, so that restores may start from it.
 //!
+//! A restore in place is the same with another [`Start`] in step 2.
+//!
 //! INVARIANT: after step 4 the base is deleted only once a committed entry has abandoned its marker, because
 //! a successor may still commit what this leader took for failed. Tested by
 //! `large_commits_of_two_leaders_lose_no_page`.
@@ -18,7 +20,7 @@
 //! next cleanup or clone confirms the base, and until then a restore reaches it through the archive. Tested
 //! by `a_large_commit_is_whole_or_absent_after_a_kill_at_each_step`.
 
-use super::job::{BYTES_AT_ONCE, write_overlay};
+use super::job::{BYTES_AT_ONCE, copy_records, start_from, write_overlay};
 use super::orphans;
 use crate::group::{self, Database, Group, ImportMarker};
 use bytes::Bytes;
@@ -95,6 +97,15 @@ impl From<group::Error> for Error {
     }
 }
 
+/// The pages that a large commit changes.
+pub enum Start {
+    /// Those of the version before.
+    Present,
+    /// Those of an earlier version or of another database, whose tables the new base shares. The records stay
+    /// those of the version before, so that no retry of a request applies it a second time.
+    Restored(Arc<Snapshot>),
+}
+
 /// One commit.
 pub struct LargeCommit<'a> {
     /// The group, which this node leads.
@@ -103,6 +114,8 @@ pub struct LargeCommit<'a> {
     pub database: &'a Arc<Database>,
     /// The version that the commit builds on. It must have been applied.
     pub base_version: Version,
+    /// What the changes apply to.
+    pub start: Start,
     /// The pages.
     pub changes: Arc<dyn Changes>,
     /// The records that are committed with them.
@@ -191,7 +204,7 @@ impl LargeCommit<'_> {
     /// Deletes a base that no entry can use any more, and its marker.
     async fn discard(&self, marker: &ImportMarker) -> Result<(), Error> {
         if let Some(base) = marker.rebuilds {
-            self.group.pages.bases.delete_clone(marker.database, base).await?;
+            self.group.pages.bases.delete_base(marker.database, base).await?;
         }
         Ok(self.group.unmark_base(marker).await?)
     }
@@ -217,14 +230,27 @@ impl LargeCommit<'_> {
         if group.retired().is_some() {
             return Err(group::Error::NotLeader.into());
         }
-        if let Some(at) = &before.checkpoint {
-            bases.clone_at(at, base).await?;
-        }
-        fail::fail_point!("large_commit::after_clone");
-        let writer = attempt.writer.insert(bases.writer(database.id, base).await?);
-        // The members go on counting the expired records, so they stay.
-        write_overlay(&group.pages, &before, writer, 0).await?;
-        self.write_pages(&before, writer).await?;
+        let version = before.version.next();
+        let (writer, under) = match &self.start {
+            Start::Present => {
+                if let Some(at) = &before.checkpoint {
+                    bases.clone_at(at, base).await?;
+                }
+                fail::fail_point!("large_commit::after_clone");
+                let writer = attempt.writer.insert(bases.writer(database.id, base).await?);
+                // The members go on counting the expired records, so they stay.
+                write_overlay(&group.pages, &before, writer, 0).await?;
+                (writer, &before)
+            }
+            Start::Restored(source) => {
+                let started = start_from(&group.pages, source, (database.id, base), version).await?;
+                fail::fail_point!("large_commit::after_clone");
+                let writer = attempt.writer.insert(started);
+                copy_records(bases, &before, writer).await?;
+                (writer, source)
+            }
+        };
+        self.write_pages(under, version, writer).await?;
         for record in self.records {
             (writer.put_record(&record.key, record.expires_at_ms, &record.value)).await?;
         }
@@ -233,7 +259,7 @@ impl LargeCommit<'_> {
         let header = Header {
             database: database.id,
             epoch: base,
-            version: before.version.next(),
+            version,
             extent: self.changes.extent(),
             chain,
         };
@@ -245,8 +271,13 @@ impl LargeCommit<'_> {
     }
 
     /// Writes the changed pages, and deletes those that were cut off.
-    async fn write_pages(&self, before: &Snapshot, writer: &mut Writer) -> Result<(), Error> {
-        let (extent, version) = (self.changes.extent(), before.version.next());
+    async fn write_pages(
+        &self,
+        before: &Snapshot,
+        version: Version,
+        writer: &mut Writer,
+    ) -> Result<(), Error> {
+        let extent = self.changes.extent();
         let page_bytes = extent.page_size.unwrap_or(PageSize::DEFAULT).len();
         let is_changed = |no: &PageNo| no.get() <= extent.page_count && self.changes.has(*no);
         let changed = Vec::from_iter((1..=extent.page_count).filter_map(PageNo::new).filter(is_changed));
@@ -278,7 +309,8 @@ impl LargeCommit<'_> {
     }
 
     fn body(&self, before: &Snapshot, base: Epoch) -> CommitBody {
-        let (extent, kept_pages) = (self.changes.extent(), self.changes.kept_pages());
+        let (extent, is_restore) = (self.changes.extent(), matches!(self.start, Start::Restored(_)));
+        let kept_pages = if is_restore { 0 } else { self.changes.kept_pages() };
         let is_changed = |no: &u32| PageNo::new(*no).is_some_and(|no| self.changes.has(no));
         let mut rewritten = Vec::from_iter((1..=kept_pages).filter(is_changed).take(REWRITTEN_MAX + 1));
         let first_unlisted = (rewritten.len() > REWRITTEN_MAX)
@@ -295,6 +327,7 @@ impl LargeCommit<'_> {
                 number: base.0,
                 kept_pages: first_unlisted.map_or(kept_pages, |no| no - 1),
                 rewritten,
+                is_restore,
             })),
             ..CommitBody::default()
         }

@@ -36,7 +36,8 @@ mod scheduler;
 
 #[cfg(any(test, feature = "testing"))]
 pub use job::{Left, OpenBase, materialize, tidy};
-pub(crate) use job::{check, is_small, store};
+pub use job::{check, start_from};
+pub(crate) use job::{is_small, store};
 #[cfg(any(test, feature = "testing"))]
 pub use merges::merge;
 pub use orphans::keep_sweeping;

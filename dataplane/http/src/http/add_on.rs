@@ -10,16 +10,23 @@ use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, header};
 use orion_api::client::{self, Client};
-use orion_api::{Code, DatabaseName};
+use orion_api::{Code, DatabaseName, Moment};
 use orion_core::memory_pool::MemoryPool;
 
 /// Returns a client for the database in the request's path, with the request's token.
 pub async fn client_of(server: &Client, parts: &mut Parts) -> Result<Client, HttpError> {
     let NamePath(name) = NamePath::from_request_parts(parts, &()).await?;
     // The name becomes a part of other paths.
-    if let Err(error) = name.parse::<DatabaseName>() {
-        return Err(HttpError::new(Code::InvalidRequest, error.to_string()));
-    }
+    let invalid = |why: String| HttpError::new(Code::InvalidRequest, why);
+    let (database, moment) = Moment::split(&name);
+    (database.parse::<DatabaseName>()).map_err(|error| invalid(error.to_string()))?;
+    let name = match moment.map(str::parse::<Moment>) {
+        Some(moment) => format!(
+            "{database}@{}",
+            moment.map_err(|error| invalid(error.to_string()))?
+        ),
+        None => name,
+    };
     let authorization = parts.headers.get(header::AUTHORIZATION).cloned();
     Ok(server.with_database(&name).with_authorization(authorization))
 }

@@ -298,6 +298,11 @@ impl Granted<'_> {
             cursor = Cursor::default();
         }
         let newest = database.newest().ok_or_else(Error::moving)?;
+        // INVARIANT: a copy starts again after a restore in place, whose pages have old versions. Tested by
+        // `a_standby_in_another_root_and_an_embedded_replica_follow_a_restore_in_place`.
+        if (Version(1)..database.policy().restored()).contains(&cursor.since()) {
+            cursor = Cursor::default();
+        }
         let wanted = (newest.epoch, cursor.running().unwrap_or(newest.version));
         let pinned = sessions.with(of, |session| {
             session.pinned.as_ref().map(|(it, _)| Arc::clone(it))

@@ -39,6 +39,16 @@ enum Subject<'a> {
 }
 
 impl Placement {
+    /// The format level of a group on this node or in its fleet, if it is known.
+    pub async fn format_level_of(&self, group: &GroupName) -> Option<u32> {
+        if let Some(local) = self.node.groups.get(group) {
+            return Some(local.catalog.format_level());
+        }
+        let fleet = self.fleet()?;
+        let reports = fleet.groups(fleet.settings.interval).await.ok()?;
+        Some(reports.iter().find(|it| it.name == *group)?.format_level)
+    }
+
     /// The routes that other groups call without a token.
     pub fn fleet_router(self: &Arc<Self>) -> Router {
         let placement = Arc::clone(self);

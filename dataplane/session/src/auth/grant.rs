@@ -1,7 +1,7 @@
 //! The permissions of a verified token: access to all databases, to single databases, and to the admin API.
 
 use super::AuthError;
-use orion_api::DatabaseId;
+use orion_api::{DatabaseId, Moment};
 use orion_engine::database::Access;
 use std::collections::HashMap;
 
@@ -17,6 +17,8 @@ pub struct Grant {
     databases: HashMap<String, Access>,
     /// Access to the admin API.
     admin: Option<Access>,
+    /// Whether it may read the past of its databases without being an admin.
+    history: bool,
 }
 
 impl Grant {
@@ -26,6 +28,7 @@ impl Grant {
             everywhere: Some(Access::Write),
             databases: HashMap::new(),
             admin: Some(Access::Write),
+            history: true,
         }
     }
 
@@ -41,6 +44,14 @@ impl Grant {
     pub fn with_admin(self, access: Access) -> Grant {
         Grant {
             admin: Some(access),
+            ..self
+        }
+    }
+
+    /// Adds access to the past of its databases.
+    pub fn with_history(self) -> Grant {
+        Grant {
+            history: true,
             ..self
         }
     }
@@ -85,8 +96,15 @@ impl Grant {
         Grant { admin: None, ..self }
     }
 
-    /// Returns the access to a database, or an error if the grant does not cover it.
+    /// Returns the access to a database, or an error if the grant does not cover it. A name such as
+    /// `shop@v12` asks for the database's past.
     pub fn access(&self, id: DatabaseId, name: &str) -> Result<Access, AuthError> {
+        if let (name, Some(_)) = Moment::split(name) {
+            self.access(id, name)?;
+            return (self.history || self.is_admin()).then_some(Access::Read).ok_or(AuthError::Forbidden(
+                "reading the past, which holds deleted rows; create a token with `orion token create --history`",
+            ));
+        }
         if self.everywhere == Some(Access::Write) {
             return Ok(Access::Write);
         }

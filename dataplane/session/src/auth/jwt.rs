@@ -13,6 +13,7 @@
 //! - `a`: `ro`, `rw` (the default) or `roa`. Orion does not support ATTACH, so `roa` means `ro`.
 //! - `sub`: the token's holder. It grants nothing, and appears in the audit log.
 //! - `perm`: Turso's permissions by table. Orion cannot enforce them, so it rejects such a token.
+//! - `history`: `true` also lets the token read the past of its databases. Admins need no such claim.
 //! - `admin`: `true` also grants the admin API, which covers all databases. This access is read-only if `a`
 //!   is read-only or, in a token without `a`, if `p` is.
 
@@ -51,6 +52,13 @@ pub struct Claims {
     /// Whether the token also grants the admin API.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub admin: bool,
+    /// Whether the token may read the past of its databases. Only the value `true` counts.
+    #[serde(
+        default,
+        deserialize_with = "is_true",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub history: bool,
     /// The expiry time, in seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exp: Option<f64>,
@@ -72,6 +80,11 @@ pub struct Claims {
 /// Few tokens need `iat`, so a malformed one does not invalidate a token.
 fn number_or_none<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<f64>, D::Error> {
     Ok(serde_json::Value::deserialize(deserializer)?.as_f64())
+}
+
+/// A token may have a claim of the same name for another service.
+fn is_true<'de, D: Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
+    Ok(serde_json::Value::deserialize(value)? == true)
 }
 
 fn null_as_empty<'de, D: Deserializer<'de>>(value: D) -> Result<Option<String>, D::Error> {
@@ -169,6 +182,9 @@ impl Claims {
                 listed = listed.max(Some(access));
                 grant.allow(name, access);
             }
+        }
+        if self.history {
+            grant = grant.with_history();
         }
         match self.admin {
             true => grant.with_admin(said.or(listed).unwrap_or(Access::Write)),

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use orion_api::hrana::ReadPolicy;
-use orion_api::{Code, DatabaseId, NodeId, Version};
+use orion_api::{Code, DatabaseId, Moment, NodeId, Version};
 use orion_core::entry::TokenKeys;
 use orion_core::secret::Secret;
 use orion_engine::database::{self, Access, Error, ForwardTo, RequestOptions, Work, WorkResult};
@@ -17,6 +17,11 @@ pub trait Target: Clone + Send + Sync + 'static {
 
     /// The database's id.
     fn id(&self) -> DatabaseId;
+
+    /// The id by which tokens name it. A view of the past has that of its database.
+    fn present_id(&self) -> DatabaseId {
+        self.id()
+    }
 
     /// The secret of its group.
     fn secret(&self) -> &Secret;
@@ -95,6 +100,16 @@ pub trait Databases: Send + Sync + 'static {
     /// The database with this name, if there is one.
     fn find(&self, name: &str) -> impl Future<Output = Result<Option<Self::Database>, Error>> + Send;
 
+    /// A read-only view of a database at an earlier moment.
+    fn view<'a>(
+        &'a self,
+        _present: &'a Self::Database,
+        _moment: Moment,
+    ) -> BoxFuture<'a, Result<Self::Database, Error>> {
+        let unsupported = Error::new(Code::InvalidRequest, "this database has no history");
+        Box::pin(std::future::ready(Err(unsupported)))
+    }
+
     /// The name of the database with this id, unless it was dropped.
     fn name_of(&self, _id: DatabaseId) -> Option<String> {
         None
@@ -128,6 +143,10 @@ impl Target for Arc<database::Database> {
 
     fn id(&self) -> DatabaseId {
         database::Database::id(self)
+    }
+
+    fn present_id(&self) -> DatabaseId {
+        database::Database::present_id(self)
     }
 
     fn secret(&self) -> &Secret {
@@ -210,6 +229,14 @@ impl Databases for Arc<database::Databases> {
             Err(error) if error.code == Code::DatabaseNotFound => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    fn view<'a>(
+        &'a self,
+        present: &'a Self::Database,
+        moment: Moment,
+    ) -> BoxFuture<'a, Result<Self::Database, Error>> {
+        Box::pin(database::Databases::view(self, present, moment))
     }
 
     fn name_of(&self, id: DatabaseId) -> Option<String> {

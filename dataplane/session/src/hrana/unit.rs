@@ -489,7 +489,7 @@ fn for_client(error: database::Error) -> Error {
 fn read_only() -> Error {
     Error::new(
         Code::AuthForbidden,
-        "the token is read-only, but this statement writes",
+        "this statement writes, but the token is read-only or the database is a view of the past",
     )
 }
 

@@ -103,7 +103,7 @@ pub enum Loss {
     TimedOut,
     /// It held the write lock on a node that is no longer the leader.
     LeadsNoMore,
-    /// It kept a move of the database waiting for too long.
+    /// It kept a move of the database waiting for too long, or was open during a restore in place.
     Moved,
 }
 
@@ -133,7 +133,7 @@ impl Error {
     /// A move of the database could not wait for the transaction any longer.
     pub(super) fn moved() -> Error {
         Error {
-            message: "the transaction was rolled back because the database is moving; begin it again".into(),
+            message: "the transaction was rolled back because the database is moving or is being restored; begin it again".into(),
             ..Error::transaction_lost()
         }
     }

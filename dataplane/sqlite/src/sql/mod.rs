@@ -50,6 +50,7 @@ mod structure;
 mod system_views;
 mod table_copy;
 mod table_info;
+mod table_restore;
 mod targets;
 #[cfg(test)]
 mod tests;
@@ -78,4 +79,5 @@ pub use spool::Spool;
 pub use statistics::{Cost, Observer, SHAPES_MAX, Shape, Statistics};
 pub use structure::{FileError, check_file};
 pub use system_views::SystemViews;
+pub use table_restore::SavedTable;
 pub use vector::libsql_file::convert_vector_indexes;

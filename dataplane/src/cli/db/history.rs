@@ -1,14 +1,17 @@
-//! `orion db restore`, `branch`, `undrop`, `verify` and `rebuild`.
+//! `orion db restore`, `branch`, `reset`, `detach`, `undrop`, `verify` and `rebuild`.
 
 use super::limits::LimitOptions;
 use super::moves::patiently;
 use super::tables::fields;
 use crate::cli::output::{Format, size};
 use anyhow::bail;
-use k8s_openapi::jiff::{Span, SpanRelativeTo, Timestamp};
-use orion_api::admin::{CreateDatabase, Database, Job, JobPhase, OperationId, RestoreSource, StartRestore};
+use k8s_openapi::jiff::{Span, SpanRelativeTo};
+use orion_api::admin::{
+    CreateDatabase, Database, DatabaseState, Job, JobPhase, Limits, ListDatabases, OperationId,
+    RestoreInPlace, RestoreSource, StartRestore,
+};
 use orion_api::client::{Client, Error};
-use orion_api::{Code, DatabaseName, GroupName, Version};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName, Moment, Version};
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
@@ -20,32 +23,63 @@ const RESTARTS_MAX: usize = 3;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Create a new database as another one was at an earlier time. The other one does not change.
+    /// Restore a database to an earlier time: as a new database, in place, or only one of its tables.
     ///
-    /// The new database has every write that was acknowledged before that time, and none that began later.
+    /// The result has every write that was acknowledged before that time, and none that began later.
     /// `orion db get` shows the earliest time that can be restored.
+    #[command(group(clap::ArgGroup::new("target").required(true).args(["new", "in_place", "table"])))]
     Restore {
-        /// The name of the database to restore. It may have been dropped.
+        /// The name of the database to restore. For a new database, it may have been dropped.
         name: DatabaseName,
-        /// The name of the new database.
-        new: DatabaseName,
+        /// The name of the new database. The other one does not change.
+        new: Option<DatabaseName>,
         /// The time: RFC 3339 (2027-01-31T09:30:00Z), Unix time (1801387800) or relative to now (-10m, -1d).
-        #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
-        at: u64,
+        /// A version (v12) works too.
+        #[arg(long, value_name = "TIME", value_parser = Moment::parse_relative, allow_hyphen_values = true)]
+        at: Moment,
+        /// Replace the database's content. It keeps its URL, tokens and settings, and the restore can be
+        /// undone.
+        #[arg(long)]
+        in_place: bool,
+        /// Restore only this table, with its indexes and triggers. It replaces the present table of that
+        /// name.
+        #[arg(long)]
+        table: Option<String>,
+        /// Restore the table under this name, and replace nothing.
+        #[arg(long = "as", value_name = "TABLE", requires = "table", conflicts_with_all = ["new", "in_place"])]
+        new_table: Option<String>,
         #[command(flatten)]
         placement: NewDatabase,
     },
-    /// Create a new database as a copy of another one. The two are independent from then on.
+    /// Create a new database with the content of another one. Writes to either do not affect the other.
+    ///
+    /// The two share their objects in the object store, so the time does not depend on the size.
     Branch {
-        /// The name of the database to copy.
+        /// The name of the parent.
         name: DatabaseName,
         /// The name of the new database.
         new: DatabaseName,
-        /// Copy the state at an earlier time, written as for `restore` [default: now].
-        #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
-        at: Option<u64>,
+        /// Take the state at an earlier time, written as for `restore` [default: now].
+        #[arg(long, value_name = "TIME", value_parser = Moment::parse_relative, allow_hyphen_values = true)]
+        at: Option<Moment>,
         #[command(flatten)]
         placement: NewDatabase,
+    },
+    /// Replace the content of a branch with that of its parent. It keeps its URL, tokens and settings.
+    Reset {
+        /// The name of the branch.
+        name: DatabaseName,
+        /// Take the parent's state at an earlier time, written as for `restore` [default: now].
+        #[arg(long, value_name = "TIME", value_parser = Moment::parse_relative, allow_hyphen_values = true)]
+        at: Option<Moment>,
+        /// A key that makes the command safe to repeat: the same key never resets the branch twice.
+        #[arg(long)]
+        idempotency_key: Option<String>,
+    },
+    /// Give a branch its own copy of the objects that it shares. It keeps serving meanwhile.
+    Detach {
+        /// The name of the branch.
+        name: DatabaseName,
     },
     /// Bring back a dropped database within its retention period, with its limits, policies and token keys.
     ///
@@ -79,11 +113,24 @@ pub(super) struct NewDatabase {
     /// The group of the new database [default: the group of its source].
     #[arg(long)]
     group: Option<GroupName>,
-    /// A key that makes the command safe to repeat: the same key never creates a second database.
+    /// A key that makes the command safe to repeat: the same key never restores twice.
     #[arg(long)]
     idempotency_key: Option<String>,
+    /// Copy all pages, so that the new database shares no object with its source.
+    #[arg(long)]
+    copy: bool,
+    /// Drop the new database after this time, such as 30m, 12h or 7d.
+    #[arg(long, value_name = "DURATION", value_parser = parse_ttl)]
+    ttl: Option<u64>,
     #[command(flatten)]
     limits: LimitOptions,
+}
+
+/// Parses a time to live as milliseconds.
+pub(super) fn parse_ttl(text: &str) -> Result<u64, &'static str> {
+    let span = text.parse::<Span>().ok().filter(|span| span.is_positive());
+    let duration = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()).ok());
+    (duration.and_then(|it| it.as_millis().try_into().ok())).ok_or("write a duration such as 30m, 12h or 7d")
 }
 
 /// A database as `orion db get` shows it.
@@ -93,6 +140,10 @@ pub(super) struct Described {
     database: Database,
     #[serde(skip_serializing_if = "Option::is_none")]
     earliest_restorable_time: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shared_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    own_bytes: Option<u64>,
 }
 
 /// Gets a database, with its earliest restorable time if the server can tell that promptly.
@@ -106,70 +157,9 @@ pub(super) async fn describe(client: &Client, name: &DatabaseName) -> Result<Des
     let history = history.ok().filter(|it| it.database_id == database.id);
     Ok(Described {
         database,
-        earliest_restorable_time: history
-            .and_then(|it| timestamp(it.earliest_ms?))
-            .map(|at| at.to_string()),
-    })
-}
-
-fn timestamp(at_ms: u64) -> Option<Timestamp> {
-    Timestamp::from_millisecond(i64::try_from(at_ms).ok()?).ok()
-}
-
-fn parse_time(text: &str) -> Result<u64, String> {
-    time_from(text, Timestamp::now())
-}
-
-/// Parses an absolute time, or one relative to `now`, as Unix milliseconds.
-fn time_from(text: &str, now: Timestamp) -> Result<u64, String> {
-    let text = text.trim();
-    let relative = || {
-        let span = text.parse::<Span>().ok().filter(|span| span.is_negative())?;
-        now.checked_add(span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?)
-            .ok()
-    };
-    let at = unix_time(text).or_else(|| zoned_time(text)).or_else(relative);
-    at.and_then(|at| u64::try_from(at.as_millisecond()).ok()).ok_or_else(|| {
-        "write a time with its time zone, such as 2027-01-31T09:30:00Z, a Unix time of 10 or 13 digits, or a time before now, such as -10m".to_owned()
-    })
-}
-
-/// Reads Unix time in seconds or milliseconds. Any other number of digits may be a date such as 20270131.
-fn unix_time(text: &str) -> Option<Timestamp> {
-    let text = text.strip_prefix('@').unwrap_or(text);
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    if !whole
-        .bytes()
-        .chain(fraction.bytes())
-        .all(|byte| byte.is_ascii_digit())
-    {
-        return None;
-    }
-    match whole.len() {
-        10 => timestamp(format!("{whole}{fraction:0<3.3}").parse().ok()?),
-        13 => timestamp(whole.parse().ok()?),
-        _ => None,
-    }
-}
-
-/// Reads a time with an offset or in UTC, as logs, Git, HTTP and `date -u` write it. Other names of time
-/// zones are ambiguous.
-fn zoned_time(text: &str) -> Option<Timestamp> {
-    let text = text.replace("+0000 UTC", "UTC");
-    let words = text.split(' ').map(|word| {
-        if matches!(word, "UTC" | "GMT") {
-            "+0000"
-        } else {
-            word
-        }
-    });
-    let text = Vec::from_iter(words).join(" ");
-    let iso = text.replace(" +", "+").replace(" -", "-").parse().ok();
-    let formats = ["%a, %d %b %Y %H:%M:%S %z", "%a %b %e %H:%M:%S %z %Y"];
-    iso.or_else(|| {
-        formats
-            .iter()
-            .find_map(|format| Timestamp::strptime(format, &text).ok())
+        earliest_restorable_time: history.and_then(|it| Some(Moment::TimeMs(it.earliest_ms?).to_string())),
+        shared_bytes: history.and_then(|it| it.shared_bytes),
+        own_bytes: history.and_then(|it| it.own_bytes),
     })
 }
 
@@ -179,13 +169,71 @@ pub(super) async fn ask(
     format: Format,
     out: &mut impl Write,
 ) -> anyhow::Result<()> {
-    let (source, new, time_ms, placement) = match command {
+    let (source, new, at, placement) = match command {
         Command::Restore {
             name,
-            new,
+            new: Some(new),
             at,
             placement,
+            ..
         } => (RestoreSource::Name(name.clone()), new, Some(*at), placement),
+        Command::Restore {
+            name,
+            at,
+            table,
+            new_table,
+            placement,
+            ..
+        } => {
+            let NewDatabase {
+                group,
+                copy,
+                ttl,
+                limits,
+                ..
+            } = placement;
+            if group.is_some() || *copy || ttl.is_some() || Limits::from(limits) != Limits::default() {
+                bail!("--group, --copy, --ttl and limits apply only to a new database");
+            }
+            let request = RestoreInPlace {
+                table: table.clone(),
+                new_table: new_table.clone(),
+                ..RestoreInPlace::default()
+            };
+            in_place(
+                client,
+                name,
+                (request, Some(*at)),
+                placement.idempotency_key.as_deref(),
+            )
+            .await?;
+            return format.print(&client.get_database(name).await?, fields, out);
+        }
+        Command::Reset {
+            name,
+            at,
+            idempotency_key,
+        } => {
+            let request = RestoreInPlace {
+                from_parent: true,
+                ..RestoreInPlace::default()
+            };
+            in_place(client, name, (request, *at), idempotency_key.as_deref()).await?;
+            return format.print(&client.get_database(name).await?, fields, out);
+        }
+        Command::Detach { name } => {
+            if client.history(name, Duration::ZERO).await?.shared_bytes == Some(0) {
+                eprintln!("Database \"{name}\" uses no objects of another database.");
+            } else {
+                let id = OperationId::new_v4();
+                run(|| client.rebuild(name, id)).await?;
+                eprintln!(
+                    "Database \"{name}\" has its own objects now. Its earlier states keep the shared ones until \
+                     they can no longer be restored."
+                );
+            }
+            return format.print(&describe(client, name).await?, fields, out);
+        }
         Command::Branch {
             name,
             new,
@@ -224,8 +272,10 @@ pub(super) async fn ask(
             group: placement.group.clone(),
         },
         source,
-        time_ms,
-        version: None,
+        time_ms: at.and_then(Moment::time_ms),
+        version: at.and_then(Moment::version),
+        copy: placement.copy,
+        ttl_ms: placement.ttl,
     };
     let job = match run(|| client.restore(&request)).await {
         Ok(job) => job,
@@ -246,9 +296,81 @@ pub(super) async fn ask(
     } else if job.total_bytes == 0 {
         eprintln!("The source was empty in that state, so database \"{new}\" is empty.");
     } else if let Some(version) = job.version {
-        eprintln!("Database \"{new}\" is a copy of version {version} of its source.");
+        let what = if job.shares_objects {
+            "shares the objects"
+        } else {
+            "is a copy"
+        };
+        eprintln!("Database \"{new}\" {what} of version {version} of its source.");
     }
     format.print(&patiently(|| client.get_database(new)).await?, fields, out)
+}
+
+/// Restores a database or a table in place, or resets a branch.
+async fn in_place(
+    client: &Client,
+    name: &DatabaseName,
+    (request, at): (RestoreInPlace, Option<Moment>),
+    key: Option<&str>,
+) -> anyhow::Result<()> {
+    let mut request = RestoreInPlace {
+        time_ms: at.and_then(Moment::time_ms),
+        version: at.and_then(Moment::version),
+        ..request
+    };
+    let of_key = |key| OperationId::from_bytes(*DatabaseId::of_key(name, key).as_bytes());
+    let id = key.map_or_else(OperationId::new_v4, of_key);
+    if request.from_parent && request.version.is_none() {
+        request.version = version_of_remote_parent(client, name).await?;
+    }
+    let replaces_table = request.table.is_some() && request.new_table.is_none();
+    let job = match run(|| client.restore_in_place(name, id, &request)).await {
+        Err(error) if replaces_table && code_of(&error) == Some(Code::InvalidRequest) => {
+            bail!(
+                "{error}\nhelp: if the table conflicts with the present schema or rows, pass --as with a new name"
+            )
+        }
+        ended => ended?,
+    };
+    let whose = if request.from_parent {
+        "its parent's"
+    } else {
+        "its"
+    };
+    match (request.new_table.or(request.table), job.version) {
+        (_, None) => eprintln!("An earlier request with the same key has done this already."),
+        (Some(table), Some(version)) => eprintln!("Table \"{table}\" has the rows of version {version}."),
+        (None, Some(version)) => {
+            eprintln!("Database \"{name}\" has the content of {whose} version {version}.")
+        }
+    }
+    if let Some(replaced) = job.replaced_version {
+        eprintln!("To undo this, run: orion db restore {name} --in-place --at v{replaced}");
+    }
+    Ok(())
+}
+
+/// The newest version of a parent in another group, which the branch's server may not know.
+async fn version_of_remote_parent(client: &Client, name: &DatabaseName) -> anyhow::Result<Option<Version>> {
+    let branch = client.get_database(name).await?;
+    let Some(parent) = branch.parent else {
+        return Ok(None);
+    };
+    let name = match parent.name {
+        Some(name) => Some(name),
+        None => {
+            let all = client.all_pages(ListDatabases::default()).await?.databases;
+            all.into_iter().find(|it| it.id == parent.id).map(|it| it.name)
+        }
+    };
+    let Some(name) = name else { return Ok(None) };
+    let found = client
+        .get_database(&name)
+        .await
+        .ok()
+        .filter(|it| it.id == parent.id);
+    let found = found.filter(|it| it.state == DatabaseState::Active && it.group != branch.group);
+    Ok(found.map(|it| it.version))
 }
 
 /// A job has ended with an error.
@@ -319,48 +441,6 @@ async fn run<F: Future<Output = Result<Job, Error>>>(poll: impl Fn() -> F) -> an
             }
             (JobPhase::Replaying, _) => eprint!("{phase}: {done} of the log archive"),
             _ => eprint!("{phase}"),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_are_absolute_with_a_zone_or_before_now() {
-        let now: Timestamp = "2027-01-31T12:00:00Z".parse().unwrap();
-        let before = |text| time_from(text, now).map(|at_ms| (now.as_millisecond() - at_ms as i64) / 1000);
-        assert_eq!(before("2027-01-31T11:59:00Z"), Ok(60));
-        assert_eq!(before("2027-01-31 13:00:00+02:00"), Ok(3600));
-        assert_eq!(before("-10m"), Ok(600));
-        assert_eq!(before("-2h30m"), Ok(9000));
-        assert_eq!(before("-1d"), Ok(86_400));
-        assert_eq!(before("45s ago"), Ok(45));
-        for spelling in [
-            "1801396740",
-            "@1801396740.000001",
-            "1801396740000",
-            "2027-01-31 11:59:00 UTC",
-            "2027-01-31 11:59:00 +0000 UTC",
-            "2027-01-31 06:59:00 -0500",
-            "Sun, 31 Jan 2027 11:59:00 GMT",
-            "Sun Jan 31 11:59:00 UTC 2027",
-        ] {
-            assert_eq!(before(spelling), Ok(60), "{spelling}");
-        }
-        for unclear in [
-            "20270131",
-            "20270131115900",
-            "2027-01-31 11:59:00 CST",
-            "10m",
-            "2027-01-31T11:59:00",
-            "2027-01-31",
-            "-1mo",
-            "1969-01-01T00:00:00Z",
-            "",
-        ] {
-            assert!(before(unclear).unwrap_err().contains("time zone"), "{unclear}");
         }
     }
 }

@@ -75,7 +75,7 @@ enum Command {
         #[command(flatten)]
         limits: LimitOptions,
     },
-    /// Show a database's state, size, limits, endpoint and earliest restorable time.
+    /// Show a database's state, size, limits, endpoint, parent and earliest restorable time.
     Get {
         /// The name of the database.
         name: DatabaseName,
@@ -151,7 +151,8 @@ enum Command {
         #[arg(long, conflicts_with_all = ["keys", "with_group"])]
         reset: bool,
     },
-    /// Set a database's default read policy, and how long its data is kept after it is dropped.
+    /// Set a database's default read policy, its time to live, and how long its data is kept after it is
+    /// dropped.
     #[command(group(clap::ArgGroup::new("policy").required(true).multiple(true)))]
     SetPolicy {
         /// The name of the database.
@@ -166,6 +167,12 @@ enum Command {
         /// Reset the retention to the server's `materialize.dropped_retention_seconds`.
         #[arg(long, group = "policy", conflicts_with = "dropped_retention_ms")]
         reset_dropped_retention: bool,
+        /// Drop the database after this time from now, such as 30m, 12h or 7d.
+        #[arg(long, group = "policy", value_name = "DURATION", value_parser = history::parse_ttl)]
+        ttl: Option<u64>,
+        /// Remove the database's time to live.
+        #[arg(long, group = "policy", conflicts_with = "ttl")]
+        no_ttl: bool,
     },
     /// Drop a database. `orion db undrop` can bring it back until its retention period ends.
     Drop {
@@ -347,8 +354,11 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             read_policy,
             dropped_retention_ms,
             reset_dropped_retention,
+            ttl,
+            no_ttl,
         } => {
             let change = ChangeDatabase {
+                ttl_ms: (ttl.is_some() || *no_ttl).then_some(*ttl),
                 read_policy: *read_policy,
                 dropped_retention_ms: match (dropped_retention_ms, reset_dropped_retention) {
                     (None, false) => None,

@@ -303,14 +303,13 @@ impl Bases {
         self.0.merging.unwanted(database).await;
     }
 
-    /// Deletes everything of a dropped database, the owner chain last. May be repeated after a crash.
-    ///
-    /// The caller knows that no branch or clone needs its objects.
+    /// Deletes everything of a dropped database, except for the tables that its branches use. May be repeated
+    /// after a crash.
     pub async fn purge(&self, database: DatabaseId) -> Result<(), Error> {
         self.0.readers.lock().retain(|at, _| at.database != database);
         // A running merge would keep writing objects that nothing deletes later.
         let _guard = self.without_merges(database, self.0.merging.lock(database)).await;
-        super::purge::purge(&self.0.store, database).await
+        self.delete_database(database).await
     }
 
     /// Closes the reader of a checkpoint that a newer one has replaced.
@@ -336,6 +335,12 @@ impl Bases {
     /// Where the objects of a base are, below the root.
     pub fn path(database: DatabaseId, epoch: Epoch) -> Path {
         Path::from(format!("db/{database}/{:020}", epoch.0))
+    }
+
+    /// The inverse of [`Bases::path`].
+    pub(super) fn of_path(path: &str) -> Option<(DatabaseId, Epoch)> {
+        let (database, base) = path.strip_prefix("db/")?.split_once('/')?;
+        Some((database.parse().ok()?, Epoch(base.parse().ok()?)))
     }
 
     /// SlateDB separates databases in a shared cache by this number. A collision is harmless, because cache
@@ -380,7 +385,7 @@ impl Bases {
 
     /// A missing table means corruption only if its checkpoint still exists. The checkpoint may have been
     /// deleted, and its tables collected, while a slow reader held it.
-    async fn or_gone<T>(&self, at: &Checkpoint, outcome: Result<T, Error>) -> Result<T, Error> {
+    pub(super) async fn or_gone<T>(&self, at: &Checkpoint, outcome: Result<T, Error>) -> Result<T, Error> {
         let Err(error @ (Error::Corrupt { .. } | Error::SlateDb(_))) = outcome else {
             return outcome;
         };

@@ -38,8 +38,11 @@ pub(super) struct Kept {
     pub(super) replaced_ms: u64,
 }
 
-/// The checkpoints in a manifest that [`name`] named, oldest first.
+/// The checkpoints in a manifest that [`name`] named, oldest first. A closed base has none.
 pub(super) fn all_in(manifest: &VersionedManifest, database: DatabaseId, epoch: Epoch) -> Vec<Kept> {
+    if super::deletion::is_closed(manifest) {
+        return Vec::new();
+    }
     let ours = manifest.checkpoints().iter().filter_map(|found| {
         let checkpoint = Checkpoint {
             database,

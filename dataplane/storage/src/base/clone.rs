@@ -9,16 +9,36 @@
 //! refused.
 
 use super::bases::{Bases, bounded};
-use super::{Checkpoint, Error};
-use orion_api::Epoch;
+use super::{Checkpoint, Error, format, garbage};
+use bytes::Bytes;
+use orion_api::{DatabaseId, Epoch};
 use slatedb::CloneSourceSpec;
-use slatedb::admin::AdminBuilder;
+use std::ops::Bound;
+
+type Keys = (Bound<Bytes>, Bound<Bytes>);
 
 pub(super) async fn clone_at(bases: &Bases, at: &Checkpoint, epoch: Epoch) -> Result<(), Error> {
-    let path = Bases::path(at.database, epoch);
-    let admin = AdminBuilder::new(path, bases.0.objects.clone()).build();
+    create(bases, at, (at.database, epoch), None).await
+}
+
+/// Clones everything but the records.
+pub(super) async fn clone_pages(
+    bases: &Bases,
+    at: &Checkpoint,
+    base: (DatabaseId, Epoch),
+) -> Result<(), Error> {
+    let before_records = (Bound::Unbounded, Bound::Excluded(format::record_key(&[])));
+    create(bases, at, base, Some(before_records)).await
+}
+
+async fn create(
+    bases: &Bases,
+    at: &Checkpoint,
+    base: (DatabaseId, Epoch),
+    keys: Option<Keys>,
+) -> Result<(), Error> {
     let source = CloneSourceSpec::with_checkpoint(Bases::path(at.database, at.epoch), at.id);
-    let clone = admin.create_clone_builder_from_source(source).build();
-    let timeout = bases.0.options.write_timeout;
-    bounded((at.database, epoch), "cloning a base", timeout, clone).await
+    let clone = garbage::admin(bases, base.0, base.1).create_clone_builder_from_source(source);
+    let clone = clone.with_projection_range(keys).build();
+    bounded(base, "cloning a base", bases.0.options.write_timeout, clone).await
 }

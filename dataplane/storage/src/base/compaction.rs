@@ -112,6 +112,8 @@ fn options(options: &Options) -> CompactorOptions {
         commit_compacted_interval: options.compaction_poll,
         max_concurrent_compactions: AT_ONCE,
         scheduler_options: tiers.into(),
+        // Tables that do not overlap are not rewritten, so a branch goes on sharing them.
+        enable_trivial_move: true,
         checkpoint_lifetime: options.garbage_age.max(Duration::from_secs(1)),
         object_store_max_retries: Some(options.retries),
         worker: Some(CompactionWorkerOptions {

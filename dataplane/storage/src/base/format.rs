@@ -2,6 +2,8 @@
 //!
 //! | key | value |
 //! |---|---|
+//! | `a` | only in a branch, since level 6: format byte (1), XXH3-64 of the rest (8 bytes), the ids of its
+//! ancestors (16 bytes each), nearest first |
 //! | `h` | header: format byte (1), XXH3-64 of the rest (8 bytes), protobuf [`Header`] |
 //! | `p`, page number (4 bytes) | format byte (1), version that last wrote the page (8 bytes), [`checksum`] of the image (8 bytes), image |
 //! | `r`, the record's own key | format byte (2), XXH3-64 of key and the rest (8 bytes), when it expires (8 bytes, ms since 1970, 0 for never), content |
@@ -36,7 +38,7 @@ const SUM_PREFIX: usize = 1 + 8;
 /// A page as it lies in a base.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredPage {
-    /// The version that last wrote it.
+    /// The version that last wrote it, or 0 if another database did.
     pub version: Version,
     /// Its bytes, checked.
     pub image: Image,
@@ -85,6 +87,21 @@ struct HeaderMessage {
 }
 
 pub(super) const HEADER_KEY: &[u8] = &[HEADER];
+
+pub(super) const ANCESTORS_KEY: &[u8] = b"a";
+
+pub(super) fn encode_ancestors(ancestors: &[DatabaseId]) -> Bytes {
+    let content = Vec::from_iter(ancestors.iter().flat_map(|id| *id.as_bytes()));
+    with_sum(FORMAT, xxh3_64(&content), &content)
+}
+
+pub(super) fn decode_ancestors(value: &[u8]) -> Result<Vec<DatabaseId>, Damage> {
+    let (sum, content) = split_sum(FORMAT, value)?;
+    let ids = content.as_chunks().0.iter().copied().map(DatabaseId::from_bytes);
+    (sum == xxh3_64(content))
+        .then(|| ids.collect())
+        .ok_or(Damage::Corrupt)
+}
 
 pub(super) fn page_key(no: u32) -> Bytes {
     let mut key = BytesMut::with_capacity(5);

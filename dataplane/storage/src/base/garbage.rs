@@ -8,6 +8,7 @@ use slatedb::config::{
     GarbageCollectorDirectoryOptions, GarbageCollectorOptions, GarbageCollectorScheduleOptions,
 };
 use slatedb::{VersionedCompactions, VersionedManifest};
+use uuid::Uuid;
 
 pub(super) async fn delete_checkpoint(bases: &Bases, at: &Checkpoint) -> Result<(), Error> {
     let admin = admin(bases, at.database, at.epoch);
@@ -44,7 +45,7 @@ pub(super) async fn checkpoints(
         .collect())
 }
 
-async fn newest_manifest(
+pub(super) async fn newest_manifest(
     bases: &Bases,
     database: DatabaseId,
     epoch: Epoch,
@@ -59,34 +60,33 @@ async fn newest_manifest(
     .await
 }
 
-/// A clone's checkpoint has no name, and never expires.
-pub(super) async fn has_clones(bases: &Bases, database: DatabaseId, epoch: Epoch) -> Result<bool, Error> {
-    let manifest = newest_manifest(bases, database, epoch).await?;
-    let mut all = manifest.iter().flat_map(|it| it.checkpoints());
-    Ok(all.any(|found| found.name.is_none() && found.expire_time.is_none()))
+/// The checkpoints that clones have in a base. They have no name, and never expire.
+pub(super) fn pins(manifest: &VersionedManifest) -> impl Iterator<Item = &slatedb::Checkpoint> {
+    (manifest.checkpoints().iter()).filter(|found| found.name.is_none() && found.expire_time.is_none())
 }
 
-/// Deletes the checkpoints that a clone has in the bases whose tables it shares.
-pub(super) async fn release_sources(bases: &Bases, database: DatabaseId, epoch: Epoch) -> Result<(), Error> {
-    let manifest = newest_manifest(bases, database, epoch).await?;
-    for source in manifest.iter().flat_map(|it| it.external_dbs()) {
-        let number = source.path.rsplit('/').next().and_then(|it| it.parse().ok());
-        if let (Some(number), Some(id)) = (number, source.final_checkpoint_id) {
-            let admin = admin(bases, database, Epoch(number));
-            let (delete, timeout) = (admin.delete_checkpoint(id), bases.0.options.write_timeout);
-            let deleted = bounded(
-                (database, Epoch(number)),
-                "deleting a checkpoint",
-                timeout,
-                delete,
-            )
-            .await;
-            if deleted.is_err() && newest_manifest(bases, database, Epoch(number)).await?.is_some() {
-                return deleted;
-            }
-        }
+/// The bases whose tables a clone shares, each with the clone's pin there.
+pub(super) fn sources(manifest: &VersionedManifest) -> Vec<((DatabaseId, Epoch), Uuid)> {
+    let sources = manifest.external_dbs().iter();
+    sources
+        .filter_map(|it| Some((Bases::of_path(&it.path)?, it.final_checkpoint_id?)))
+        .collect()
+}
+
+/// Deletes a pin, unless it or its base is gone.
+pub(super) async fn release(bases: &Bases, base: (DatabaseId, Epoch), pin: Uuid) -> Result<(), Error> {
+    let (admin, timeout) = (admin(bases, base.0, base.1), bases.0.options.write_timeout);
+    let deleted = bounded(
+        base,
+        "deleting a checkpoint",
+        timeout,
+        admin.delete_checkpoint(pin),
+    )
+    .await;
+    match deleted {
+        Err(_) if newest_manifest(bases, base.0, base.1).await?.is_none() => Ok(()),
+        deleted => deleted,
     }
-    Ok(())
 }
 
 /// CRASH: deletions are independent of each other; the next collection does the rest.
@@ -102,9 +102,8 @@ pub(super) async fn collect(bases: &Bases, database: DatabaseId, epoch: Epoch) -
         compactions_options: directory,
         wal_options: None,
         wal_fence_options: None,
-        // A clone releases its source once none of its checkpoints uses a table there. The first base is no
-        // clone.
-        detach_options: (epoch != Epoch(1)).then(GarbageCollectorScheduleOptions::default),
+        // A clone releases its source once none of its checkpoints uses a table there.
+        detach_options: Some(GarbageCollectorScheduleOptions::default()),
         // Without boundary files, a writer that pauses for longer than the age limit could silently overwrite
         // history.
         boundary_files_enabled: true,
@@ -156,6 +155,6 @@ pub async fn tables(bases: &Bases, database: DatabaseId, epoch: Epoch) -> usize 
     manifest.expect("there is one").l0().len()
 }
 
-fn admin(bases: &Bases, database: DatabaseId, epoch: Epoch) -> Admin {
+pub(super) fn admin(bases: &Bases, database: DatabaseId, epoch: Epoch) -> Admin {
     AdminBuilder::new(Bases::path(database, epoch), bases.0.objects.clone()).build()
 }

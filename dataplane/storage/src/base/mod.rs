@@ -10,6 +10,8 @@
 //! db/<database id>/<epoch>/compactions/<n>.compactions  state of compactions; sealed
 //! db/<database id>/<epoch>/gc/…                       how far manifests were deleted
 //! db/<database id>/<epoch>/committed                  empty; only in the base of a large commit
+//! db/<database id>/branched                           empty; see [`sharing`]
+//! pinned/<database id>.<epoch>                        empty; see [`deletion`]
 //! db/<database id>/owner/<epoch>                      see [`crate::owner`]
 //! ```
 //! `<epoch>` has 20 digits; [`numbers`] lists its exceptions. There is no `wal/`: see [`no_wal`]. [`format`]
@@ -36,6 +38,7 @@ mod checkpoint;
 mod clock;
 mod clone;
 mod compaction;
+mod deletion;
 mod error;
 mod format;
 mod garbage;
@@ -44,10 +47,10 @@ mod no_wal;
 mod numbers;
 mod opening;
 mod prefetch;
-mod purge;
 mod reader;
 mod retention;
 mod sealed;
+mod sharing;
 mod survey;
 mod writer;
 
@@ -60,6 +63,7 @@ pub use format::{Header, StoredPage};
 #[cfg(any(test, feature = "testing"))]
 pub use garbage::tables;
 pub use retention::Retention;
+pub use sharing::{DEPTH_MAX, StoredBytes};
 pub use survey::{Remedies, Survey};
 pub use writer::Writer;
 

@@ -89,19 +89,7 @@ impl Bases {
 
     /// Whether a clone has a checkpoint in the base, and so may use its tables.
     pub async fn has_clones(&self, database: DatabaseId, base: Epoch) -> Result<bool, Error> {
-        super::garbage::has_clones(self, database, base).await
-    }
-
-    /// Like [`Bases::delete_base`], and first releases the tables that the base shares as a clone.
-    pub async fn delete_clone(&self, database: DatabaseId, base: Epoch) -> Result<(), Error> {
-        super::garbage::release_sources(self, database, base).await?;
-        self.delete_base(database, base).await
-    }
-
-    /// Deletes all objects of one base, which nothing may use. This may be repeated.
-    pub async fn delete_base(&self, database: DatabaseId, base: Epoch) -> Result<(), Error> {
-        let path = Bases::path(database, base);
-        self.store().delete_below(&path, |_| true).await?;
-        Ok(())
+        let newest = super::garbage::newest_manifest(self, database, base).await?;
+        Ok(newest.iter().flat_map(super::garbage::pins).next().is_some())
     }
 }

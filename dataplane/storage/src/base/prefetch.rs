@@ -82,7 +82,8 @@ impl Bases {
         let Ok(Ok(reader)) = timeout(self.0.options.read_timeout, self.reader(at)).await else {
             return;
         };
-        let (tables, bytes) = reader.tables();
+        let (tables, sizes): (Vec<_>, Vec<u64>) = reader.tables().into_iter().unzip();
+        let bytes = sizes.iter().sum();
         let Some(_budget) = self.0.prefetcher.admit(at.database, bytes) else {
             return;
         };

@@ -7,6 +7,7 @@ use super::{Checkpoint, Error};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
+use orion_api::{DatabaseId, Version};
 use orion_core::entry::Record;
 use orion_core::page::PageNo;
 use slatedb::config::{DbReaderOptions, ScanOptions};
@@ -14,6 +15,7 @@ use slatedb::{DbReader, DbReaderMode, PathResolver};
 use std::ops::{Bound, RangeBounds, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OnceCell;
 
 /// Records that are read at once: each may be a request.
 const RECORDS_AT_ONCE: usize = 16;
@@ -24,6 +26,8 @@ pub(super) struct Reader {
     objects: Arc<Opening>,
     at: Checkpoint,
     timeout: Duration,
+    /// Read when the first page fails the database's own checksum.
+    ancestors: Arc<OnceCell<Vec<DatabaseId>>>,
 }
 
 impl Reader {
@@ -48,6 +52,7 @@ impl Reader {
             objects,
             at: *at,
             timeout,
+            ancestors: Arc::default(),
         })
     }
 
@@ -55,19 +60,29 @@ impl Reader {
         &self.objects
     }
 
-    /// Returns the paths of the checkpoint's tables and their approximate total size.
-    pub(super) fn tables(&self) -> (Vec<Path>, u64) {
+    /// The databases whose pages the base may have inherited, nearest first.
+    pub(super) async fn ancestors(&self) -> Result<&[DatabaseId], Error> {
+        let read = async || match self.get(Bytes::from_static(format::ANCESTORS_KEY)).await? {
+            Some(value) => (format::decode_ancestors(&value))
+                .map_err(|damage| self.damaged(damage, "list of ancestors", "the list of ancestors")),
+            None => Ok(Vec::new()),
+        };
+        Ok(self.ancestors.get_or_try_init(read).await?)
+    }
+
+    /// Returns the path and the approximate size of each table of the checkpoint.
+    pub(super) fn tables(&self) -> Vec<(Path, u64)> {
         let manifest = self.slate.manifest();
         let paths = PathResolver::new(Bases::path(self.at.database, self.at.epoch), &manifest);
         let merged = manifest.compacted().iter().flat_map(|run| run.sst_views());
-        let all = Vec::from_iter(manifest.l0().iter().chain(merged).map(|view| &view.sst));
-        let bytes = all.iter().map(|table| table.estimate_size()).sum();
-        (all.iter().map(|table| paths.sst_path(&table.id)).collect(), bytes)
+        let all = manifest.l0().iter().chain(merged).map(|view| &view.sst);
+        all.map(|table| (paths.sst_path(&table.id), table.estimate_size()))
+            .collect()
     }
 
     pub(super) async fn page(&self, no: PageNo) -> Result<Option<StoredPage>, Error> {
         match self.get(format::page_key(no.get())).await? {
-            Some(value) => self.decode_page(no, &value).map(Some),
+            Some(value) => self.decode_page(no, &value).await.map(Some),
             None => Ok(None),
         }
     }
@@ -78,11 +93,12 @@ impl Reader {
         max: usize,
     ) -> Result<Vec<(PageNo, StoredPage)>, Error> {
         let keys = format::page_key(range.start().get())..=format::page_key(range.end().get());
-        let values = self.scan(keys, max).await?;
-        values
-            .into_iter()
-            .map(|(key, value)| self.decode_keyed(&key, &value))
-            .collect()
+        let mut pages = Vec::new();
+        for (key, value) in self.scan(keys, max).await? {
+            let no = format::page_no(&key).ok_or_else(|| self.corrupt("a page's key is malformed"))?;
+            pages.push((no, self.decode_page(no, &value).await?));
+        }
+        Ok(pages)
     }
 
     pub(super) async fn record_keys(&self, now_ms: u64, max: usize) -> Result<Vec<(Bytes, u64)>, Error> {
@@ -156,13 +172,15 @@ impl Reader {
         bounded(self.base(), "reading", self.timeout, self.slate.get(key)).await
     }
 
-    fn decode_keyed(&self, key: &[u8], value: &[u8]) -> Result<(PageNo, StoredPage), Error> {
-        let no = format::page_no(key).ok_or_else(|| self.corrupt("a page's key is malformed"))?;
-        Ok((no, self.decode_page(no, value)?))
-    }
-
-    fn decode_page(&self, no: PageNo, value: &[u8]) -> Result<StoredPage, Error> {
-        let page = format::decode_page(self.at.database, no, value);
+    async fn decode_page(&self, no: PageNo, value: &[u8]) -> Result<StoredPage, Error> {
+        let mut page = format::decode_page(self.at.database, no, value);
+        if page == Err(Damage::Corrupt) {
+            let mut ancestors = Box::pin(self.ancestors()).await?.iter();
+            let inherited = ancestors.find_map(|id| format::decode_page(*id, no, value).ok());
+            // An ancestor's versions mean nothing in this database.
+            let version = Version(0);
+            page = inherited.map_or(page, |page| Ok(StoredPage { version, ..page }));
+        }
         page.map_err(|damage| {
             self.damaged(damage, "page", &format!("page {no} at checkpoint {}", self.at.id))
         })
@@ -188,7 +206,7 @@ impl Reader {
         }
     }
 
-    fn base(&self) -> (orion_api::DatabaseId, orion_api::Epoch) {
+    fn base(&self) -> (DatabaseId, orion_api::Epoch) {
         (self.at.database, self.at.epoch)
     }
 }

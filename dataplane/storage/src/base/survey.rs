@@ -131,7 +131,12 @@ impl Survey {
         let tolerance = self.bytes(|id| newest.contains(id)) / 10 + SLACK_BYTES;
         // Merging the tables of a restore point would only add a copy.
         let mergeable = self.bytes(|id| newest.contains(id) && !retained.contains(id));
-        remedies.merge = mergeable > live_bytes + live_bytes / 4 + SLACK_BYTES;
+        // INVARIANT: a branch that has written little is not merged, which would end the sharing. Tested by
+        // `a_branch_shares_its_tables_through_writes_merges_and_cleanups`.
+        let inherited = self.inherited();
+        let own = self.bytes(|id| newest.contains(id) && !inherited.contains(id));
+        let is_worthwhile = inherited.is_empty() || own > live_bytes / 2;
+        remedies.merge = is_worthwhile && mergeable > live_bytes + live_bytes / 4 + SLACK_BYTES;
         let is_replaced = |id: &str| !newest.contains(id) && !retained.contains(id);
         remedies.checkpoint = self.bytes(|id| is_replaced(id) && current.contains(id)) > tolerance;
         let has_garbage_since = |since_ms: u64| {
@@ -159,6 +164,16 @@ impl Survey {
             .last()
             .map_or(0, |run| run.estimate_size());
         self.newest_bytes() > oldest + oldest / 4
+    }
+
+    /// The newest tables that belong to other databases.
+    fn inherited(&self) -> HashSet<String> {
+        let is_other = |path: &str| Bases::of_path(path).is_some_and(|(id, _)| id != self.current.database);
+        let sources = self.newest.external_dbs().iter().filter(|it| is_other(&it.path));
+        sources
+            .flat_map(|it| &it.sst_ids)
+            .map(|id| id.value().to_string())
+            .collect()
     }
 
     /// Returns the tables of the current checkpoint, and those that restore points and clones retain.
@@ -210,7 +225,7 @@ async fn manifest(bases: &Bases, of: Checkpoint, number: u64) -> Result<Versione
     })
 }
 
-fn tables_of(manifest: &VersionedManifest) -> HashSet<String> {
+pub(super) fn tables_of(manifest: &VersionedManifest) -> HashSet<String> {
     let views = manifest.all_sst_views();
     views.map(|view| view.sst.id.value().to_string()).collect()
 }

@@ -1,6 +1,6 @@
 //! The [`Writer`] of one base, through which a materialization stores its changes.
 //!
-//! The order of use is: [`Bases::writer`] (which fences), the caller's barrier, pages and deletions, records,
+//! The order of use is: [`Bases::writer`] (which fences), the caller's barrier, pages, deletions, records and
 //! the header, and [`Writer::checkpoint`]. Writes are buffered in memory and uploaded once they fill a table.
 //! Readers see none of them until the checkpoint exists. A writer that failed or timed out is unusable
 //! ([`Error::Spent`]). Its writes may or may not be stored, and only a new writer after a new barrier can
@@ -250,7 +250,15 @@ impl Writer {
         self.write(batch).await
     }
 
-    /// Writes the header: the last thing before [`Writer::checkpoint`].
+    /// Records the databases whose pages this base has inherited.
+    pub(super) async fn put_ancestors(&mut self, ancestors: &[DatabaseId]) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        (batch.writes).put(format::ANCESTORS_KEY, format::encode_ancestors(ancestors));
+        self.write(batch).await
+    }
+
+    /// Writes the header. Its key precedes those of the pages, so a writer of many pages should start with
+    /// it. Its tables then do not overlap, and a merge moves them into a run without rewriting them.
     pub async fn put_header(&mut self, header: &Header) -> Result<(), Error> {
         let mut batch = Batch::default();
         batch

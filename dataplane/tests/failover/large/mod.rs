@@ -3,7 +3,7 @@
 mod commits;
 mod limits;
 mod results;
-mod scale;
+pub mod scale;
 
 use crate::site::{Process, Root, Site, eventually, name};
 use orion_api::client::Client;

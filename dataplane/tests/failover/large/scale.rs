@@ -26,12 +26,12 @@ const DIGEST: &str = "SELECT count(*) || ':' || sum((id * 31 + amount) % 1000003
 /// The caches are small, so that the memory shows what a statement needs.
 const MEASURED: &str = "page_cache_bytes: 64MiB\ndisk_cache_bytes: 0\n";
 
-fn megabytes() -> Option<u64> {
+pub fn megabytes() -> Option<u64> {
     Some(std::env::var("ORION_MEGABYTES").ok()?.parse().expect("a number"))
 }
 
 /// Rows of about 1,000 bytes, half of which compress.
-fn stock_file(folder: &std::path::Path, megabytes: u64) -> rusqlite::Connection {
+pub fn stock_file(folder: &std::path::Path, megabytes: u64) -> rusqlite::Connection {
     let stock = rusqlite::Connection::open(folder.join("app.db")).expect("it opens");
     let fill = format!(
         "CREATE TABLE t (id INTEGER PRIMARY KEY, key TEXT, amount INTEGER, old TEXT, body TEXT);
@@ -42,7 +42,7 @@ fn stock_file(folder: &std::path::Path, megabytes: u64) -> rusqlite::Connection 
     stock
 }
 
-fn import(site: &Site, folder: &std::path::Path) {
+pub fn import(site: &Site, folder: &std::path::Path) {
     let mut import = std::process::Command::new(env!("CARGO_BIN_EXE_orion"));
     import
         .args(["db", "--url", site.url(), "import", "app"])

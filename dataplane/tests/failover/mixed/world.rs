@@ -112,7 +112,12 @@ impl Server {
     }
 
     pub async fn rows(&self, database: &DatabaseName) -> Vec<i64> {
-        let client = self.client.with_database(database.as_str());
+        self.rows_of(database.as_str()).await
+    }
+
+    /// The same for a name that may select a view of the past.
+    pub async fn rows_of(&self, database: &str) -> Vec<i64> {
+        let client = self.client.with_database(database);
         let result = client
             .execute(Statement::new(ledger::ROWS), &SqlOptions::default())
             .await;

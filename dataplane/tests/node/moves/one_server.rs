@@ -96,6 +96,7 @@ async fn keys_tokens_limits_and_policies_go_with_the_database() {
     let server = with_two_groups(dir.path(), "").await;
     server.create("app").await;
     let change = ChangeDatabase {
+        ttl_ms: None,
         statement_time_max_ms: None,
         limits: LimitsChange {
             streams: Some(Some(7)),

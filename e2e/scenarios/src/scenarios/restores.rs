@@ -1,11 +1,12 @@
-//! A database is restored to the moment before a wrong `DELETE`, and branched into another group.
+//! A database is restored to the moment before a wrong `DELETE`, as a new one and in place. Its branch in
+//! another group is reset.
 
 use crate::sample::{Sample, WITHIN, reason_of};
 use crate::stage::{Stage, until};
 use anyhow::{Result, ensure};
 use k8s_openapi::jiff::Timestamp;
 use kube::Api;
-use kube::api::PostParams;
+use kube::api::{Patch, PatchParams, PostParams};
 use orion_api::Value;
 use orion_crds::Database;
 use serde_json::json;
@@ -63,6 +64,34 @@ pub async fn a_database_is_restored_and_branched(stage: &Stage) -> Result<String
             "{name} has {found:?} rows, not {count}"
         );
     }
+
+    let requests = [
+        (
+            "appdb",
+            "main",
+            json!({"id": "undo-delete", "time": before_delete}),
+        ),
+        ("branch", "eu", json!({"id": "refresh", "fromParent": true})),
+    ];
+    for (name, group, request) in requests {
+        let databases: Api<Database> = Api::namespaced(stage.client.clone(), NAMESPACE);
+        let patch = Patch::Merge(json!({"spec": {"restoreInPlace": request}}));
+        databases.patch(name, &PatchParams::default(), &patch).await?;
+        sample
+            .has(&format!("db {name}"), &reason_of("Restored"), "AsWished")
+            .await?;
+        let found = sample
+            .run_in(name, group, "SELECT sum(number) FROM written")
+            .await?;
+        ensure!(
+            found == Some(Value::Integer(6)),
+            "the rows of {name} add up to {found:?}"
+        );
+    }
+    ensure!(
+        sample.field("db appdb", ".status.databaseId")? == id,
+        "the restore has changed the id"
+    );
 
     let too_early = json!({"branchOf": {"database": "appdb", "time": "2020-01-01T00:00:00Z"}});
     create(sample, ("early", "main"), too_early).await?;

@@ -9,10 +9,12 @@
 
 mod attempts;
 mod earliest;
+mod in_place;
 
 pub use attempts::RestoreAttempts;
 pub use earliest::HISTORY_AGE_MAX;
 pub(crate) use earliest::shown_earliest;
+pub use in_place::{needed_parent, restore_delay};
 
 use crate::adoption::{may_restore, recorded_id};
 use crate::limits::shown_size;
@@ -102,6 +104,7 @@ impl RestoreOutcome {
                 Code::InvalidRequest
                 | Code::DatabaseNotFound
                 | Code::DatabaseExists
+                | Code::IdempotencyConflict
                 | Code::Quota
                 | Code::Corrupt,
             ) => RestoreOutcome::Refused(message.to_owned()),
@@ -189,33 +192,40 @@ pub fn names_point(database: &Database) -> bool {
 
 /// The request that copies `origin`, or why it must not be sent.
 fn request_for(database: &Database, new: CreateDatabase, origin: &Origin) -> Result<StartRestore, String> {
+    let (time, version) = point_of(database);
+    Ok(StartRestore {
+        database: new,
+        source: RestoreSource::Id(origin.id),
+        time_ms: time.map(|time| unix_ms(time)),
+        version: version_for(database, origin, time, version)?,
+        copy: database.spec.source.as_ref().is_some_and(|source| source.copy),
+        ttl_ms: None,
+    })
+}
+
+/// The version for a request that reads `origin`, or why that must not be sent.
+fn version_for(
+    database: &Database,
+    origin: &Origin,
+    time: Option<&String>,
+    version: Option<i64>,
+) -> Result<Option<Version>, String> {
     if !may_restore(database, origin) {
         return Err(format!(
             "the groups in the namespace of spec.groupRef have no database {} that was created for this namespace",
             origin.id
         ));
     }
-    let (time, version) = point_of(database);
-    let time_ms = time.map(|time| unix_ms(time));
-    let version = match (time, version, origin.remote) {
-        (Some(_), Some(_), _) => return Err("set either time or version in spec.source".to_owned()),
-        (None, Some(version), _) => {
-            Some(Version(u64::try_from(version).map_err(|_| {
-                "the version in spec.source is negative".to_owned()
-            })?))
-        }
+    match (time, version, origin.remote) {
+        (Some(_), Some(_), _) => Err("set either time or version in spec.source".to_owned()),
+        (None, Some(version), _) => (u64::try_from(version).map(|it| Some(Version(it))))
+            .map_err(|_| "the version in spec.source is negative".to_owned()),
         // A version from before the time could lack writes that the copy must have.
         (Some(time), None, Some(remote)) if unix_ms(time) + CLOCK_SKEW_MS > remote.asked_at_ms => {
-            return Err(format!("the time {time} has not passed yet"));
+            Err(format!("the time {time} has not passed yet"))
         }
-        (_, None, remote) => remote.map(|remote| remote.version),
-    };
-    Ok(StartRestore {
-        database: new,
-        source: RestoreSource::Id(origin.id),
-        time_ms,
-        version,
-    })
+        (_, None, remote) => Ok(remote.map(|remote| remote.version)),
+    }
 }
 
 /// Describes a job in steps of ten percent, because each change of the status causes another reconcile.

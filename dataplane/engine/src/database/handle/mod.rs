@@ -7,6 +7,7 @@ mod freshness;
 mod read;
 mod readers;
 mod replicas;
+mod restore;
 mod standby;
 mod write;
 
@@ -23,12 +24,13 @@ use crate::standby::Readable;
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use orion_api::admin::RunningWrite;
 use orion_api::hrana::ReadPolicy;
-use orion_api::{Code, DatabaseId};
+use orion_api::{Code, DatabaseId, Version};
 use orion_core::entry::TokenKeys;
 use orion_core::secret::Secret;
 use orion_group::group::{self, Group, Groups, State};
 use orion_sqlite::sql::Allowance;
 use orion_sqlite::vfs::Table;
+use orion_storage::base::Checkpoint;
 use parking_lot::Mutex;
 use read::Read;
 use readers::Readers;
@@ -39,6 +41,7 @@ use tokio_util::task::TaskTracker;
 
 pub(super) use readers::connect;
 pub use replicas::{Pull, Transfer};
+pub use restore::Content;
 pub(super) use write::deadline_passed;
 
 /// A database that is in use: its queue, its readers, its streams.
@@ -65,8 +68,16 @@ pub struct Database {
     pub(super) views: DatabaseViews,
     /// Set if the entry belongs to another group, which `group` follows as a standby.
     standby: OnceLock<Readable>,
+    /// Set if this is a view of the past.
+    past: OnceLock<Past>,
     landings: replicas::Landings,
     offers: replicas::Offers,
+}
+
+/// What a view of the past has besides its own entry.
+struct Past {
+    present: Arc<group::Database>,
+    _held: Option<Arc<Checkpoint>>,
 }
 
 impl std::fmt::Debug for Database {
@@ -113,6 +124,7 @@ impl Database {
             counters,
             tables: OnceLock::new(),
             standby: OnceLock::new(),
+            past: OnceLock::new(),
             landings: Default::default(),
             offers: Default::default(),
             options,
@@ -133,6 +145,38 @@ impl Database {
     /// Its id.
     pub fn id(&self) -> DatabaseId {
         self.entry.id
+    }
+
+    /// Makes this a view of the past of `present`, and keeps its checkpoint.
+    pub(super) fn set_past(&self, present: Arc<group::Database>) {
+        let checkpoint = self.entry.published.load().checkpoint.as_deref().copied();
+        let _held = checkpoint.map(|at| self.group.pages.walked.hold(at));
+        self.past.get_or_init(|| Past { present, _held });
+    }
+
+    /// The entry of the database itself, also for a view of its past.
+    fn present(&self) -> &group::Database {
+        self.past.get().map_or(&self.entry, |past| &past.present)
+    }
+
+    /// The id by which tokens name it. A view of the past has that of its database.
+    pub fn present_id(&self) -> DatabaseId {
+        self.present().id
+    }
+
+    /// The version that the last restore in place has created, or 0. The function stays current.
+    pub fn restored_version(&self) -> impl Fn() -> Version + Send + Sync + use<> {
+        let entry = Arc::clone(&self.entry);
+        move || entry.policy().restored()
+    }
+
+    /// The error for a write without the right to write.
+    pub fn read_only(&self) -> Error {
+        let message = match self.past.get() {
+            Some(_) => "a view of the past is read-only; connect to the database itself, or to a branch",
+            None => "this token may only read; use one that may write",
+        };
+        Error::new(Code::AuthForbidden, message)
     }
 
     /// What signs its batons and session tokens.
@@ -157,7 +201,7 @@ impl Database {
     pub fn token_keys(&self) -> Option<Arc<TokenKeys>> {
         match self.standby.get() {
             Some(standby) => standby.token_keys(),
-            None => self.entry.token_keys.load_full(),
+            None => self.present().token_keys.load_full(),
         }
     }
 
@@ -178,8 +222,8 @@ impl Database {
     pub fn position(&self) -> Position {
         let snapshot = self.entry.published.load();
         Position {
-            database: snapshot.database,
-            epoch: snapshot.epoch,
+            database: self.entry.id,
+            epoch: self.entry.epoch,
             version: snapshot.version,
         }
     }
@@ -277,19 +321,13 @@ impl Database {
                 Read::Writes(unfinished) => work = unfinished,
             }
             if options.access == Access::Read {
-                return Err(Error::new(
-                    Code::AuthForbidden,
-                    "this token may only read; use one that may write",
-                ));
+                return Err(self.read_only());
             }
             self.hints.note_write(unit);
             work.restart();
         }
         if options.access == Access::Read {
-            return Err(Error::new(
-                Code::AuthForbidden,
-                "this token may only read; use one that may write",
-            ));
+            return Err(self.read_only());
         }
         let finished = self.write(work, unit, options).await?;
         self.acknowledge_write(options).await?;
@@ -308,7 +346,7 @@ impl Database {
     /// by `a_released_database_answers_no_read`.
     fn check_served(&self) -> Result<(), Error> {
         self.check_not_superseded()?;
-        match self.entry.state() {
+        match self.present().state() {
             State::Active | State::Fenced => Ok(()),
             State::Released | State::Moved { .. } => Err(Error::moving()),
             State::Dropped { .. } | State::Purged { .. } => {
@@ -365,7 +403,7 @@ impl Database {
         if let Some(standby) = self.standby.get() {
             return Err(standby.refusal());
         }
-        if self.entry.is_leaving() {
+        if self.present().is_leaving() {
             return Err(Error::moving());
         }
         if self.is_led_here() {
@@ -391,6 +429,10 @@ impl Database {
             && self.read_lane.is_idle()
             && self.streams.load(Ordering::Acquire) == 0
             && self.queue.is_idle()
+    }
+
+    pub(super) fn used_at(&self) -> Instant {
+        *self.used.lock()
     }
 
     /// True if nobody asked for anything for `time`.

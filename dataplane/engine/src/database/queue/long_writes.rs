@@ -71,6 +71,7 @@ impl Queue {
                 group: &queue.group,
                 database: &queue.database,
                 base_version,
+                start: large_commit::Start::Present,
                 changes: Arc::new(proposed.layer.clone()),
                 records: &proposed.records,
                 progress: &storing.progress,
@@ -100,7 +101,7 @@ impl Queue {
         });
     }
 
-    fn large_commit_failed(&self, error: large_commit::Error) -> Result<(), Error> {
+    pub(in crate::database) fn large_commit_failed(&self, error: large_commit::Error) -> Result<(), Error> {
         use large_commit::Error::{Cancelled, Proposing, Storing};
         let outcome = match error {
             Cancelled => return Err(Error::cancelled()),
@@ -117,7 +118,7 @@ impl Queue {
                 let why = error_chain::text(&error);
                 tracing::warn!(database = %self.database.name, error = why, "a large commit failed");
                 let message = format!(
-                    "a transaction of this size is written to the object store before it commits, which failed: {why}; nothing was applied"
+                    "a large commit or a restore is written to the object store before it commits, which failed: {why}; nothing was applied"
                 );
                 return Err(Error::new(Code::Unavailable, message));
             }

@@ -80,6 +80,8 @@ pub(super) struct Queue {
     pub(super) parts_arrived: AtomicU64,
     /// The number of moves that are waiting to roll back the transaction that holds the write lock.
     evictions: watch::Sender<usize>,
+    /// When this node last restored the database in place.
+    restored: watch::Sender<Option<Instant>>,
     /// Interrupts the holder of the write lock.
     holder: Running,
     /// Runs large commits.
@@ -227,6 +229,7 @@ impl Queue {
             transactions: AtomicU64::new(rand::random::<u32>().into()),
             parts_arrived: AtomicU64::new(0),
             evictions: watch::Sender::new(0),
+            restored: watch::Sender::new(None),
             holder: Running::default(),
             runtime,
         })
@@ -268,6 +271,16 @@ impl Queue {
     /// Waits until the holder of the write lock is to be rolled back.
     pub(super) async fn evicted(&self) {
         drop(self.evictions.subscribe().wait_for(|count| *count > 0).await);
+    }
+
+    /// Rolls back the open transactions, which read the state before a restore in place.
+    pub(super) fn note_restore(&self) {
+        self.restored.send_replace(Some(Instant::now()));
+    }
+
+    /// Waits until the database has been restored in place since `began`.
+    pub(super) async fn restored_since(&self, began: Instant) {
+        drop(self.restored.subscribe().wait_for(|at| *at > Some(began)).await);
     }
 
     /// Removes the job at `place` from the wait queue, if it is still there.

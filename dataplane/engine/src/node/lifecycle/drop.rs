@@ -164,7 +164,8 @@ impl Hosted {
             passes += 1;
             if passes % PASSES_A_DAY == FIRST_THINNING {
                 stop.run_until_cancelled(self.thin_earlier_bases()).await;
-                stop.run_until_cancelled(history::sweep(&self.store)).await;
+                stop.run_until_cancelled(history::sweep(&self.group.pages.bases))
+                    .await;
             }
             if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms())).await {
                 tracing::warn!(group = %self.group.name, error = error_chain::text(&error), "cannot remove old tombstones; retrying later");

@@ -1,4 +1,4 @@
-//! Creates a database from the pages of a file.
+//! Creates a database from the pages of a file, or as a branch of another database.
 //!
 //! The pages go straight into a new base, past the log and the archive. The steps are:
 //! 1. The group logs a marker ([`ImportMarker`]).
@@ -14,15 +14,17 @@
 
 use super::LifecycleError;
 use super::create::usable_name;
+use crate::database::Content;
 use crate::node::{Hosted, Node};
 use bytes::Bytes;
 use orion_api::admin::IMPORT_FORMAT;
 use orion_api::{DatabaseId, DatabaseName};
 use orion_core::background_io::Urgent;
 use orion_core::entry::{self, Limits, Policy, TokenKeys};
-use orion_core::page::{Extent, PageNo, PageSize};
+use orion_core::page::{PageNo, PageSize};
 use orion_core::{durable, error_chain};
 use orion_group::group::{ImportMarker, imported_header};
+use orion_group::materialize;
 use orion_storage::base::{self, Checkpoint, Header, Writer};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -33,7 +35,7 @@ use uuid::Uuid;
 /// How much of the file is read at once. It is a multiple of every page size.
 const READ_BYTES: u64 = 4 << 20;
 
-/// A checked SQLite file, and the database that it is to become.
+/// A new database and its content.
 pub struct FileImport {
     /// The id of the new database.
     pub id: DatabaseId,
@@ -45,10 +47,8 @@ pub struct FileImport {
     pub policy: Option<Policy>,
     /// The token keys of the new database.
     pub token_keys: Option<TokenKeys>,
-    /// The SQLite file to import.
-    pub file: Arc<File>,
-    /// The page count and page size of the file.
-    pub extent: Extent,
+    /// Its pages.
+    pub content: Content,
     /// Cancels the import.
     pub cancel: CancellationToken,
 }
@@ -62,6 +62,9 @@ pub enum ImportError {
     /// The pages could not be written to the object store.
     #[error("the pages could not be written to the object store")]
     Store(#[from] base::Error),
+    /// The state of the source could not be written.
+    #[error(transparent)]
+    Source(#[from] materialize::Error),
     /// The file could not be read.
     #[error("the server's copy of the file could not be read")]
     File(#[from] std::io::Error),
@@ -132,11 +135,25 @@ impl Node {
         let operation = Uuid::from_bytes(*import.id.as_bytes());
         let first = hosted.first_owner(import.id, operation);
         hosted.chains.claim(&first).await.map_err(LifecycleError::from)?;
-        let header = imported_header(import.id, import.extent);
+        let (pages, extent) = (&hosted.group.pages, import.content.extent());
+        let header = imported_header(import.id, extent);
         let mut checkpoint = Bytes::new();
-        if import.extent.page_count > 0 {
-            let mut writer = hosted.group.pages.bases.writer(import.id, header.epoch).await?;
-            let stored = store(&mut writer, (&import.file, &header), &import.cancel, progress).await;
+        if extent.page_count > 0 {
+            let (writer, stored) = match &import.content {
+                Content::File(file, _) => {
+                    let mut writer = pages.bases.writer(import.id, header.epoch).await?;
+                    let stored = store(&mut writer, (file, &header), &import.cancel, progress).await;
+                    (writer, stored)
+                }
+                Content::Shared(source) => {
+                    let started =
+                        materialize::start_from(pages, source, (import.id, header.epoch), header.version);
+                    let mut writer = started.await?;
+                    writer.put_header(&header).await?;
+                    let stored = writer.checkpoint(header.version).await;
+                    (writer, stored.map_err(ImportError::from))
+                }
+            };
             let closed = writer.close().await;
             checkpoint = Bytes::copy_from_slice(stored?.id.as_bytes());
             closed?;
@@ -146,8 +163,8 @@ impl Node {
             create: entry::Create::default(),
             marker: marker.version,
             checkpoint,
-            page_count: import.extent.page_count,
-            page_size: import.extent.page_size.map_or(0, PageSize::bytes),
+            page_count: extent.page_count,
+            page_size: extent.page_size.map_or(0, PageSize::bytes),
             policy: import.policy,
             token_keys: import.token_keys.clone(),
         };
@@ -170,6 +187,7 @@ pub(super) async fn store(
         header.extent.bytes(),
         header.extent.page_size.unwrap_or(PageSize::DEFAULT),
     );
+    writer.put_header(header).await?;
     for offset in (0..bytes).step_by(READ_BYTES as usize) {
         if cancel.is_cancelled() {
             return Err(ImportError::Cancelled);
@@ -188,7 +206,6 @@ pub(super) async fn store(
         writer.put_pages(pages).await?;
         progress(offset + length);
     }
-    writer.put_header(header).await?;
     Ok(writer.checkpoint(header.version).await?)
 }
 
@@ -214,7 +231,7 @@ impl Hosted {
         }
         let discard = async {
             if let Some(base) = marker.rebuilds {
-                group.pages.bases.delete_clone(id, base).await?;
+                group.pages.bases.delete_base(id, base).await?;
             } else {
                 let released = self.chains.release_name(&marker.name, id, Uuid::new_v4()).await;
                 released.map_err(LifecycleError::from)?;

@@ -18,6 +18,14 @@ impl Node {
         self.gather(|hosted| hosted.named(name))
     }
 
+    /// The name that a database has or had in one of this node's groups.
+    pub fn name_of(&self, id: DatabaseId) -> Option<DatabaseName> {
+        let groups = self.groups.all();
+        groups
+            .iter()
+            .find_map(|group| Some(group.catalog.get(id)?.name.clone()))
+    }
+
     /// Merges the lists of all groups, by name and id. A database that has moved is shown in its last epoch.
     pub(in crate::node) fn gather(
         &self,

@@ -78,6 +78,9 @@ impl Hosted {
                     entry::LARGE_COMMIT_FORMAT,
                 )?;
             }
+            if policy.expires_at_ms().is_some() {
+                self.check_format("a time to live", entry::BRANCH_FORMAT)?;
+            }
             let set = entry::SetPolicy {
                 database: Bytes::copy_from_slice(database.id.as_bytes()),
                 policy: Some(policy),

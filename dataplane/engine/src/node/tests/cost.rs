@@ -7,7 +7,7 @@ use orion_api::{DatabaseId, Value};
 use orion_core::page::{Extent, PageSize};
 use orion_group::archive::{self, Archiver};
 use orion_group::materialize::{Left, materialize, merge, tidy};
-use orion_storage::base::Tables;
+use orion_storage::base::{Checkpoint, Tables};
 use orion_storage::overlay;
 use orion_storage::store::{Area, Operation};
 use std::path::Path;
@@ -40,6 +40,14 @@ async fn restart(node: Arc<Node>, mut options: Options) -> Arc<Node> {
 
 async fn execute(node: &Node, sql: &str) {
     run(node, "app", &[sql]).await.remove(0).expect(sql);
+}
+
+/// Stores a database in two tables that a merge must rewrite, and returns its checkpoint.
+async fn with_overlapping_tables(node: &Node) -> Checkpoint {
+    with_table(node, "app").await;
+    stored(node).await;
+    execute(node, "INSERT INTO t (v) VALUES (randomblob(1000000))").await;
+    stored(node).await
 }
 
 /// The size of the bases, as a multiple of the database's size.
@@ -108,7 +116,7 @@ async fn the_garbage_of_a_load_by_sql_is_collected_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_garbage_of_an_import_is_collected_after_a_restart() {
+async fn the_merges_of_an_import_leave_no_garbage() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = loading(dir.path());
     // Each batch of 1 MiB becomes a table, so the import merges as one of more than 1 GiB does.
@@ -127,15 +135,20 @@ async fn the_garbage_of_an_import_is_collected_after_a_restart() {
         limits: Default::default(),
         policy: None,
         token_keys: None,
-        extent: Extent {
-            page_count: (file.metadata().expect("read").len() / 4096) as u32,
-            page_size: PageSize::new(4096),
+        content: {
+            let extent = Extent {
+                page_count: (file.metadata().expect("read").len() / 4096) as u32,
+                page_size: PageSize::new(4096),
+            };
+            crate::database::Content::File(Arc::new(file), extent)
         },
-        file: Arc::new(file),
         cancel: Default::default(),
     };
     node.import(&node.home, &import, |_| ()).await.expect("imported");
-    assert_is_collected(node, dir.path(), "an import").await;
+    let amplification = amplification(&node).await;
+    assert!(amplification < 1.05, "{amplification}");
+    assert_eq!(count(&node, "app").await, 720 * 25);
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -159,9 +172,7 @@ async fn a_group_at_format_level_4_keeps_the_checkpoint_of_an_unchanged_database
     let mut options = loading(dir.path());
     options.format_level = 4;
     let node = started(options).await;
-    with_table(&node, "app").await;
-    execute(&node, "INSERT INTO t (v) VALUES (randomblob(1000000))").await;
-    let first = stored(&node).await;
+    let first = with_overlapping_tables(&node).await;
     let (group, database) = node.groups.find("app").expect("there");
     merge(&group, &database, Tables::All).await.expect("merged");
     assert_eq!(tidy(&group, &database).await.expect("tidied"), Left::More);
@@ -173,9 +184,7 @@ async fn a_group_at_format_level_4_keeps_the_checkpoint_of_an_unchanged_database
 async fn a_replaced_checkpoint_is_recovered_and_a_store_without_it_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = started(options(dir.path())).await;
-    with_table(&node, "app").await;
-    execute(&node, "INSERT INTO t (v) VALUES (randomblob(1000000))").await;
-    let first = stored(&node).await;
+    let first = with_overlapping_tables(&node).await;
     let bases = &node.home.group.pages.bases;
     bases
         .merge(first.database, first.epoch, Tables::All)

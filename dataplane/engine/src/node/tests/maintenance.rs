@@ -494,3 +494,48 @@ async fn a_large_commit_is_never_thinned_before_it_is_logged() {
     assert_eq!(sound, [[orion_api::Value::Integer(1)]]);
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_base_from_before_a_recovery_goes_when_nothing_needs_it() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = started(options(dir.path())).await;
+    with_table(&node, "app").await;
+    let fill = "CREATE TABLE big AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 500) \
+                SELECT randomblob(1000) AS filler FROM n";
+    rows(&node, "app", fill).await;
+    let first = stored(&node).await;
+    assert!(node.home.try_to_archive().await);
+    super::archived::stop_and_recover(node, dir.path()).await;
+    let mut options = options(dir.path());
+    options.archive.get_or_insert_default().retention = Duration::from_secs(1);
+    (options.base.outdated_for, options.base.garbage_age) = (Duration::ZERO, Duration::ZERO);
+    let node = started(options).await;
+    let group = &node.home.group;
+    let database = group.catalog.find("app").expect("there");
+    let thin = async || orion_group::archive::history::thin_earlier_bases(group, &database).await;
+    let folder = base::Bases::path(first.database, first.epoch);
+    let is_there = async || !node.store().list(&folder).await.expect("listed").is_empty();
+    thin().await.expect("thinned");
+    assert!(is_there().await, "the new base uses its tables");
+
+    rows(&node, "app", "UPDATE big SET filler = randomblob(1000)").await;
+    stored(&node).await;
+    merge(group, &database, base::Tables::All).await.expect("merged");
+    let deadline = std::time::Instant::now() + TIMEOUT;
+    while is_there().await {
+        assert!(std::time::Instant::now() < deadline, "the first base stays");
+        insert(&node, "app", 1).await;
+        stored(&node).await;
+        tidy(group, &database).await.expect("tidied");
+        thin().await.expect("thinned");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    let sound = rows(
+        &node,
+        "app",
+        "SELECT integrity_check = 'ok' FROM pragma_integrity_check",
+    )
+    .await;
+    assert_eq!(sound, [[orion_api::Value::Integer(1)]]);
+    node.stop().await;
+}

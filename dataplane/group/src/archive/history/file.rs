@@ -2,10 +2,11 @@
 //! memory does not grow with the database or with the length of a replay.
 
 use super::Error;
+use super::state::Accepted;
 use bytes::Bytes;
 use orion_api::{DatabaseId, Version};
 use orion_core::durable;
-use orion_core::entry::{CommitBody, PageChange, PageContent, Pages, Record};
+use orion_core::entry::{PageChange, PageContent, Record};
 use orion_core::page::{Chain, Delta, Extent, PageSize, checksum};
 use orion_storage::overlay::{self, Snapshot, Walk};
 use std::collections::BTreeMap;
@@ -29,13 +30,6 @@ pub struct DatabaseFile {
     pub extent: Extent,
     /// The idempotency records by key, if they were asked for.
     pub records: Option<BTreeMap<Bytes, Record>>,
-}
-
-/// A commit that the state machine has accepted.
-pub(super) struct Accepted {
-    pub(super) body: CommitBody,
-    pub(super) chunks: Vec<Pages>,
-    pub(super) chain: Chain,
 }
 
 impl DatabaseFile {

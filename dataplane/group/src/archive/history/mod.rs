@@ -1,19 +1,20 @@
-//! Reconstructs an earlier state of one database as an SQLite file, for a restore or a rebuild.
+//! Reconstructs an earlier state of one database as a file or an overlay ([`State`]), for a restore, a
+//! view of the past or a rebuild.
 //!
 //! The [`History`] of a database has one *segment* for each epoch in its owner chain. A segment has the
 //! checkpoints that were made in its epoch, and the archive of the epoch's owner has its commits.
 //!
-//! 1. [`History::points`] picks the newest checkpoint before the goal, and its pages are written to a file.
+//! 1. [`History::points`] picks the newest checkpoint before the goal.
 //! 2. [`anchor`] finds a snapshot in the archive that precedes the next commit.
 //! 3. [`replay`] runs the archive through the group's state machine from there, and applies each commit that
-//!    the machine accepts to the file. At the end of a segment it continues with step 2 in the next.
+//!    the machine accepts. At the end of a segment it continues with step 2 in the next.
 //!    At a large commit, whose pages the archive lacks, it starts again from that commit's checkpoint.
 //!
 //! INVARIANT: the result is never older than the goal. A replay succeeds only when it meets a later commit,
 //! the drop, a version that the caller has seen, or an archive object that is complete up to the goal. Tested
 //! by `a_gap_in_the_archive_fails_a_restore`.
 //! INVARIANT: a reconstruction does not write to the object store.
-//! LIMIT: the file takes the database's size on the local disk. The state machine takes as much memory as the
+//! LIMIT: a file takes the database's size on the local disk. The state machine takes as much memory as the
 //! overlays of a member of the group.
 
 mod anchor;
@@ -21,11 +22,13 @@ mod earlier_bases;
 mod earliest;
 mod file;
 mod replay;
+mod state;
 
 pub use earlier_bases::thin_earlier_bases;
 pub use earliest::ArchiveStarts;
 pub use file::DatabaseFile;
 pub use replay::{Reconstruction, Step};
+pub use state::{Overlaid, State};
 
 use super::chain::Chain;
 use super::object::ArchiveId;
@@ -55,6 +58,9 @@ pub enum Error {
         "it is on other servers; send the request to a server of its group, or name its version in the request"
     )]
     UnknownEnd,
+    /// The changes since the checkpoint exceed this many bytes, so they need a file.
+    #[error("the changes since its last restore point take more than {} MiB of memory", .0 >> 20)]
+    TooManyChanges(u64),
     /// The pages of the starting checkpoint could not be read.
     #[error("a checkpoint cannot be read")]
     Checkpoint(#[from] WalkError),

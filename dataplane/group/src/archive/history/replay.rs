@@ -1,7 +1,8 @@
-//! A [`Reconstruction`] writes the pages of a checkpoint to a file, and replays the later commits on it.
+//! A [`Reconstruction`] starts a [`State`] from a checkpoint, and replays the later commits on it.
 
 use super::anchor::{Anchor, Standing, Start};
-use super::file::{Accepted, DatabaseFile};
+use super::file::DatabaseFile;
+use super::state::{Accepted, State};
 use super::{Error, Goal, History, Point, segment_of};
 use crate::archive;
 use crate::archive::chain::{self, Chain};
@@ -17,7 +18,6 @@ use orion_storage::base::Checkpoint;
 use orion_storage::overlay::{Expiries, Snapshot, WalkError};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
@@ -55,12 +55,14 @@ pub struct Reconstruction<'a> {
     pub history: &'a History,
     /// The state to reconstruct.
     pub goal: Goal,
-    /// Receives the pages. Its earlier content is discarded.
+    /// Receives the pages of a [`DatabaseFile`]. Its earlier content is discarded.
     pub file: Arc<File>,
     /// A directory for temporary files.
     pub dir: &'a Path,
     /// Whether the result includes the idempotency records.
     pub keeps_records: bool,
+    /// LIMIT: the memory of an [`Overlaid`](super::Overlaid).
+    pub overlay_bytes_max: u64,
     /// Is told of the progress.
     pub progress: &'a (dyn Fn(Step) + Sync),
 }
@@ -75,9 +77,9 @@ enum Reached {
 }
 
 /// The replay of one segment.
-struct Run {
+struct Run<S> {
     anchor: Anchor,
-    file: DatabaseFile,
+    state: S,
     goal: Goal,
     epoch: Epoch,
     /// The version at which the next segment starts.
@@ -90,7 +92,7 @@ struct Run {
 
 impl Reconstruction<'_> {
     /// Reconstructs the goal from the newest checkpoint before it that is intact.
-    pub async fn run(&self) -> Result<DatabaseFile, Error> {
+    pub async fn run<S: State>(&self) -> Result<S, Error> {
         let (mut first_error, mut tried_ms) = (None, u64::MAX);
         for (attempt, point) in self.history.points(self.goal).into_iter().enumerate() {
             if attempt >= NEAR_ATTEMPTS && tried_ms.abs_diff(point.made_ms) < NEAR_MS {
@@ -122,11 +124,11 @@ impl Reconstruction<'_> {
         Ok(file)
     }
 
-    async fn run_from(&self, point: Point) -> Result<DatabaseFile, Error> {
+    async fn run_from<S: State>(&self, point: Point) -> Result<S, Error> {
         let mut reached = self.run_to_large_commit(point).await?;
         loop {
             let point = match reached {
-                ControlFlow::Break(file) => return Ok(file),
+                ControlFlow::Break(state) => return Ok(state),
                 ControlFlow::Continue(point) => point,
             };
             reached = match self.run_to_large_commit(point).await {
@@ -143,7 +145,7 @@ impl Reconstruction<'_> {
     }
 
     /// Runs from `point` to the goal, or to the point of the next large commit.
-    async fn run_to_large_commit(&self, point: Point) -> Result<ControlFlow<DatabaseFile, Point>, Error> {
+    async fn run_to_large_commit<S: State>(&self, point: Point) -> Result<ControlFlow<S, Point>, Error> {
         let history = self.history;
         let _held = point.checkpoint.map(|at| history.pages.walked.hold(at));
         let mut start = Start {
@@ -168,16 +170,16 @@ impl Reconstruction<'_> {
         };
         let overlay = anchor.as_ref().and_then(|anchor| anchor.overlay.as_deref());
         let snapshot = self.snapshot_at(point, overlay).await?;
-        let mut file = self.copy(&Arc::new(snapshot)).await?;
+        let mut state = S::start(self, Arc::new(snapshot)).await?;
         let Some(mut anchor) = anchor else {
-            return Ok(ControlFlow::Break(file));
+            return Ok(ControlFlow::Break(state));
         };
         loop {
             let end = history.end_of(start.segment);
             let tombstone = (history.tombstone.as_ref()).filter(|_| end.or(self.goal.version).is_none());
             let run = Run {
                 anchor,
-                file,
+                state,
                 goal: self.goal,
                 epoch: history.owners[start.segment].epoch,
                 end,
@@ -186,7 +188,7 @@ impl Reconstruction<'_> {
             };
             let (run, reached) = self.replay(&history.chain(start.segment), run).await?;
             match reached {
-                Reached::Goal => return Ok(ControlFlow::Break(run.file)),
+                Reached::Goal => return Ok(ControlFlow::Break(run.state)),
                 Reached::Checkpoint(at) => {
                     return Ok(ControlFlow::Continue(Point {
                         checkpoint: Some(at),
@@ -196,9 +198,9 @@ impl Reconstruction<'_> {
                 }
                 Reached::NextSegment => {}
             }
-            (file, start.at_ms, start.takes_overlay) = (run.file, run.at_ms, false);
-            start.version = file.version;
-            while history.end_of(start.segment) == Some(file.version) {
+            (state, start.at_ms, start.takes_overlay) = (run.state, run.at_ms, false);
+            start.version = state.version();
+            while history.end_of(start.segment) == Some(state.version()) {
                 start.segment += 1;
             }
             anchor = history.anchor(start, self.goal, self.dir).await?;
@@ -255,7 +257,7 @@ impl Reconstruction<'_> {
     }
 
     /// Replays the archive of one segment, and waits for it if it lags.
-    async fn replay(&self, chain: &Chain, mut run: Run) -> Result<(Run, Reached), Error> {
+    async fn replay<S: State>(&self, chain: &Chain, mut run: Run<S>) -> Result<(Run<S>, Reached), Error> {
         let (mut bytes, mut grew_at, mut obstacle) = (0, Instant::now(), None);
         loop {
             if let Some(reached) = run.reached()? {
@@ -279,7 +281,7 @@ impl Reconstruction<'_> {
             if run.anchor.next > before {
                 (grew_at, obstacle) = (Instant::now(), None);
             }
-            let (group, version) = (&chain.archive_id.group, run.file.version);
+            let (group, version) = (&chain.archive_id.group, run.state.version());
             let what = match found {
                 Some(Ok(reached)) => return Ok((run, reached)),
                 Some(Err(what)) => what,
@@ -302,7 +304,7 @@ impl Reconstruction<'_> {
     }
 }
 
-impl Run {
+impl<S: State> Run<S> {
     /// Replays consecutive objects. The inner error says why the archive cannot be continued.
     fn take(&mut self, objects: Vec<chain::Found>) -> Result<Option<Result<Reached, String>>, Error> {
         for (first, object) in objects {
@@ -354,12 +356,12 @@ impl Run {
             EntryPayload::Normal(proposal) => proposal.command.kind.as_ref(),
             EntryPayload::Blank | EntryPayload::Membership(_) => None,
         };
-        let id = self.file.database;
+        let id = self.state.database();
         let mut own = None;
         if let Some(Kind::Commit(commit)) = kind
             && let Ok(body) = commit.body()
             && (body.database(), body.epoch(), body.base_version())
-                == (Some(id), self.epoch, self.file.version)
+                == (Some(id), self.epoch, self.state.version())
         {
             let at_ms = if commit.at_ms > 0 {
                 commit.at_ms
@@ -393,22 +395,17 @@ impl Run {
             return Ok(Some(Reached::Checkpoint(*at)));
         }
         let chain = snapshot.chain;
-        match self.file.apply(&Accepted { body, chunks, chain }) {
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                Err(Error::Missing(error.to_string()))
-            }
-            applied => Ok(applied?),
-        }?;
+        self.state.advance(Accepted { body, chunks, chain })?;
         Ok(self.reached_by_version())
     }
 
     fn has_dropped_state(&self) -> Result<bool, Error> {
         let is_present = matches!(self.check_has_all()?, Standing::Within { .. });
-        Ok(is_present && self.dropped_at.is_some_and(|last| self.file.version >= last))
+        Ok(is_present && self.dropped_at.is_some_and(|last| self.state.version() >= last))
     }
 
     fn reached_by_version(&self) -> Option<Reached> {
-        match Some(self.file.version) {
+        match Some(self.state.version()) {
             version if version == self.goal.version => Some(Reached::Goal),
             version if version == self.end => Some(Reached::NextSegment),
             _ => None,
@@ -425,7 +422,7 @@ impl Run {
 
     /// Fails if the goal precedes the database. The replay would otherwise yield an empty database.
     fn check_created(&self) -> Result<(), Error> {
-        let entry = self.anchor.state.catalog().get(self.file.database);
+        let entry = self.anchor.state.catalog().get(self.state.database());
         match entry.zip(self.goal.time_ms) {
             Some((entry, time_ms)) if time_ms < entry.created_at_ms => {
                 Err(Error::NotCreated(entry.created_at_ms))
@@ -436,12 +433,14 @@ impl Run {
 
     /// Fails if the group has a version that no commit in the archive has created, as after an import.
     fn check_has_all(&self) -> Result<Standing, Error> {
-        let entry = self.anchor.state.catalog().get(self.file.database);
+        let entry = self.anchor.state.catalog().get(self.state.database());
         match Standing::of(entry.as_deref(), self.epoch) {
-            Standing::Within { version, .. } if version > self.file.version => Err(Error::Missing(format!(
-                "the log archive does not have the pages of version {}",
-                self.file.version.next()
-            ))),
+            Standing::Within { version, .. } if version > self.state.version() => {
+                Err(Error::Missing(format!(
+                    "the log archive does not have the pages of version {}",
+                    self.state.version().next()
+                )))
+            }
             standing => Ok(standing),
         }
     }

@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::routing::{get, post, put};
 use http::{HeaderMap, Uri};
-use orion_api::admin::{GetHistory, History, Job, OperationId, StartRestore};
+use orion_api::admin::{GetHistory, History, Job, OperationId, RestoreInPlace, StartRestore};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseName};
 use std::sync::Arc;
@@ -23,6 +23,14 @@ pub trait HistoryAdmin: Send + Sync {
     async fn restore(&self, request: StartRestore) -> Result<Job, Error>;
     /// Like `restore`, but the new database accepts the same tokens as its source from the start.
     async fn fork(&self, request: StartRestore) -> Result<Job, Error>;
+    /// Gives a database or one of its tables an earlier state, or its parent's.
+    async fn restore_in_place(
+        &self,
+        name: DatabaseName,
+        job: OperationId,
+        request: RestoreInPlace,
+    ) -> Result<Job, Error>;
+
     /// Checks every page of a database.
     async fn verify(&self, name: DatabaseName, job: OperationId) -> Result<Job, Error>;
     /// Replaces the base of a database.
@@ -33,6 +41,7 @@ pub(super) fn routes() -> Router<Arc<dyn Admin>> {
     Router::new()
         .route("/databases/{name}/history", get(get_history))
         .route("/restores", post(restore))
+        .route("/databases/{name}/restores/{job}", put(restore_in_place))
         .route("/databases/{name}/verifications/{job}", put(verify))
         .route("/databases/{name}/rebuilds/{job}", put(rebuild))
 }
@@ -70,6 +79,28 @@ async fn get_history(
 async fn restore(State(admin): Server, headers: HeaderMap, sent: Body) -> Result<Json<Job>, Error> {
     Ok(Json(
         history(&*admin)?.restore(body(&headers, sent).await?).await?,
+    ))
+}
+
+/// Restore a database or one of its tables in place, or reset a branch to its parent, as a job with an id (a
+/// UUID) of your choice. Repeat the request until the job has ended. An id is applied only once.
+#[utoipa::path(put, path = "/_orion/v1/databases/{name}/restores/{job}", tag = "history", request_body = RestoreInPlace,
+    params(("name" = String, Path), ("job" = String, Path)), responses(
+    (status = 200, body = Job, description = "the job"),
+    (status = 400, body = ErrorBody, description = "the request is invalid"),
+    (status = 404, body = ErrorBody, description = "no such database"),
+    (status = 409, body = ErrorBody, description = "the group's format level is too old")
+))]
+async fn restore_in_place(
+    State(admin): Server,
+    NamePair(name, job): NamePair,
+    headers: HeaderMap,
+    sent: Body,
+) -> Result<Json<Job>, Error> {
+    let (name, job) = (parse_name(&name)?, job.parse().map_err(invalid)?);
+    let request = body(&headers, sent).await?;
+    Ok(Json(
+        history(&*admin)?.restore_in_place(name, job, request).await?,
     ))
 }
 

@@ -153,6 +153,8 @@ async fn fork(
         source: RestoreSource::Id(source.id),
         time_ms: timestamp.as_deref().map(unix_ms).transpose()?,
         version: None,
+        copy: false,
+        ttl_ms: None,
     };
     loop {
         // Each call waits briefly for the end of the job.

@@ -29,6 +29,7 @@ use utoipa::{Modify, OpenApi};
         super::imports::cancel_import,
         super::history::get_history,
         super::history::restore,
+        super::history::restore_in_place,
         super::history::verify,
         super::history::rebuild,
         super::list_groups,

@@ -39,6 +39,8 @@ impl Admin for Map {
             };
         }
         let database = Database {
+            parent: None,
+            expires_at_ms: None,
             id: DatabaseId::random(),
             name: wish.name.clone(),
             state: DatabaseState::Active,
@@ -198,6 +200,7 @@ async fn the_typed_client_does_what_the_routes_offer() {
     client.create_database(&wish("b")).await.expect("created");
     assert_eq!(client.get_database(&first.name).await.expect("there"), first);
     let change = ChangeDatabase {
+        ttl_ms: None,
         statement_time_max_ms: None,
         limits: LimitsChange {
             streams: Some(Some(3)),

@@ -81,8 +81,9 @@ pub(in crate::http) fn accept<D: Databases>(
             .ok_or_else(|| refused("the subprotocol must be hrana3-protobuf, hrana3, hrana2 or hrana1"))?;
         response = response.header(header::SEC_WEBSOCKET_PROTOCOL, subprotocol.name);
     }
-    let name = parts.uri.path().trim_matches('/');
-    let mut caller = headers::caller(&parts, Some(name).filter(|name| !name.is_empty()));
+    // Clients encode the `@` and the colons in the name of a view of the past.
+    let name = percent_encoding::percent_decode_str(parts.uri.path().trim_matches('/')).decode_utf8_lossy();
+    let mut caller = headers::caller(&parts, Some(&*name).filter(|name| !name.is_empty()));
     // The messages are no navigation of a browser, whatever the method of the handshake suggests.
     parts.method = Method::POST;
     if let Err(error) = dispatcher.http().check_page(&parts) {

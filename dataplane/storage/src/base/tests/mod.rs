@@ -3,6 +3,8 @@
 mod checkpoints;
 mod cost;
 mod damage;
+mod model;
+mod sharing;
 
 use super::{Bases, Checkpoint, Header, Options, Tables, Writer};
 use crate::store::{Config, Store};

@@ -6,7 +6,8 @@ use crate::mixed::protocols;
 use crate::mixed::world::World;
 use crate::site::{eventually, until};
 use orion_api::admin::{
-    self, ChangeDatabase, CreateDatabase, DatabaseState, JobPhase, OperationId, RestoreSource, StartRestore,
+    self, ChangeDatabase, CreateDatabase, DatabaseState, JobPhase, OperationId, RestoreInPlace,
+    RestoreSource, StartRestore,
 };
 use orion_api::client::Client;
 use orion_api::error::ErrorBody;
@@ -162,6 +163,40 @@ pub async fn restore(world: &mut World) {
     world.note(format_args!("restore {database} to {time_ms}"));
     let source = RestoreSource::Name(database.name.clone());
     copy(world, &database, source, Some(time_ms)).await;
+    if database.is_live() {
+        let view = format!("{}@{time_ms}", database.name);
+        let rows = world.server_of(&database).rows_of(&view).await;
+        database.ledger.check(&view, &rows, time_ms..=time_ms);
+    }
+}
+
+/// Undoes a mistake by a restore in place or of one table, while the database's writers pause.
+pub async fn rewind(world: &mut World) {
+    let Some(database) = world.pick(Database::is_live) else {
+        return;
+    };
+    let table = world.rng.random_ratio(1, 3).then(|| "mistake".to_owned());
+    world.note(format_args!("rewind {database}, table {table:?}"));
+    world.aim_writers(|it| it.id != database.id).await;
+    let (server, name) = (world.server_of(&database), &database.name);
+    server
+        .value(name, "CREATE TABLE mistake AS SELECT 'right' AS it")
+        .await;
+    let request = RestoreInPlace {
+        version: Some(server.client.get_database(name).await.expect("it exists").version),
+        table,
+        ..RestoreInPlace::default()
+    };
+    server.value(name, "UPDATE mistake SET it = 'wrong'").await;
+    let id = OperationId::new_v4();
+    let ended = run_job(async || server.client.restore_in_place(name, id, &request).await).await;
+    ended.unwrap_or_else(|error| panic!("the restore of {database} failed: {}", error.message));
+    assert_eq!(
+        server.value(name, "SELECT it FROM mistake").await,
+        orion_api::Value::Text("right".into())
+    );
+    server.value(name, "DROP TABLE mistake").await;
+    world.aim_writers(|_| true).await;
 }
 
 /// Copies a database as it was at a time, or its newest state, and checks the copy against its ledger.
@@ -176,6 +211,8 @@ async fn copy(world: &mut World, database: &Database, source: RestoreSource, tim
         source,
         time_ms,
         version: None,
+        copy: false,
+        ttl_ms: None,
     };
     let (server, began_ms) = (world.server_of(database), now_ms());
     let what = format!("the copy {name} of {database} ({:?})", database.state);
@@ -191,7 +228,13 @@ async fn copy(world: &mut World, database: &Database, source: RestoreSource, tim
 
 /// Polls a restore to its end, and starts it again if it has met a move.
 async fn run_restore(client: &Client, request: &StartRestore) -> Result<(), ErrorBody> {
-    eventually("the restore ends", async || match client.restore(request).await {
+    run_job(async || client.restore(request).await).await
+}
+
+async fn run_job(
+    poll: impl AsyncFn() -> Result<admin::Job, orion_api::client::Error>,
+) -> Result<(), ErrorBody> {
+    eventually("the restore ends", async || match poll().await {
         Ok(job) if job.phase == JobPhase::Completed => Ok(Ok(())),
         Ok(job) => match job.error.clone().filter(|it| it.code != Code::Fenced.as_str()) {
             Some(error) => Ok(Err(error)),
@@ -219,6 +262,10 @@ pub async fn cleanup(world: &mut World) {
         .change_database(&database.name, &change)
         .await
         .expect("a policy");
+    let has_branches = world
+        .root
+        .object(&format!("db/{}/branched", database.id))
+        .exists();
     drop_this(world, &database).await;
     sleep(Duration::from_millis(2)).await;
     // A leader purges when it starts, and then only once a minute.
@@ -230,12 +277,28 @@ pub async fn cleanup(world: &mut World) {
 
     let mut left = world.root.files("");
     left.retain(|file| file.to_string_lossy().contains(&database.id.to_string()));
+    // Its branches keep the bases that they use.
+    let is_of_base = |part: &std::ffi::OsStr| {
+        [
+            "manifest",
+            "compacted",
+            "compactions",
+            "gc",
+            "committed",
+            "pinned",
+        ]
+        .iter()
+        .any(|it| part == *it)
+    };
+    left.retain(|file| !(has_branches && file.iter().any(is_of_base)));
     assert!(left.is_empty(), "the purge of {database} has left {left:?}");
     let request = StartRestore {
         database: creation(database.name.clone(), &database.place),
         source: RestoreSource::Dropped(database.name.clone()),
         time_ms: None,
         version: None,
+        copy: false,
+        ttl_ms: None,
     };
     let refused = run_restore(&client, &request)
         .await

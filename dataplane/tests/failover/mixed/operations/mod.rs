@@ -48,6 +48,7 @@ pub static ALL: &[Operation] = &[
     operation!("undrop", 1, Never, databases::undrop),
     operation!("branch", 1, WithMoves, databases::branch),
     operation!("restore", 2, WithMoves, databases::restore),
+    operation!("rewind", 2, WithMoves, databases::rewind),
     operation!("cleanup", 1, Never, databases::cleanup),
     operation!("protocols", 2, WithMoves, super::protocols::write),
     operation!("migrate", 1, WithMoves, fleet::migrate),

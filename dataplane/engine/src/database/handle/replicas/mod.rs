@@ -91,10 +91,10 @@ impl Database {
     async fn snapshot_for_replica(&self, options: &RequestOptions) -> Result<Arc<Snapshot>, Error> {
         self.touch();
         self.check_served()?;
-        if self.tables.get().is_some() {
+        if self.tables.get().is_some() || self.past.get().is_some() {
             return Err(Error::new(
                 Code::InvalidRequest,
-                "the system views have no embedded replicas",
+                "the system views and views of the past have no embedded replicas",
             ));
         }
         self.check_leads()?;

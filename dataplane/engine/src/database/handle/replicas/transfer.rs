@@ -67,6 +67,8 @@ impl Transfer {
         since: Content,
         format: Format,
     ) -> Result<Transfer, Error> {
+        let is_restored = since.version < database.entry.policy().restored().0;
+        let since = if is_restored { Content::default() } else { since };
         let version = Version(since.version);
         let mut transfer = Transfer {
             changes: Changes::new(&database.group.pages, snapshot, version, since.page_count),
