@@ -51,6 +51,22 @@ spec:
                 x-kubernetes-validations:
                 - message: "adopt: must be the id of a database (see orion db list), or Existing"
                   rule: "self == 'Existing' || self.matches('^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$')"
+              block:
+                description: Blocks the database's clients until this field is removed.
+                properties:
+                  reason:
+                    description: One line that clients get with the error.
+                    maxLength: 512
+                    type: string
+                  scope:
+                    description: Which requests fail.
+                    enum:
+                    - Writes
+                    - All
+                    type: string
+                required:
+                - scope
+                type: object
               changeFeed:
                 description: |-
                   Turns the change feed on or off. Turning it off deletes its events. Omit it to leave the feed as
@@ -82,6 +98,11 @@ spec:
                     - message: a Service's name must contain only a to z, 0 to 9 and '-', begin with a letter and end with a letter or digit
                       rule: "self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')"
                 type: object
+              deleteProtection:
+                description: |-
+                  Whether a drop is refused, also that of `deletionPolicy: Delete`. Omit it to leave the protection as
+                  it is.
+                type: boolean
               deletionPolicy:
                 default: Retain
                 description: Whether the data is retained or dropped when this object is deleted.
@@ -141,6 +162,13 @@ spec:
                     type: string
                 required:
                 - name
+                type: object
+              labels:
+                additionalProperties:
+                  maxLength: 128
+                  type: string
+                description: "Labels of the database in its group, by which `orion db list` and `orion db migrate` filter."
+                maxProperties: 32
                 type: object
               limits:
                 default: {}
@@ -208,6 +236,25 @@ spec:
                 - Sticky
                 - Enforce
                 type: string
+              quotas:
+                description: Monthly quotas on rows, and a limit on requests.
+                properties:
+                  requestsPerSecond:
+                    description: Requests beyond this rate fail.
+                    format: int64
+                    minimum: 1
+                    type: integer
+                  rowsReadPerMonth:
+                    description: After this many rows read in a month, all requests fail.
+                    format: int64
+                    minimum: 1
+                    type: integer
+                  rowsWrittenPerMonth:
+                    description: After this many rows written in a month, writes fail.
+                    format: int64
+                    minimum: 1
+                    type: integer
+                type: object
               readPolicy:
                 default: Strong
                 description: |-
@@ -220,11 +267,41 @@ spec:
                 - BoundedStaleness
                 - Local
                 type: string
+              restoreInPlace:
+                description: "Restores the database to an earlier state, or resets it to its parent, once for each `id`."
+                properties:
+                  fromParent:
+                    description: Resets a branch to its parent. Without a time or a version, it gets the parent's present state.
+                    type: boolean
+                  id:
+                    description: |-
+                      Identifies the request. A new value triggers another restore. A request that the object has before it
+                      has its database is not carried out.
+                    maxLength: 36
+                    minLength: 1
+                    type: string
+                  time:
+                    description: The time to restore to. The database gets every write that was acknowledged before it.
+                    format: date-time
+                    type: string
+                  version:
+                    description: "The version to restore, such as `status.replacedVersion`."
+                    format: int64
+                    minimum: 0
+                    type: integer
+                required:
+                - id
+                type: object
+                x-kubernetes-validations:
+                - message: "restoreInPlace: set time, version or fromParent"
+                  rule: "has(self.time) || has(self.version) || (has(self.fromParent) && self.fromParent)"
+                - message: "restoreInPlace: set either time or version"
+                  rule: "!has(self.time) || !has(self.version)"
               source:
                 description: The initial contents. Omit it for an empty database.
                 properties:
                   branchOf:
-                    description: An independent copy of another Database of this namespace, in the same object-store root.
+                    description: A branch of another Database of this namespace, in the same object-store root.
                     properties:
                       database:
                         description: The name of a Database object in this namespace.
@@ -242,8 +319,11 @@ spec:
                     required:
                     - database
                     type: object
+                  copy:
+                    description: "With `branchOf` or `restore`: copies all pages, so that the database shares no object with its source."
+                    type: boolean
                   restore:
-                    description: An independent copy of a live or dropped database in the same object-store root, by its id.
+                    description: A branch of a live or dropped database in the same object-store root, by its id.
                     properties:
                       databaseId:
                         description: |-
@@ -460,6 +540,14 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              controls:
+                description: The labels, quotas and block that the spec has set. They too are lifted when they are removed from it.
+                items:
+                  maxLength: 512
+                  type: string
+                maxItems: 68
+                type: array
+                x-kubernetes-list-type: set
               databaseId:
                 description: The id of the database. It never changes and is never reused.
                 maxLength: 36
@@ -514,6 +602,10 @@ spec:
                 required:
                 - name
                 type: object
+              handledRestore:
+                description: "The last `spec.restoreInPlace.id` that was carried out or refused."
+                maxLength: 36
+                type: string
               limits:
                 description: |-
                   The limits last applied from the spec. A limit that is removed from the spec is lifted, and one that
@@ -626,6 +718,10 @@ spec:
                 - epoch
                 - message
                 type: object
+              replacedVersion:
+                description: The version that the last restore in place has replaced. A restore of this version undoes it.
+                format: int64
+                type: integer
               size:
                 description: The rounded size, updated at most once a minute.
                 maxLength: 16

@@ -120,6 +120,11 @@ spec:
                     x-kubernetes-validations:
                     - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
+                  signTokens:
+                    description: |-
+                      Whether the nodes sign tokens for databases on request. The operator gives them a key for that, in the
+                      Secret `<group>-signer`, or in one that the fleet shares. Deleting the Secret revokes those tokens.
+                    type: boolean
                   tokenLifetime:
                     description: |-
                       The lifetime of the tokens that the operator issues, at least ten minutes. By default they do not
@@ -882,6 +887,36 @@ spec:
                     - LoadBalancer
                     type: string
                 type: object
+              templates:
+                description: Rules by which missing databases are created from templates. The groups of a fleet need the same.
+                items:
+                  description: |-
+                    The first request for a missing name that starts with `prefix` creates the database, if its token is for
+                    that name.
+                  properties:
+                    prefix:
+                      description: What the names start with.
+                      maxLength: 128
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must contain only a to z, 0 to 9, '-', '_' and '.', and must begin with a letter or digit
+                        rule: "self.matches('^[a-z0-9][-_.a-z0-9]*$')"
+                    template:
+                      description: The name of the database that a new one starts as a branch of.
+                      maxLength: 128
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must contain only a to z, 0 to 9, '-', '_' and '.', and must begin with a letter or digit
+                        rule: "self.matches('^[a-z0-9][-_.a-z0-9]*$')"
+                  required:
+                  - prefix
+                  - template
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-map-keys:
+                - prefix
+                x-kubernetes-list-type: map
               tls:
                 default:
                   issuer: Operator

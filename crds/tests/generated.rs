@@ -4,9 +4,9 @@ use orion_crds::schema::{crds, files};
 use serde_json::Value;
 use std::path::PathBuf;
 
-/// kubectl apply keeps a copy of an object in an annotation; annotations together hold 256 KiB, and a
-/// definition this small leaves no doubt.
-const BYTES_MAX: usize = 64 * 1024;
+/// `kubectl apply` keeps a copy of an object in an annotation, and all annotations together hold 256 KiB.
+/// A definition may use half of that.
+const BYTES_MAX: usize = 128 * 1024;
 
 fn at_root(path: &str) -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).join(path)

@@ -17,6 +17,8 @@ pub const HTTP_PORT: u16 = 8091;
 /// Port that nodes speak to each other on.
 pub const PEER_PORT: u16 = 8191;
 
+/// The entry of the Secret that holds the key with which nodes sign tokens.
+pub const SIGNER_KEY: &str = "server.key";
 /// The container that runs a node.
 pub const CONTAINER: &str = "orion";
 

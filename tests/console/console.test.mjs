@@ -160,6 +160,99 @@ test("the schema browser describes tables of any name, and the editor keeps its 
     assert.equal(await page.getByLabel("SQL").inputValue(), "SELECT id FROM orders");
 });
 
+test("the editor completes names, and keeps its text and history through a reload", async () => {
+    await page.getByLabel("SQL").fill("");
+    await page.keyboard.type("SELECT count(*) FROM cus");
+    await page.getByRole("button", { name: "Tab customers" }).waitFor();
+    await inspect(page, "completion");
+    await page.keyboard.press("Tab");
+    await page.reload();
+    assert.equal(await page.getByLabel("SQL").inputValue(), "SELECT count(*) FROM customers");
+    await page.getByLabel("History").selectOption("SELECT id FROM orders");
+    assert.equal(await page.getByLabel("SQL").inputValue(), "SELECT id FROM orders");
+});
+
+test("rows are filtered, sorted, edited, added and deleted", async () => {
+    const long = `<img src=x onerror=alert(1)>'" ${"long".repeat(200)}`;
+    await follow(page, "Data");
+    await follow(page, "orders");
+    await page.getByLabel("Column").selectOption("total");
+    await page.getByLabel("Comparison").selectOption("<");
+    await page.getByLabel("Value").fill("1");
+    await press(page, "Filter");
+    await page.getByRole("link", { name: "Clear" }).waitFor();
+    await follow(page, "total");
+    await follow(page, "total");
+    assert.deepEqual(await column(page, 4), ["0.75", "0.5", "0.25"]);
+
+    await follow(page, "customers");
+    await page.getByRole("link", { name: "Edit" }).nth(1).click();
+    await page.getByLabel("city", { exact: true }).fill(long);
+    await inspect(page, "row");
+    await press(page, "Save");
+    await sees(page, "New row");
+    assert.equal(await value("shop", "SELECT city FROM customers WHERE name = 'Zoë'"), long);
+    await inspect(page, "data");
+
+    await follow(page, "New row");
+    await page.getByLabel("name", { exact: true }).fill("Ada");
+    await press(page, "Save");
+    assert.match(await alert(page), /UNIQUE/);
+    await page.getByLabel("name", { exact: true }).fill("Grace");
+    await press(page, "Save");
+    await page.getByRole("link", { name: "Edit" }).nth(3).click();
+    await heading(page, "Edit a row of customers");
+    await value("shop", "UPDATE customers SET city = 'New York' WHERE name = 'Grace'");
+    await page.getByLabel("city", { exact: true }).fill("Arlington");
+    await press(page, "Save");
+    assert.match(await alert(page), /has changed/);
+    await page.reload();
+    page.once("dialog", (dialog) => dialog.accept());
+    await press(page, "Delete");
+    await page.getByRole("link", { name: "New row" }).waitFor();
+    assert.equal(await value("shop", "SELECT count(*) FROM customers"), "3");
+    await follow(page, "Usage");
+    await sees(page, "Rows written");
+    await inspect(page, "usage");
+});
+
+test("a database is created, reached with the token that the page shows, blocked, dropped and undropped", async () => {
+    await follow(page, "Databases");
+    await follow(page, "New database");
+    await page.getByLabel("Name").fill("acme");
+    await page.getByLabel("Template").fill("shop");
+    await page.getByLabel("Labels").fill("note=<b>");
+    await inspect(page, "new");
+    await press(page, "Create");
+    await press(page, "Create token");
+    const shown = (name) => page.getByRole("region", { name, exact: true }).locator("pre").textContent();
+    const [token, url] = [await shown("Token"), await shown("URL")];
+    const count = () => orion("cli", url, "--token", token, "--mode", "csv", "-e", "SELECT count(*) FROM orders");
+    assert.match(count(), /^1500$/m);
+    await inspect(page, "connect");
+
+    await follow(page, "Settings");
+    assert.equal(await page.getByLabel("Labels").inputValue(), "note=<b>");
+    await page.getByLabel("Size", { exact: true }).fill("20 MiB");
+    await page.getByLabel("Block").selectOption("Everything");
+    await page.getByLabel("Reason that clients see").fill("unpaid");
+    await press(page, "Save");
+    await sees(page, "Saved.");
+    assert.equal((await api("GET", "/_orion/v1/databases/acme")).limits.size_bytes, 20 << 20);
+    assert.throws(count, /unpaid/);
+    await inspect(page, "settings");
+
+    await page.getByLabel("Type its name to confirm").fill("acme");
+    await press(page, "Drop");
+    await heading(page, "Dropped databases");
+    await inspect(page, "dropped");
+    await press(page, "Undrop acme");
+    await heading(page, "acme");
+    assert.equal((await api("GET", "/_orion/v1/databases/acme")).state, "active");
+    db("destroy", "acme");
+    await go(page, "/databases/shop");
+});
+
 test("the insights page lists statements without their values", async () => {
     await follow(page, "Insights");
     assert.equal(await page.title(), "Insights · shop · Orion");

@@ -76,6 +76,7 @@ export async function startNode(name, settings) {
 /** Three nodes with the groups `default` and `eu`. They require tokens. */
 export async function startCluster() {
     orion("token", "keys");
+    orion("token", "keys", "server");
     const addresses = await freeAddresses(6);
     const peers = addresses.slice(3);
     const start = (zone, index) =>
@@ -85,7 +86,7 @@ export async function startCluster() {
             more_groups: ["eu"],
             topology: { region: "eu-west-1", zone: `eu-west-1${zone}` },
             object_store: { url: `file://${work}/objects` },
-            auth: { public_key_files: ["orion-token.pub"], metrics_public: false },
+            auth: { public_key_files: ["orion-token.pub"], signing_key_file: "server.key", metrics_public: false },
         });
     return Promise.all(["a", "b", "c"].map(start));
 }

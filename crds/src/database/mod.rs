@@ -1,9 +1,11 @@
 //! The Database resource: one SQLite database in a group, with its own Secret and Service.
 
+mod controls;
 mod migrations;
 mod source;
 mod status;
 
+pub use controls::{Block, BlockScope, Quotas};
 pub use migrations::{MigrationSource, MigrationSummary};
 pub use source::{BranchOf, Restore, RestoreInPlace, Source, SqlDump};
 pub use status::{
@@ -17,6 +19,7 @@ use crate::{Duration, Quantity};
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The CEL expression that all Secret names differ. Two tokens in one Secret would overwrite each other
 /// forever.
@@ -136,6 +139,20 @@ pub struct DatabaseSpec {
     /// Limits that override the group's defaults.
     #[serde(default)]
     pub limits: Limits,
+    /// Labels of the database in its group, by which `orion db list` and `orion db migrate` filter.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 32, "additionalProperties" = {"type": "string", "maxLength": 128}))]
+    pub labels: BTreeMap<String, String>,
+    /// Monthly quotas on rows, and a limit on requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quotas: Option<Quotas>,
+    /// Blocks the database's clients until this field is removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub block: Option<Block>,
+    /// Whether a drop is refused, also that of `deletionPolicy: Delete`. Omit it to leave the protection as
+    /// it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delete_protection: Option<bool>,
     /// Standbys in other groups, in addition to the group's `standbyGroups`. A standby in another
     /// object-store root keeps its own copy of the database.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

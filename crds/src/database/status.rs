@@ -85,6 +85,10 @@ pub struct DatabaseStatus {
     /// was set by other means stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
+    /// The labels, quotas and block that the spec has set. They too are lifted when they are removed from it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 68), inner(length(max = 512)), extend("x-kubernetes-list-type" = "set"))]
+    pub controls: Vec<String>,
     /// The applied files of `spec.migrations`. It is absent while a file is pending or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migrations: Option<MigrationSummary>,

@@ -14,6 +14,23 @@ pub struct Insights {
     pub sample_rate: f64,
 }
 
+const NAME_RULES: [Rule; 1] = [rule(
+    "self.matches('^[a-z0-9][-_.a-z0-9]*$')",
+    "must contain only a to z, 0 to 9, '-', '_' and '.', and must begin with a letter or digit",
+)];
+
+/// The first request for a missing name that starts with `prefix` creates the database, if its token is for
+/// that name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TemplateRule {
+    /// What the names start with.
+    #[schemars(length(max = 128), extend("x-kubernetes-validations" = NAME_RULES))]
+    pub prefix: String,
+    /// The name of the database that a new one starts as a branch of.
+    #[schemars(length(max = 128), extend("x-kubernetes-validations" = NAME_RULES))]
+    pub template: String,
+}
+
 /// The Model Context Protocol endpoint of each database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -7,7 +7,7 @@ mod settings;
 mod status;
 mod store;
 
-pub use features::{Audit, Buckets, Dialect, Insights, Mcp, Protocols, Traces};
+pub use features::{Audit, Buckets, Dialect, Insights, Mcp, Protocols, TemplateRule, Traces};
 pub use fleet::{Fleet, Rebalance};
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
 pub use settings::{
@@ -163,6 +163,10 @@ pub struct ReplicationGroupSpec {
     /// Query insights, which are statistics about the statements of each database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub insights: Option<Insights>,
+    /// Rules by which missing databases are created from templates. The groups of a fleet need the same.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["prefix"]))]
+    pub templates: Vec<TemplateRule>,
     /// The Model Context Protocol endpoint of each database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mcp: Option<Mcp>,

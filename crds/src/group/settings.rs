@@ -200,6 +200,10 @@ pub struct Auth {
     /// operator issues are not affected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub require_scope: Option<bool>,
+    /// Whether the nodes sign tokens for databases on request. The operator gives them a key for that, in the
+    /// Secret `<group>-signer`, or in one that the fleet shares. Deleting the Secret revokes those tokens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sign_tokens: Option<bool>,
     /// The lifetime of the tokens that the operator issues, at least ten minutes. By default they do not
     /// expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -220,6 +224,7 @@ impl Default for Auth {
             trusted_keys: Vec::new(),
             audience: Vec::new(),
             require_scope: None,
+            sign_tokens: None,
             token_lifetime: None,
             key_lifetime: None,
             rotation_overlap: day(),

@@ -42,6 +42,8 @@ from_json!(
     admin::AppliedObject,
     admin::ArrivalCheck,
     admin::Database,
+    admin::Token,
+    admin::Usage,
     admin::DatabaseChecksum,
     admin::DatabaseList,
     admin::Explanation,

@@ -22,6 +22,6 @@ pub use error::{Code, Kind};
 pub use id::{
     DatabaseId, DatabaseName, Epoch, GroupName, InvalidName, InvalidNodeId, LogIndex, NodeId, Version,
 };
-pub use moment::{InvalidMoment, Moment};
+pub use moment::{InvalidMoment, Moment, parse_duration_ms};
 pub use public_key::{InvalidPublicKey, PublicKey};
 pub use value::Value;

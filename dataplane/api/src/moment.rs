@@ -62,6 +62,13 @@ impl Moment {
     }
 }
 
+/// Parses a duration such as `2w1d30m` as milliseconds.
+pub fn parse_duration_ms(text: &str) -> Result<u64, &'static str> {
+    let span = text.parse::<Span>().ok().filter(|span| span.is_positive());
+    let duration = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()).ok());
+    (duration.and_then(|it| it.as_millis().try_into().ok())).ok_or("write a duration such as 30m, 12h or 7d")
+}
+
 impl FromStr for Moment {
     type Err = InvalidMoment;
 

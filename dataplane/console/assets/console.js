@@ -3,9 +3,15 @@
 //
 //   data-live     on <main>: refresh the page while it is visible
 //   data-target   on a form: replace only this element with the reply
+//   data-errors   on a form without a target: show an error in this element, and keep the fields
 //   data-repeat   on that element: the job still runs, so send the same fields again
 //   data-csv      on a button: save this file
 //   data-more     on that button: post this baton and data-at to data-url, and append the reply to the file
+//   data-confirm  on a button: ask this first
+//   data-copy     on a button: copy the text of its card
+//   data-kind     on a field of a row: the type that it gets with a value
+
+import { forgetSql, startEditor } from "./editor.js";
 
 const ROOT = "/_orion/console/";
 /** The name of the header, and the key in local storage. */
@@ -14,9 +20,6 @@ const REFRESH_MS = 2000;
 const REPEAT_MS = 500;
 
 /** @typedef {{ response: Response, html: Document }} Reply */
-
-/** The editor's text by address. It is never stored, because SQL can hold private data. */
-const drafts = /** @type {Map<string, string>} */ (new Map());
 
 /** Counts navigations, so that a late reply cannot replace a newer page. */
 let visits = 0;
@@ -73,8 +76,7 @@ function showPage(html) {
 
 function reveal() {
     find("#login")?.removeAttribute("hidden");
-    const editor = find("#sql");
-    if (editor instanceof HTMLTextAreaElement) editor.value = drafts.get(location.href) ?? editor.value;
+    startEditor((url) => fetch(url, { headers: { [SESSION]: localStorage.getItem(SESSION) ?? "" } }));
     for (const link of document.querySelectorAll("[aria-current]")) link.scrollIntoView({ block: "nearest" });
     (find("[autofocus]") ?? find("main"))?.focus({ preventScroll: true });
     scrollTo(0, 0);
@@ -130,11 +132,11 @@ async function refresh() {
 
 /** @param {string} session Empty after signing out. */
 async function replaceSession(session) {
+    forgetSql();
     if (!session) {
         localStorage.removeItem(SESSION);
         return location.assign(`${ROOT}login`);
     }
-    drafts.clear();
     localStorage.setItem(SESSION, session);
     await visit(location.pathname === `${ROOT}login` ? ROOT : location.href, "replaceState");
     if (find("#login") && !find("[role=alert]:not([hidden])")) {
@@ -152,7 +154,8 @@ async function post(form, body) {
     const session = response.headers.get(SESSION);
     if (session !== null) return replaceSession(session);
     const target = form.dataset.target;
-    const part = target ? find(target, html) : null;
+    const errors = target ?? form.dataset.errors;
+    const part = target && !response.redirected ? find(target, html) : null;
     const error = response.ok ? null : find("#main .notice", html);
     if (!form.isConnected) {
         // The user has gone on to another page, and still needs to hear of a failure.
@@ -160,8 +163,8 @@ async function post(form, body) {
         if (failure) showFailure(failure.textContent);
     } else if (target && part) {
         find(target)?.replaceWith(part);
-    } else if (target && error) {
-        find(target)?.replaceChildren(error);
+    } else if (errors && error) {
+        find(errors)?.replaceChildren(error);
     } else {
         if (response.redirected) history.pushState(null, "", response.url);
         showPage(html);
@@ -176,7 +179,8 @@ async function onSubmit(event) {
     const entries = [...new FormData(form, event.submitter)];
     const fields = new URLSearchParams(entries.map(([name, value]) => [name, String(value)]));
     if (form.method === "get") return visit(`${form.action}?${fields}`);
-    if (form.classList.contains("busy")) return;
+    const question = event.submitter?.dataset.confirm;
+    if (form.classList.contains("busy") || (question && !confirm(question))) return;
     form.classList.add("busy");
     showFailure("");
     if (form.dataset.target) find(form.dataset.target)?.replaceChildren();
@@ -221,6 +225,17 @@ async function download(button) {
     setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
+/**
+ * Selects the text too, because only a secure page may write to the clipboard.
+ * @param {HTMLButtonElement} button
+ */
+function copy(button) {
+    const text = button.closest(".card")?.querySelector("pre");
+    if (!text) return;
+    getSelection()?.selectAllChildren(text);
+    navigator.clipboard?.writeText(text.textContent).catch(() => {});
+}
+
 /** @param {MouseEvent} event */
 function onClick(event) {
     const control = event.target instanceof Element ? event.target.closest("a, button") : null;
@@ -228,7 +243,10 @@ function onClick(event) {
         // A fast statement has ended before the second click of a double click, which would run it again.
         if (event.detail > 1) event.preventDefault();
         else if (control.dataset.csv) download(control);
+        else if (control.hasAttribute("data-copy")) copy(control);
     }
+    // A cell shows one line of a long value until it is clicked.
+    if (event.target instanceof Element && getSelection()?.isCollapsed) event.target.closest(".grid td div")?.classList.toggle("open");
     const isModified = event.ctrlKey || event.metaKey || event.shiftKey || event.altKey;
     if (!(control instanceof HTMLAnchorElement) || isModified) return;
     event.preventDefault();
@@ -246,7 +264,14 @@ function onKey(event) {
 
 /** @param {Event} event */
 function onInput({ target }) {
-    if (target instanceof HTMLTextAreaElement && target.id === "sql") drafts.set(location.href, target.value);
+    const select = target instanceof HTMLTextAreaElement && target.dataset.kind ? target.nextElementSibling : null;
+    if (select instanceof HTMLSelectElement && ["null", "default"].includes(select.value)) {
+        select.value = /** @type {HTMLElement} */ (target).dataset.kind ?? "text";
+    }
+    const field = target instanceof HTMLSelectElement ? target.previousElementSibling : null;
+    if (field instanceof HTMLTextAreaElement && field.dataset.kind) {
+        if (["null", "default"].includes(/** @type {HTMLSelectElement} */ (target).value)) field.value = "";
+    }
 }
 
 /** Moves the token of `login#token=…` from the address into the form. Returns whether there was one. */

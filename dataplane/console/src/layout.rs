@@ -16,13 +16,21 @@ const SECTIONS: [(&str, &str); 6] = [
     ("Moves", "moves"),
     ("Standbys", "standbys"),
 ];
-const TABS: [(&str, &str); 4] = [
+const TABS: [(&str, &str); 7] = [
     ("Summary", ""),
+    ("Data", "/data"),
     ("Schema", "/schema"),
     ("SQL", "/sql"),
+    ("Connect", "/connect"),
+    ("Usage", "/usage"),
     ("Insights", "/insights"),
 ];
-const ADMIN_TABS: [(&str, &str); 3] = [("Move", "/move"), ("Branch", "/branch"), ("Restore", "/restore")];
+const ADMIN_TABS: [(&str, &str); 4] = [
+    ("Settings", "/settings"),
+    ("Move", "/move"),
+    ("Branch", "/branch"),
+    ("Restore", "/restore"),
+];
 
 /// The content of a page. [`crate::user::authenticate`] takes it from the response and renders it.
 #[derive(Clone)]

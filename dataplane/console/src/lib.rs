@@ -21,6 +21,7 @@ mod sample;
 mod sampler;
 mod script;
 mod session;
+mod table;
 #[cfg(test)]
 mod tests;
 mod user;
@@ -34,8 +35,8 @@ use orion_api::NodeId;
 use orion_api::admin::Operation;
 use orion_api::client::Client;
 use pages::{
-    database, databases, editor, fleet, groups, insights, login, moves, overview, restore, schema, standbys,
-    start_move,
+    connect, data, database, databases, editor, fleet, groups, insights, lifecycle, login, moves, overview,
+    restore, row, schema, settings, standbys, start_move, usage,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,6 +51,8 @@ pub const ROOT: &str = "/_orion/console";
 pub trait Host: Send + Sync {
     /// Whether the server requires tokens.
     fn needs_tokens(&self) -> bool;
+    /// The URL at which clients reach the server, without a slash at the end.
+    fn url(&self) -> &str;
     /// Whether the server is in a fleet.
     fn is_in_fleet(&self) -> bool;
     /// Clients without a token for the other members of this node's groups.
@@ -87,6 +90,21 @@ pub fn router(client: Client, host: Arc<dyn Host>) -> Router {
         .route("/standbys", get(standbys::show))
         .route("/databases", get(databases::show))
         .route("/databases/{name}", get(database::show))
+        .route("/new", get(lifecycle::show_new).post(lifecycle::create))
+        .route("/dropped", get(lifecycle::show_dropped).post(lifecycle::undrop))
+        .route("/databases/{name}/drop", post(lifecycle::drop))
+        .route("/databases/{name}/data", get(data::show))
+        .route("/databases/{name}/row", get(row::show).post(row::submit))
+        .route(
+            "/databases/{name}/connect",
+            get(connect::show).post(connect::create_token),
+        )
+        .route("/databases/{name}/usage", get(usage::show))
+        .route(
+            "/databases/{name}/settings",
+            get(settings::show).post(settings::save),
+        )
+        .route("/databases/{name}/names", get(editor::names))
         .route("/databases/{name}/schema", get(schema::show))
         .route("/databases/{name}/sql", get(editor::show).post(editor::run))
         .route("/databases/{name}/rows", post(editor::rest))
@@ -119,6 +137,13 @@ pub fn router(client: Client, host: Arc<dyn Host>) -> Router {
             asset(
                 "text/javascript; charset=utf-8",
                 include_str!("../assets/console.js"),
+            ),
+        )
+        .route(
+            "/editor.js",
+            asset(
+                "text/javascript; charset=utf-8",
+                include_str!("../assets/editor.js"),
             ),
         )
         .route(

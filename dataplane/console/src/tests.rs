@@ -79,6 +79,10 @@ impl Host for Mock {
         true
     }
 
+    fn url(&self) -> &str {
+        "http://orion.example"
+    }
+
     fn is_in_fleet(&self) -> bool {
         false
     }

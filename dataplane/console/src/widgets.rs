@@ -80,7 +80,7 @@ pub(crate) fn optional(value: Option<impl Render>) -> Markup {
 
 /// The options of a `select`, each of which is its own label.
 pub(crate) fn options(values: &[String], chosen: &str) -> Markup {
-    html! { @for value in values { option selected[value == chosen] { (value) } } }
+    html! { @for value in values { option value=(value) selected[value == chosen] { (value) } } }
 }
 
 /// The address of a tab of a database. A valid name needs no encoding.

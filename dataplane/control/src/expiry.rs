@@ -9,13 +9,18 @@ use std::time::Duration;
 /// Each pass looks at every database of the groups that this node leads.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// Never returns. A database that is moving is dropped by its next owner.
+/// Never returns. A database that is moving is dropped by its next owner, and a protected one once that ends.
 pub(super) async fn keep_dropping(node: Arc<Node>, admin: Arc<dyn Admin>) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         let led = node.hosted().into_iter().filter(|it| it.group.serves());
         for database in Vec::from_iter(led.flat_map(|it| it.group.catalog.all())) {
             if !database.is_active()
+                || database
+                    .controls
+                    .load()
+                    .as_ref()
+                    .is_some_and(|it| it.delete_protection)
                 || database
                     .policy()
                     .expires_at_ms()

@@ -8,12 +8,12 @@ use super::admin::error;
 use super::limits;
 use async_trait::async_trait;
 use bytes::Bytes;
-use orion_api::admin::{IMPORT_PART_BYTES, Import, ImportPhase, StartImport};
+use orion_api::admin::{Controls, IMPORT_PART_BYTES, Import, ImportPhase, StartImport};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
 use orion_core::{durable, entry, error_chain};
 use orion_engine::database::Content;
-use orion_engine::node::{FileImport, Hosted, ImportError, LifecycleError, Node};
+use orion_engine::node::{Hosted, ImportError, LifecycleError, NewDatabase, Node};
 use orion_http::http::admin::{Error, ImportAdmin};
 use orion_placement::pinned_at_creation;
 use orion_sqlite::sql::{self, FileError};
@@ -72,6 +72,7 @@ struct Job {
     name: DatabaseName,
     limits: entry::Limits,
     policy: Option<entry::Policy>,
+    controls: Controls,
     file: Arc<File>,
     path: TempPath,
 }
@@ -174,18 +175,19 @@ impl Imports {
         upload
             .state
             .send_modify(|state| state.phase = ImportPhase::Storing);
-        let import = FileImport {
+        let import = NewDatabase {
             id: upload.state.borrow().id,
             name: job.name.clone(),
             limits: job.limits,
             policy: job.policy,
+            controls: job.controls.clone(),
             token_keys: None,
             content: Content::File(Arc::clone(&job.file), extent),
             cancel: upload.cancel.clone(),
         };
         let progress = |bytes| upload.state.send_modify(|state| state.done_bytes = bytes);
         self.node
-            .import(&job.hosted, &import, progress)
+            .import_content(&job.hosted, &import, progress)
             .await
             .map_err(|why| match why {
                 ImportError::Create(why) => error(&job.hosted.group.name, why),
@@ -248,6 +250,16 @@ impl ImportAdmin for Imports {
             let message = "an import needs a file that is not empty, and takes no idempotency key";
             return Err(Error::new(Code::InvalidRequest, message));
         }
+        if database.template.is_some() {
+            return Err(Error::new(
+                Code::InvalidRequest,
+                "a database starts from a file or a template, not both",
+            ));
+        }
+        let controls = database.controls(Controls::default());
+        hosted
+            .check_controls(&controls)
+            .map_err(|why| error(&group, why))?;
         limits::check(&database.limits)?;
         let limits = limits::wished(&database.limits);
         let checked = self.node.check_import(&hosted, &database.name).await;
@@ -280,6 +292,7 @@ impl ImportAdmin for Imports {
         let job = Job {
             policy: database.group.and_then(|_| pinned_at_creation(&hosted, None)),
             hosted,
+            controls,
             name: database.name,
             limits,
             file,

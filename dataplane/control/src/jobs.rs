@@ -70,6 +70,14 @@ impl Scratch {
 }
 
 impl Running {
+    pub(super) fn new() -> Running {
+        Running {
+            state: watch::Sender::default(),
+            polled: Notify::new(),
+            cancel: CancellationToken::new(),
+        }
+    }
+
     pub(super) fn update(&self, change: impl FnOnce(&mut Job)) {
         self.state.send_modify(change);
     }
@@ -142,11 +150,7 @@ impl Jobs {
                 return Err(Error::new(Code::Overloaded, message));
             }
             all.entry(key.clone()).or_insert_with(|| {
-                let running = Arc::new(Running {
-                    state: watch::Sender::default(),
-                    polled: Notify::new(),
-                    cancel: CancellationToken::new(),
-                });
+                let running = Arc::new(Running::new());
                 let work = Box::pin(work(Arc::clone(&running)));
                 (self.node).spawn_maintenance(self.clone().run(key.clone(), Arc::clone(&running), work));
                 running

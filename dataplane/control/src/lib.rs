@@ -57,11 +57,12 @@ impl Control {
             Arc::clone(&node),
             url.clone(),
             Arc::clone(&manifests),
-            sessions.auth.clone(),
+            Arc::clone(&sessions),
             Arc::clone(&placement),
         ));
         let (databases, stop) = (Arc::clone(&node.databases), tasks.stop_token());
         tasks.spawn(expiry::keep_dropping(Arc::clone(&node), Arc::clone(&admin)));
+        tasks.spawn(orion_session::usage::keep_collecting(Arc::clone(&node)));
         let reconciler = Arc::new(Reconciler {
             manifests,
             admin: Arc::clone(&admin),

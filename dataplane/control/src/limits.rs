@@ -64,6 +64,31 @@ pub(super) fn in_force(limits: &entry::Limits, node: &database::Options) -> Limi
     }
 }
 
+/// The limits that are asked for, and those of `others` where none is.
+pub(super) fn over(asked: &Limits, others: &entry::Limits) -> entry::Limits {
+    let others = own(others);
+    wished(&Limits {
+        size_bytes: asked.size_bytes.or(others.size_bytes),
+        transaction_bytes: asked.transaction_bytes.or(others.transaction_bytes),
+        statement_time_ms: asked.statement_time_ms.or(others.statement_time_ms),
+        result_bytes: asked.result_bytes.or(others.result_bytes),
+        streams: asked.streams.or(others.streams),
+    })
+}
+
+/// Those of the limits [`in_force`] on another server that differ from this node's defaults.
+pub(super) fn beyond_defaults(limits: &Limits, node: &database::Options) -> entry::Limits {
+    let defaults = in_force(&entry::Limits::default(), node);
+    let own = |of: fn(&Limits) -> Option<u64>| of(limits).filter(|_| of(limits) != of(&defaults));
+    wished(&Limits {
+        size_bytes: own(|it| it.size_bytes),
+        transaction_bytes: own(|it| it.transaction_bytes),
+        statement_time_ms: own(|it| it.statement_time_ms),
+        result_bytes: own(|it| it.result_bytes),
+        streams: own(|it| it.streams),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

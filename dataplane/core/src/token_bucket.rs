@@ -40,6 +40,18 @@ impl TokenBucket {
         self.debt(now)
     }
 
+    /// Takes tokens that need `refill` to come back, if the bucket has them.
+    pub fn try_take(&self, refill: Duration, now: Instant) -> bool {
+        let elapsed = now.saturating_duration_since(self.origin);
+        let after = |before: u64| {
+            let full_at = Duration::from_nanos(before).max(elapsed).saturating_add(refill);
+            u64::try_from(full_at.as_nanos())
+                .ok()
+                .filter(|_| full_at <= elapsed + self.capacity)
+        };
+        self.full_at.fetch_update(Relaxed, Relaxed, after).is_ok()
+    }
+
     /// The time until the bucket is out of debt.
     pub fn debt(&self, now: Instant) -> Duration {
         let full_at = self.origin + Duration::from_nanos(self.full_at.load(Relaxed));

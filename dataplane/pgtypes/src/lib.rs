@@ -35,3 +35,5 @@ pub use raw::{Raw, raw};
 pub use sqlite::{Fingerprint, install};
 pub use time::{Zone, timestamp_of_micros};
 pub use types::{Base, Category, Shape, Type};
+
+use orion_libsqlite as _;

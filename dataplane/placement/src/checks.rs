@@ -6,7 +6,7 @@ use orion_api::admin::RefusalReason::{
     AlreadyThere, Corrupt, FormatPending, MoveRunning, NoRoom, NoSuchGroup, NotSchedulable, OtherAuth,
     OtherRoot,
 };
-use orion_api::admin::{Arrival, ArrivalCheck, MOVE_FORMAT, MovePlan, Refusal, StartMove};
+use orion_api::admin::{Arrival, ArrivalCheck, MOVE_FORMAT, MovePlan, Refusal, StartMove, TENANT_FORMAT};
 use orion_api::{DatabaseName, GroupName, NodeId};
 use orion_engine::node::Hosted;
 use orion_group::group::{Database, Group};
@@ -120,6 +120,14 @@ impl Placement {
             format_level: group.catalog.format_level(),
         };
         if let Some(check) = check {
+            if check.format_level < TENANT_FORMAT && database.controls.load().is_some() {
+                let message = format!(
+                    "group \"{target}\" writes format level {}, and the database's labels, quotas, block or \
+                     protection need {TENANT_FORMAT}",
+                    check.format_level
+                );
+                plan.refusals.push(Refusal::new(FormatPending, message));
+            }
             plan.add_check(check);
         }
         Ok(plan)

@@ -4,6 +4,7 @@ use super::driver::{Driver, StepError};
 use orion_core::entry::{self, MoveStep, Offer, keys_at_target};
 use orion_group::group::Database;
 use orion_group::group::moves::{DATABASE_OBJECTS, MoveRecord};
+use orion_session::usage;
 use orion_storage::owner::{self, Answer, Cause};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +21,9 @@ const FLUSH_ROUNDS: usize = 4;
 
 /// How often a source that has released the database checks whether the target has given up.
 const CHECK_TARGET: Duration = Duration::from_millis(250);
+
+/// How long the offer waits for a member's count of usage. Clients wait too.
+const USAGE_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Driver {
     pub(super) async fn prepare_and_fence(&self, record: &MoveRecord) -> Result<(), StepError> {
@@ -178,6 +182,14 @@ impl Driver {
             Some(_) => Vec::new(),
             None => self.placement.auth.public_keys().unwrap_or_default(),
         };
+        // The members have stopped serving it. What one has counted and does not report in time is lost.
+        let _ = usage::collect(
+            &self.placement.node,
+            self.group(),
+            Some(database.id),
+            USAGE_TIMEOUT,
+        )
+        .await;
         let keys = keys_at_target(database.token_keys.load().as_deref(), &of_source, of_target);
         let offer = self.group().catalog.offer(record.object.clone(), &database, keys);
         let offer = offer.ok_or(StepError::State("the group has no secret yet"))?;

@@ -6,9 +6,9 @@ use crate::directory::{Asker, Directory, Need, relay_to};
 use crate::hrana::{Answer, ConnectionPermit, ConnectionPermits, Databases, Service, Target};
 use crate::names::{self, Meant};
 use crate::observe::current;
-use crate::{Caller, NodeDatabases};
+use crate::{Caller, NodeDatabases, Templates};
 use orion_api::hrana::{Outcome, PipelineRequest};
-use orion_api::{Code, DatabaseId, Kind, Moment, Version};
+use orion_api::{Code, DatabaseId, DatabaseName, Kind, Moment, Version};
 use orion_core::memory_pool::MemoryPool;
 use orion_engine::database::{
     Access, Admission, Allowance, CodeLabel, Error, ForwardTo, Purpose, Recheck, RequestOptions, ViewScope,
@@ -36,6 +36,8 @@ pub struct Sessions<D: Databases = NodeDatabases> {
     pub requests: ConnectionPermits,
     /// Counts the error replies by code.
     pub errors: Errors,
+    /// Creates missing databases by rule.
+    pub templates: Templates,
     /// The database for requests that name none.
     pub default_database: Option<String>,
     /// Whether the warning about a write to the default database has been logged.
@@ -87,7 +89,12 @@ impl<D: Databases> Sessions<D> {
         let found = match &meant {
             // A dry run does not catch up: the first attempt did, and the leader may be down by now.
             Ok(meant) if purpose == Purpose::Look => self.find_here(meant, caller).await,
-            Ok(meant) => self.find(meant, caller).await,
+            Ok(meant) => match self.find(meant, caller).await {
+                Err(error) if let Some(name) = self.creatable(meant, caller, &error) => {
+                    Box::pin(self.create_and_find(&name, meant, caller)).await
+                }
+                found => found,
+            },
             Err(error) => Err(error.clone()),
         };
         let stated = caller.name.as_ref().ok().and_then(Option::as_deref);
@@ -150,6 +157,30 @@ impl<D: Databases> Sessions<D> {
             name,
             options,
         })
+    }
+
+    /// The missing name that a rule creates for this request. The token must be for that very name, so that a
+    /// client with a token for many databases creates none by a typing error.
+    fn creatable(&self, meant: &Meant, caller: &Caller, error: &Error) -> Option<DatabaseName> {
+        let name = meant.names().last().filter(|_| !meant.has_default())?;
+        let is_past = caller
+            .name
+            .iter()
+            .flatten()
+            .any(|name| Moment::split(name).1.is_some());
+        if error.code != Code::DatabaseNotFound || caller.id.is_some() || is_past {
+            return None;
+        }
+        self.templates.of(name)?;
+        let grant = self.auth.verify(caller.token.as_deref()).ok()?;
+        name.parse()
+            .ok()
+            .filter(|_| grant.names(name) || !self.auth.needs_tokens())
+    }
+
+    async fn create_and_find(&self, name: &DatabaseName, meant: &Meant, caller: &Caller) -> Found<D> {
+        self.templates.create(name, caller.token.as_deref()).await?;
+        self.find(meant, caller).await
     }
 
     fn database_of_token(&self, token: Option<&str>) -> Option<String> {

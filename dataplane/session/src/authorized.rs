@@ -49,6 +49,11 @@ impl Authorized {
         &mut self.admitted.options
     }
 
+    /// Fails if the database is blocked, for a request that runs no statement.
+    pub fn check_block(&self) -> Result<(), Error> {
+        self.admitted.database.check_reads(&self.admitted.options)
+    }
+
     /// Runs a procedure on this node.
     pub async fn call<P: Procedure>(&mut self, procedure: P) -> Result<Called<P::Output>, Error> {
         let Admitted {

@@ -29,6 +29,8 @@ mod names;
 pub mod observe;
 mod procedure;
 mod session;
+mod templates;
+pub mod usage;
 mod wire;
 
 pub use admission::{Admitted, Errors, Sessions};
@@ -39,6 +41,7 @@ pub use names::{is_host_of, replace_http_advice};
 pub use orion_engine::database::Error;
 pub use procedure::{Abort, Called, Procedure, Transaction, call};
 pub use session::{Gateway, Login, MoreRows, Reply, Session};
+pub use templates::{TemplateRule, Templates};
 
 /// The databases of a real node. Tests replace them through [`hrana::Databases`].
 pub type NodeDatabases = std::sync::Arc<orion_engine::database::Databases>;

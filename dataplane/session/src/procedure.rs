@@ -235,6 +235,10 @@ impl<P: Procedure> Work for Unit<P> {
                 connection.take_needs_write_lock(),
             );
             connection.rollback();
+            if needs != (false, false) {
+                // The next run begins again, and must not count these rows a second time.
+                connection.take_effort();
+            }
             match needs {
                 (true, _) => return Progress::MustBlock,
                 (_, true) => return Progress::NeedsWriteLock,

@@ -8,6 +8,7 @@
 //! `orion server` and `orion recover` put both on one line, because the operator reports only the last line
 //! of a failed container.
 
+mod context;
 mod csv_file;
 mod db;
 mod hint;
@@ -24,10 +25,10 @@ mod terminal;
 mod token;
 mod transfer;
 
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches, Parser};
 
 use terminal::Harmless;
 
@@ -49,13 +50,17 @@ enum Command {
     Server(server::Options),
     /// Open a SQL shell, or run a SQL script.
     ///
-    /// On a terminal the shell is interactive, and `.help` lists its dot commands. History is kept in the
-    /// file that ORION_HISTORY names, or in ~/.orion_history. A script from standard input or --execute stops
-    /// at its first error with exit code 1.
+    /// On a terminal the shell is interactive, and `.help` lists its dot commands. Tab completes SQL. History
+    /// is kept in the file that ORION_HISTORY names, or in ~/.orion_history. A script from standard input or
+    /// --execute stops at its first error with exit code 1.
     #[command(visible_alias = "shell")]
     Cli(shell::Options),
     /// Manage databases and replication groups, and inspect nodes.
     Db(db::Options),
+    /// Save the URL and the token of a server under a name.
+    ///
+    /// They are kept in orion/contexts.json below XDG_CONFIG_HOME or ~/.config, which only you can read.
+    Context(context::Options),
     /// Create or update resources from manifests.
     ///
     /// Takes the same ReplicationGroup, Database and PlacementMove manifests as the Kubernetes operator, and
@@ -96,14 +101,25 @@ enum Command {
     },
 }
 
+fn parse() -> Command {
+    let matches = Line::command()
+        .mut_subcommand("db", db::with_sections)
+        .get_matches();
+    Line::from_arg_matches(&matches)
+        .unwrap_or_else(|error| error.exit())
+        .command
+}
+
 /// Runs the command line.
 pub fn main() -> ExitCode {
-    let command = kubectl::plugin_options().map_or_else(|| Line::parse().command, Command::Kubectl);
+    let command = kubectl::plugin_options().map_or_else(parse, Command::Kubectl);
+    output::set_is_for_people(std::io::stdout().is_terminal());
     let mut out = Harmless::new(std::io::stdout());
     let result = match command {
         Command::Server(options) => server::run(options),
         Command::Cli(options) => shell::run(&options, &mut out),
         Command::Db(options) => db::run(&options, &mut out),
+        Command::Context(options) => context::run(&options, &mut out),
         Command::Apply(options) => objects::apply(&options, &mut out),
         Command::Get(options) => objects::get(&options, &mut out),
         Command::Describe(options) => objects::describe(&options, &mut out),

@@ -3,6 +3,8 @@
 //! A table shows only the fields that fit on a line. JSON and YAML contain the complete objects of the API.
 
 use std::io::Write;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use comfy_table::{Table, presets};
 use serde::Serialize;
@@ -80,6 +82,38 @@ pub(super) fn warn(message: &str) {
     let _ = writeln!(std::io::stderr(), "warning: {message}");
 }
 
+static IS_FOR_PEOPLE: AtomicBool = AtomicBool::new(false);
+
+/// Makes tables show sizes and times with their units. Scripts get the plain numbers.
+pub(super) fn set_is_for_people(is_so: bool) {
+    IS_FOR_PEOPLE.store(is_so, Ordering::Relaxed);
+}
+
+/// The name and the value of a numeric field, as a table shows them. The end of the name gives the unit.
+pub(super) fn quantity(name: &str, number: u64) -> (String, String) {
+    let readable = for_people(name, number).filter(|_| IS_FOR_PEOPLE.load(Ordering::Relaxed));
+    let (name, value) = readable.unwrap_or_else(|| (name, number.to_string()));
+    (name.to_owned(), value)
+}
+
+fn for_people(name: &str, number: u64) -> Option<(&str, String)> {
+    let (short, unit) = name.rsplit_once('_')?;
+    let is_time = ["_at", "_until", "from", "to"]
+        .iter()
+        .any(|end| short.ends_with(end));
+    let span = |time: Duration| match k8s_openapi::jiff::SignedDuration::try_from(time) {
+        Ok(span) if time.as_secs() >= 60 => format!("{span:#}"),
+        _ => format!("{time:?}"),
+    };
+    Some(match unit {
+        "bytes" => (short, size(number)),
+        "ms" if is_time => (short, orion_api::Moment::TimeMs(number / 1000 * 1000).to_string()),
+        "ms" => (short, span(Duration::from_millis(number))),
+        "us" => (short, span(Duration::from_micros(number))),
+        _ => return None,
+    })
+}
+
 /// A size for people: `0 B`, `8.0 KiB`.
 pub(super) fn size(bytes: u64) -> String {
     const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
@@ -98,6 +132,28 @@ pub(super) fn size(bytes: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_end_of_a_name_gives_the_unit() {
+        let shown = |name, number| for_people(name, number).map(|(name, value)| format!("{name} {value}"));
+        assert_eq!(
+            shown("limits.size_bytes", 2048).as_deref(),
+            Some("limits.size 2.0 KiB")
+        );
+        assert_eq!(
+            shown("created_at_ms", 1_798_761_600_999).as_deref(),
+            Some("created_at 2027-01-01T00:00:00Z")
+        );
+        assert_eq!(
+            shown("statement_time_ms", 30_000).as_deref(),
+            Some("statement_time 30s")
+        );
+        assert_eq!(
+            shown("retention_ms", 5_400_000).as_deref(),
+            Some("retention 1h 30m")
+        );
+        assert_eq!(shown("rows_read", 5), None);
+    }
 
     #[test]
     fn sizes_read_well() {

@@ -47,6 +47,10 @@ enum Command {
         /// read-only.
         #[arg(long, conflicts_with = "database")]
         admin: bool,
+        /// Make a provisioner's token, which may create, change, use and drop the databases whose names start
+        /// with this text, and have the server sign tokens for them.
+        #[arg(long, value_name = "PREFIX", conflicts_with_all = ["database", "admin"])]
+        provisioner: Option<DatabaseName>,
         /// Also allow reading the past of its databases, by names such as shop@v12. The past holds deleted
         /// rows.
         #[arg(long)]
@@ -88,9 +92,9 @@ fn parse_database(text: &str) -> Result<String, InvalidName> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Lifetime(Option<Duration>);
+pub(super) struct Lifetime(pub Option<Duration>);
 
-fn parse_lifetime(text: &str) -> Result<Lifetime, String> {
+pub(super) fn parse_lifetime(text: &str) -> Result<Lifetime, String> {
     if text == "never" {
         return Ok(Lifetime(None));
     }
@@ -115,6 +119,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
             database,
             access,
             admin,
+            provisioner,
             history,
             expires,
             subject,
@@ -129,6 +134,13 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
                 exp: expires.0.map(|lifetime| (now + lifetime).as_secs() as f64),
                 iat: Some(now.as_secs() as f64),
                 ..Claims::default()
+            };
+            let claims = match provisioner {
+                Some(prefix) => Claims {
+                    provision: true,
+                    ..claims.under(prefix.to_string())
+                },
+                None => claims,
             };
             let token = match subject {
                 Some(subject) => claims.sign_for(subject, &key)?,
@@ -204,6 +216,7 @@ mod tests {
             database: Some("appdb".into()),
             access: Access::Ro,
             admin: false,
+            provisioner: None,
             history: false,
             expires: parse_lifetime("1h").expect("valid"),
             subject: None,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer};
 use super::Error;
 use super::raw::written;
 use orion_engine::database;
-use orion_session::auth::{Audience, Auth, Grant, PublicKey, StaticToken, Verifier};
+use orion_session::auth::{Audience, Auth, Grant, PublicKey, SigningKey, StaticToken, Verifier};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -19,6 +19,7 @@ pub(super) struct RawAuth {
     public_key_files: Option<Vec<PathBuf>>,
     #[serde(deserialize_with = "tokens")]
     tokens: Option<Vec<RawToken>>,
+    signing_key_file: Option<PathBuf>,
     audience: Option<Audience>,
     require_scope: bool,
     metrics_public: Option<bool>,
@@ -84,7 +85,9 @@ impl RawAuth {
             Err(error) => error.kind() == std::io::ErrorKind::NotFound,
         };
         let files = self.public_key_files.iter_mut();
-        files.flat_map(|files| files.extract_if(.., is_missing)).collect()
+        let mut missing = Vec::from_iter(files.flat_map(|files| files.extract_if(.., is_missing)));
+        missing.extend(self.signing_key_file.take_if(is_missing));
+        missing
     }
 
     /// INVARIANT: a configuration that has a list of keys or tokens enables authentication, even if the list
@@ -93,6 +96,10 @@ impl RawAuth {
     pub(super) fn check(self) -> Result<Auth, Error> {
         if self.public_keys.is_none() && self.public_key_files.is_none() && self.tokens.is_none() {
             return match self.audience {
+                _ if self.signing_key_file.is_some() => Err(Error::value(
+                    "auth.signing_key_file",
+                    "needs `public_keys`, `public_key_files` or `tokens`, for the admin that asks for tokens",
+                )),
                 Some(_) => Err(Error::value(
                     "auth.audience",
                     "needs `public_keys` or `public_key_files`",
@@ -116,6 +123,19 @@ impl RawAuth {
             verifier
                 .keys
                 .extend(PublicKey::parse_all(&text).map_err(|error| refuse(error.to_string()))?);
+        }
+        if let Some(path) = &self.signing_key_file {
+            let refuse = |reason: &dyn std::fmt::Display| {
+                Error::value("auth.signing_key_file", format!("{path:?}: {reason}"))
+            };
+            let text = orion_api::text::read(path).map_err(|error| refuse(&error))?;
+            let key = SigningKey::parse(&text).map_err(|error| refuse(&error))?;
+            if verifier.keys.contains(&key.public()) {
+                return Err(refuse(
+                    &"this key may sign admin tokens; create another with `orion token keys server`",
+                ));
+            }
+            verifier.signing_key = Some(key.into());
         }
         let mut seen = HashSet::new();
         for token in self.tokens.iter().flatten() {

@@ -69,6 +69,8 @@ pub struct Config {
     pub topology: orion_api::admin::Topology,
     /// The URL prefixes from which a database's initial SQL script may be downloaded.
     pub source_urls: Vec<Url>,
+    /// The rules by which missing databases are created from templates.
+    pub templates: Vec<orion_session::TemplateRule>,
     /// The URL prefixes under which a bucket may have peers.
     pub bucket_peer_urls: Vec<Url>,
     /// The object store that holds the data durably.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use orion_api::GroupName;
 use orion_api::admin::Topology;
+use orion_session::TemplateRule;
 use serde::{Deserialize, Deserializer};
 use url::Url;
 
@@ -37,6 +38,7 @@ pub(super) struct Config {
     topology: RawTopology,
     fleet: super::fleet::RawFleet,
     source_urls: Vec<String>,
+    templates: Vec<TemplateRule>,
     object_store: ObjectStore,
     #[serde(deserialize_with = "super::size::size")]
     page_cache_bytes: Option<u64>,
@@ -62,6 +64,20 @@ pub(super) struct Config {
     log: RawLog,
     traces: super::telemetry::RawTraces,
     audit: super::telemetry::RawAudit,
+}
+
+fn templates(rules: Vec<TemplateRule>) -> Result<Vec<TemplateRule>, Error> {
+    for (index, TemplateRule { prefix, .. }) in rules.iter().enumerate() {
+        let refuse =
+            |why: &dyn std::fmt::Display| Error::value("templates", format!("the prefix {prefix:?}: {why}"));
+        prefix
+            .parse::<orion_api::DatabaseName>()
+            .map_err(|why| refuse(&why))?;
+        if rules[..index].iter().any(|earlier| earlier.prefix == *prefix) {
+            return Err(refuse(&"it has two rules"));
+        }
+    }
+    Ok(rules)
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -304,6 +320,7 @@ impl Config {
             more_groups,
             topology: self.topology.check()?,
             source_urls,
+            templates: templates(self.templates)?,
             bucket_peer_urls: self.buckets.check()?,
             object_store,
             page_cache_bytes: at_least(

@@ -51,6 +51,10 @@ more_groups: []
 # can apply a manifest could make the server send requests to any host that it reaches.
 source_urls: []
 
+# Rules of the form {{prefix: tenant-, template: base}}. The first request for a missing name that
+# starts with the prefix creates the database from the template, if its token is for that name.
+templates: []
+
 # The object store that holds the databases and the log archive.
 object_store:
   # The location, as file:///path, s3://bucket/prefix, gs://bucket/prefix or az://container/prefix.
@@ -250,6 +254,10 @@ auth:
 
   # The paths of files with public keys. A file may hold several PEM blocks.
   # public_key_files: []
+
+  # The private key with which the server signs tokens for databases, the same on every node. It must
+  # not be one of the keys above. Its tokens never allow the admin API. Without it, the server signs none.
+  # signing_key_file: /etc/orion/server.key
 
   # The accepted values of a token's `aud` claim. A token with another value is rejected.
   # audience: []

@@ -104,8 +104,8 @@ fn the_obsolete_key_tick_ms_is_accepted() {
 fn the_examples_are_configurations() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples");
     let files = std::fs::read_dir(folder).expect("the examples");
-    let read = files.map(|file| {
-        let path = file.expect("a file").path();
+    let paths = files.map(|file| file.expect("a file").path());
+    let read = paths.filter(|path| path.is_file()).map(|path| {
         let text = std::fs::read_to_string(&path).expect("readable");
         Config::parse(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
     });
@@ -119,7 +119,7 @@ fn every_commented_key_of_the_template_is_known() {
         .map(|line| match line.trim_start().strip_prefix("# ") {
             // It needs the files that the lines below it name.
             Some(rest) if rest.starts_with("tls:") => String::new(),
-            Some("ca: /etc/orion/ca.pem") => String::new(),
+            Some("ca: /etc/orion/ca.pem" | "signing_key_file: /etc/orion/server.key") => String::new(),
             // `# key: value` is an example of a key; a sentence has a space before its colon.
             Some(rest)
                 if rest.split(':').next().is_some_and(|key| !key.contains(' ')) && rest.contains(": ") =>

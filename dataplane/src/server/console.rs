@@ -17,9 +17,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Returns the console's routes. `client` reaches this server.
-pub(super) fn router(node: &Arc<Node>, http: &Arc<Http<Arc<Databases>>>, client: Client) -> Router {
+pub(super) fn router(
+    node: &Arc<Node>,
+    http: &Arc<Http<Arc<Databases>>>,
+    client: Client,
+    url: &str,
+) -> Router {
     let host = NodeHost {
         node: Arc::clone(node),
+        url: url.to_owned(),
         auth: http.auth.clone(),
         is_in_fleet: http.sessions.directory.is_some(),
     };
@@ -42,6 +48,7 @@ async fn root(headers: HeaderMap) -> Response {
 
 struct NodeHost {
     node: Arc<Node>,
+    url: String,
     auth: SharedAuth,
     is_in_fleet: bool,
 }
@@ -49,6 +56,10 @@ struct NodeHost {
 impl orion_console::Host for NodeHost {
     fn needs_tokens(&self) -> bool {
         self.auth.needs_tokens()
+    }
+
+    fn url(&self) -> &str {
+        &self.url
     }
 
     fn is_in_fleet(&self) -> bool {

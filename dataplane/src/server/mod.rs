@@ -26,7 +26,7 @@ use orion_listener::connections::{Connections, Loops};
 use orion_placement::{ClientTransport, Fleet, Placement};
 use orion_session::auth::{Auth, SharedAuth};
 use orion_session::observe::Observer;
-use orion_session::{Gateway, Members};
+use orion_session::{Gateway, Members, usage};
 use orion_storage::store::{ConfigError, Kind};
 use orion_telemetry::Telemetry;
 use orion_telemetry::audit::{AuditLog, Output};
@@ -358,6 +358,8 @@ impl Server {
 
     /// Shuts down gracefully.
     pub async fn stop(self) {
+        // All members may be stopping, and then the group soon has no leader.
+        usage::hand_in(&self.node).await;
         // Hand over first, so that this node still forwards requests while the new leader takes over.
         self.node.hand_over().await;
         let forwarded = OptionFuture::from(self.node.peers().map(|peers| peers.finish_forwarded()));
@@ -367,6 +369,7 @@ impl Server {
         {
             tracing::warn!("some requests did not finish before the shutdown deadline");
         }
+        usage::hand_in(&self.node).await;
         self.node.stop().await;
         drop(self.loops);
         if let Err(error) = tokio::task::spawn_blocking(move || self.telemetry.close()).await {

@@ -13,7 +13,7 @@ use orion_listener::connections::Connections;
 use orion_placement::{Fleet, Placement};
 use orion_session::auth::SharedAuth;
 use orion_session::hrana::{ConnectionPermits, Service, StreamLimits};
-use orion_session::{Gateway, NodeDatabases, Sessions};
+use orion_session::{Gateway, NodeDatabases, Sessions, Templates};
 use orion_telemetry::Telemetry;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -58,6 +58,7 @@ pub(super) fn shared_state(
         bodies: MemoryPool::new(config.http.body_bytes_total, largest_body, MEMORY_WAIT),
         requests: ConnectionPermits::new(usize::MAX, connections_max - connections_max / 4),
         errors: Default::default(),
+        templates: Templates::new(config.templates.clone()),
         default_database: settings.default_database.clone(),
         has_warned_of_default: Default::default(),
     });
@@ -140,6 +141,7 @@ impl Routes<'_> {
             ..
         } = self;
         let loopback = Loopback::new();
+        shared.templates.connect(loopback.client());
         let transfers = http::admin::transfer_router(Arc::clone(&self.admin));
         let admin = http::admin::router(Arc::clone(&self.admin));
         let admin = (self.placement.cover_fleet(self.admin, admin)).merge(metrics::json::router(
@@ -160,11 +162,12 @@ impl Routes<'_> {
             false => shared.guard_admin(metrics),
         };
         let add_ons = add_ons::router(node, config, loopback.client(), self.connections_max, self.stop);
+        let add_ons = add_ons.merge(orion_platform::router(loopback.client(), self.url));
         let others = (shared.guard_admin(admin).merge(metrics).merge(transfers))
             .merge(self.placement.fleet_router())
             .merge(self.front_ends)
             .merge(shared.guard_pages(add_ons))
-            .merge(console::router(node, &shared, loopback.client()));
+            .merge(console::router(node, &shared, loopback.client(), self.url));
         http::Server {
             node: Arc::clone(node),
             http: shared,

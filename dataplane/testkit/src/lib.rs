@@ -22,3 +22,5 @@ pub mod seed;
 pub mod sql_scripts;
 pub mod tier;
 pub mod wait;
+
+use orion_libsqlite as _;

@@ -63,8 +63,10 @@ pub fn help(program: &Path, words: &[&str]) -> String {
     let name = program.file_name().expect("a file").to_string_lossy();
     let title = [&[&*name], words].concat().join(" ");
     let mut sections = format!("## `{title}`\n\n```text\n{text}\n```\n\n");
-    let commands = text.lines().skip_while(|line| *line != "Commands:").skip(1);
-    for line in commands.take_while(|line| !line.is_empty()) {
+    let lists = text
+        .split("\n\n")
+        .filter(|block| block.lines().next().is_some_and(|it| it.ends_with("ommands:")));
+    for line in lists.flat_map(|list| list.lines().skip(1)) {
         let name = line.split_whitespace().next().expect("a subcommand");
         if name != "help" {
             sections += &help(program, &[words, &[name]].concat());

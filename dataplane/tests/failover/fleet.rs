@@ -6,6 +6,7 @@ use crate::postgres::Postgres;
 use crate::resp::Redis;
 use crate::site::{Root, Site, eventually, name, until};
 use futures::future::join_all;
+use orion::owner::Cause;
 use orion_api::admin::{
     ChangePlacement, CreateDatabase, Database, FailoverSettings, Fleet, ListDatabases, OperationStatus,
     PlacementCause,
@@ -418,11 +419,16 @@ async fn writers_use_one_address_while_the_fleet_changes() {
             }
         };
         let rows = Vec::from_iter(rows.expect("the rows").rows.into_iter().flatten().map(number));
-        let explained = address.explain(&database.name).await.expect("explained");
-        if explained.cause == Some(PlacementCause::Failover) {
+        // The rebalancer may have moved a database again since it was taken over.
+        let owners = root.owners(database.id).await;
+        if owners.contains(&Cause::Promoted) {
             ledger.accept_loss(complete_until_ms, &rows);
         }
-        ledger.check(database.name.as_str(), &rows, now_ms()..=now_ms());
+        let what = format!(
+            "{} ({owners:?}, complete until {complete_until_ms})",
+            database.name
+        );
+        ledger.check(&what, &rows, now_ms()..=now_ms());
         assert_eq!(writers.called_missing(database.id), None);
     }
     let own = ListDatabases {

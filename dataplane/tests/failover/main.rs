@@ -18,6 +18,7 @@ mod partition;
 #[allow(dead_code, reason = "shared with the tests of the protocol")]
 mod postgres;
 mod promotion;
+mod provisioning;
 mod rebuild;
 mod replicas;
 #[path = "../support/resp.rs"]

@@ -93,6 +93,14 @@ impl Root {
         files
     }
 
+    /// How each owner of a database came to own it, oldest first.
+    pub async fn owners(&self, database: orion_api::DatabaseId) -> Vec<orion::owner::Cause> {
+        let url = url::Url::from_directory_path(self.object("")).expect("an absolute path");
+        let store = orion::store::Store::open(&orion::store::Config::new(url)).expect("a store");
+        let owners = orion::owner::Chains::new(store).owners_in_root(database).await;
+        Vec::from_iter(owners.expect("the chain").iter().map(|owner| owner.cause))
+    }
+
     /// Deletes the whole bucket.
     pub async fn delete_bucket(&self) {
         let bucket = self.dir.path().join("s3").join(BUCKET);

@@ -14,6 +14,7 @@ mod streams;
 mod text;
 
 use orion_core::port;
+use orion_libsqlite as _;
 
 use orion_api::admin::CreateDatabase;
 use orion_api::client::{Client, SqlOptions};

@@ -53,16 +53,13 @@ impl Sample<'_> {
 
     /// One entry of the database's Secret.
     pub async fn secret(&self, key: &str) -> Result<String> {
-        self.secret_of("appdb", key).await
+        self.secret_of("appdb-db", key).await
     }
 
-    async fn secret_of(&self, database: &str, key: &str) -> Result<String> {
+    /// One entry of a Secret.
+    pub async fn secret_of(&self, name: &str, key: &str) -> Result<String> {
         let secrets: Api<Secret> = Api::namespaced(self.stage.client.clone(), self.namespace);
-        let mut data = secrets
-            .get(&format!("{database}-db"))
-            .await?
-            .data
-            .unwrap_or_default();
+        let mut data = secrets.get(name).await?.data.unwrap_or_default();
         let value = data
             .remove(key)
             .with_context(|| format!("the Secret has no {key}"))?;
@@ -92,7 +89,10 @@ impl Sample<'_> {
     /// The same for any Database of the namespace.
     pub async fn run_in(&self, database: &str, group: &str, sql: &str) -> Result<Option<Value>> {
         let url = format!("{}/{database}/", self.url_of(group)?);
-        let client = Client::new(&url, Some(&self.secret_of(database, "token").await?))?;
+        let client = Client::new(
+            &url,
+            Some(&self.secret_of(&format!("{database}-db"), "token").await?),
+        )?;
         let rows = client
             .execute(Statement::new(sql), &SqlOptions::default())
             .await?

@@ -15,6 +15,7 @@
 mod admission;
 mod adoption;
 mod attempt;
+mod controls;
 mod drain;
 mod dump;
 mod failover;

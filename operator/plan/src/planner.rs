@@ -2,6 +2,7 @@
 //! creates, adopts, updates or drops the database.
 
 use crate::adoption::{asks_for, claims, creation_key, is_made_for, may_adopt, recorded_id};
+use crate::controls::controls_change;
 use crate::finding::Finding;
 use crate::limits::{limits_change, spec_limits};
 use crate::place::name_in_group;
@@ -218,7 +219,13 @@ impl<'a> Planner<'a> {
         //
         // INVARIANT: no other setting can block the revocation of a key. Tested by
         // `token_keys_change_first_and_in_a_request_of_their_own`.
-        for change in [keys, limits, policy_change(&self.observed.database, actual)] {
+        let (controls, _) = controls_change(&self.observed.database, &actual.controls);
+        for change in [
+            keys,
+            limits,
+            policy_change(&self.observed.database, actual),
+            controls,
+        ] {
             if change != ChangeDatabase::default() {
                 self.actions
                     .push(DatabaseAction::Change(actual.name.clone(), change));
@@ -469,6 +476,19 @@ impl<'a> Planner<'a> {
             Seen::Known(Some(actual)) if actual.state == DatabaseState::Released && self.may_drop(actual) => {
                 self.await_owner(Phase::Deleting, actual);
                 None
+            }
+            Seen::Known(Some(actual)) if actual.controls.delete_protection && self.may_drop(actual) => {
+                let message = format!(
+                    "the database is protected against a drop; run `orion db unprotect {}`, or set deletionPolicy to Retain to keep it",
+                    actual.name
+                );
+                self.stop(
+                    Phase::Deleting,
+                    condition::GROUP_ACCEPTED,
+                    reason::REFUSED,
+                    message,
+                );
+                Some(actual.clone())
             }
             Seen::Known(Some(actual)) if actual.operation.is_some() && self.may_drop(actual) => {
                 self.cancel_move(actual, "the Database is being deleted");

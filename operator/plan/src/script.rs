@@ -104,6 +104,7 @@ fn first_word(sql: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use orion_libsqlite as _;
     use orion_migrate::lexer::STATEMENTS_MAX;
 
     fn taken(script: &str) -> Vec<String> {

@@ -1,5 +1,6 @@
 //! Builds the status of a Database from the findings of its [`Planner`].
 
+use crate::controls::controls_change;
 use crate::finding::{Finding, shortened, timed};
 use crate::limits::{limits_named, shown_size};
 use crate::place::{group_of, present_group};
@@ -122,6 +123,7 @@ impl Planner<'_> {
                 Some(actual) => limits_named(database, &actual.limits),
                 None => before.limits,
             },
+            controls: actual.map_or(before.controls, |it| controls_change(database, &it.controls).1),
             migrations: self.migrations.take(),
             change_feed: self.change_feed,
             standbys: std::mem::take(&mut self.standbys),

@@ -1,4 +1,5 @@
-//! The Secrets that the groups of a fleet share: the token key, and with client TLS the CA.
+//! The Secrets that the groups of a fleet share: the token key, the key with which nodes sign tokens, and
+//! with client TLS the CA.
 //!
 //! The key Secret holds the key that all groups are to sign with. Each group takes it over by an ordinary
 //! rotation of its own Secret. All groups also trust the fleet's previous key and the keys that groups had
@@ -114,6 +115,19 @@ pub(super) async fn keys(shared: &Shared, group: &ReplicationGroup) -> Result<Op
         }
     };
     Ok(Some((KeyRing::of_data(&seen.data)?, seen.version)))
+}
+
+/// Creates the key with which the fleet's nodes sign tokens, unless it exists. Returns false outside a fleet.
+pub(super) async fn ensure_signer(shared: &Shared, group: &ReplicationGroup) -> Result<bool, Error> {
+    let Some(secret) = FleetSecret::of(shared, group, "signer") else {
+        return Ok(false);
+    };
+    if secret.read().await?.is_none() && group.metadata.deletion_timestamp.is_none() {
+        secret
+            .create(&[(names::SIGNER_KEY, super::keys::Key::generate()?.to_pem())])
+            .await?;
+    }
+    Ok(true)
 }
 
 /// Makes the CA of a fleet's first group the fleet's CA, so that its applications go on trusting it.

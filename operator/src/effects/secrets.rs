@@ -9,7 +9,7 @@ use super::{Error, Shared, fleet_secrets, keys, renewal, unix_now, validity};
 use crate::cache::{Caches, ObjectKey, owner_of, version};
 use crate::names;
 use crate::plan::{Certificates, Credentials};
-use crate::render::{Context, TEMPLATE_REVISION, keys_secret};
+use crate::render::{Context, TEMPLATE_REVISION, keys_secret, signer_secret};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 use orion_api::PublicKey;
@@ -189,6 +189,14 @@ pub(super) async fn of_group(
             None
         }
     };
+    if let Some(name) = context.signer_secret()
+        && !fleet_secrets::ensure_signer(shared, group).await?
+    {
+        let make = || Ok(signer_secret(&context, &name, &keys::Key::generate()?.to_pem()));
+        if let Once::Foreign(title) = once(shared, group, &named(group, "signer"), make).await? {
+            foreign.push(title);
+        }
+    }
     let mut own = Own {
         ring: key,
         fleet_ring,

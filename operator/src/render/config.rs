@@ -2,7 +2,7 @@
 //! member's name.
 
 use super::{Context, Protocol, group_url};
-use crate::names::{HTTP_PORT, MemberName, PEER_PORT};
+use crate::names::{HTTP_PORT, MemberName, PEER_PORT, SIGNER_KEY};
 use orion_api::admin::{FLEET_FORMAT, POLICY_FORMAT};
 use orion_crds::group::{AuthMode, Automation, GroupLimits, Log, Rebalance, TlsPolicy};
 use orion_crds::schema::yaml;
@@ -19,6 +19,8 @@ pub(super) const CREDENTIALS: &str = "/var/run/secrets/orion-db.dev/store";
 pub(super) const STORE_CA: &str = "/var/run/secrets/orion-db.dev/store-ca";
 /// Where the peers' certificates are mounted.
 pub(super) const PEERS: &str = "/var/run/secrets/orion-db.dev/peers";
+/// Where the key is mounted with which the nodes sign tokens.
+pub(super) const SIGNER: &str = "/var/run/secrets/orion-db.dev/signer";
 
 /// What differs from node to node.
 #[derive(Clone, Copy, Debug)]
@@ -184,6 +186,9 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
             config["auth"]["audience"] = json!(spec.auth.audience);
         }
     }
+    if context.signer_secret().is_some() {
+        config["auth"]["signing_key_file"] = json!(format!("{SIGNER}/{SIGNER_KEY}"));
+    }
     if let Some(name) = context.group.fleet() {
         let ca = (spec.tls.clients == TlsPolicy::Required).then(|| format!("{PEERS}/ca.crt"));
         let url = group_url((context.name(), context.namespace()), ca.as_deref());
@@ -200,6 +205,9 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
 fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
     if let Some(insights) = spec.insights.as_ref().filter(|it| it.sample_rate > 0.0) {
         config["insights"] = json!({ "sample_rate": insights.sample_rate });
+    }
+    if !spec.templates.is_empty() {
+        config["templates"] = json!(spec.templates);
     }
     if spec.mcp.as_ref().is_some_and(|mcp| mcp.allow_writes) {
         config["mcp"] = json!({ "allow_writes": true });

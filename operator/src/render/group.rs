@@ -81,6 +81,12 @@ pub fn keys_secret(context: &Context<'_>, files: &[(&str, String)]) -> Value {
     context.object("v1", "Secret", &format!("{}-keys", context.name()), body)
 }
 
+/// The Secret with the key by which the nodes of a group outside a fleet sign tokens.
+pub fn signer_secret(context: &Context<'_>, name: &str, key: &str) -> Value {
+    let body = json!({ "type": "Opaque", "data": encoded([(crate::names::SIGNER_KEY, key)].into_iter()) });
+    context.object("v1", "Secret", name, body)
+}
+
 /// The Secret with the key of the peers' authority, which no pod mounts.
 pub fn authority_secret(context: &Context<'_>, files: &[(&str, String)]) -> Value {
     let data = encoded(files.iter().map(|(name, text)| (*name, text.as_str())));

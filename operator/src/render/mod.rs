@@ -23,7 +23,9 @@ pub use database::{
     read_service, read_service_name, service_name,
 };
 pub use fleet::{fleet_secret, fleet_service};
-pub use group::{GroupObjects, authority_secret, claim_growth, group_objects, keys_secret, peers_secret};
+pub use group::{
+    GroupObjects, authority_secret, claim_growth, group_objects, keys_secret, peers_secret, signer_secret,
+};
 pub(crate) use protocol::Protocol;
 pub use recovery::{recovery_hash, recovery_pod};
 pub use services::certificate_names;
@@ -63,6 +65,17 @@ impl Context<'_> {
     /// Its namespace.
     pub fn namespace(&self) -> &str {
         self.group.metadata.namespace.as_deref().unwrap_or_default()
+    }
+
+    /// The Secret of the key with which the nodes sign tokens, if they do.
+    pub fn signer_secret(&self) -> Option<String> {
+        let auth = &self.group.spec.auth;
+        let owner = self
+            .group
+            .fleet()
+            .map_or_else(|| self.name().to_owned(), names::fleet_service);
+        (auth.mode == orion_crds::group::AuthMode::Token && auth.sign_tokens == Some(true))
+            .then(|| format!("{owner}-signer"))
     }
 
     /// The Secret of the nodes' certificate.

@@ -278,6 +278,11 @@ fn mounts(context: &Context<'_>) -> Value {
     if spec.tls.peers == TlsPolicy::Required {
         mounts.push(read_only("peers", PEERS));
     }
+    mounts.extend(
+        context
+            .signer_secret()
+            .map(|_| read_only("signer", super::config::SIGNER)),
+    );
     json!(mounts)
 }
 
@@ -300,6 +305,7 @@ fn volumes(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     if spec.tls.peers == TlsPolicy::Required {
         volumes.push(secret("peers", &context.certificate_secret()));
     }
+    volumes.extend(context.signer_secret().map(|name| secret("signer", &name)));
     json!(volumes)
 }
 

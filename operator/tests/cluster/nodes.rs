@@ -170,6 +170,7 @@ impl Shared {
             .parse()
             .expect("an id");
         let made = Database {
+            controls: Default::default(),
             parent: None,
             expires_at_ms: None,
             id,

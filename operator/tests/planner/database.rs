@@ -33,6 +33,7 @@ pub fn database(spec: Value) -> Database {
 
 pub fn actual(id: &str) -> DatabaseInfo {
     DatabaseInfo {
+        controls: Default::default(),
         id: id.parse::<DatabaseId>().expect("an id"),
         name: "app".parse().expect("a name"),
         state: DatabaseState::Active,
@@ -355,6 +356,57 @@ fn limits_are_changed_where_the_spec_names_them() {
     assert_eq!(change.limits.size_bytes, Some(Some(1 << 20)));
     assert_eq!(change.limits.streams, None);
     assert_eq!(change.limits.result_bytes, None);
+}
+
+#[test]
+fn controls_removed_from_the_spec_are_lifted_and_foreign_ones_stay() {
+    let spec =
+        json!({"labels": {"plan": "pro"}, "quotas": {"requestsPerSecond": 5}, "block": {"scope": "All"}});
+    let (mut database, mut there) = (with_id(database(spec), ID), actual(ID));
+    there.controls.labels.insert("owner".into(), "ada".into());
+    there.controls.delete_protection = true;
+    let foreign = there.controls.clone();
+    let mut settle = |database: &mut Database| {
+        for changes in [1, 0] {
+            let plan = plan(&observed(database.clone(), Seen::Known(Some(there.clone()))));
+            assert_eq!(plan.actions.len(), changes, "{:?}", plan.actions);
+            if let [DatabaseAction::Change(_, change)] = &plan.actions[..] {
+                there.controls = there.controls.clone().changed(change);
+            }
+            database.status = Some(plan.status);
+        }
+        there.controls.clone()
+    };
+    let set = settle(&mut database);
+    assert_eq!(
+        (
+            set.labels.len(),
+            set.quotas.requests_per_second,
+            set.block.is_some()
+        ),
+        (2, Some(5), true)
+    );
+    (database.spec.labels, database.spec.quotas, database.spec.block) = Default::default();
+    assert_eq!(settle(&mut database), foreign);
+}
+
+#[test]
+fn a_protected_database_keeps_its_object_and_says_why() {
+    let object = deleting(with_id(database(json!({"deletionPolicy": "Delete"})), ID));
+    let mut there = actual(ID);
+    for is_protected in [true, false] {
+        there.controls.delete_protection = is_protected;
+        let plan = plan(&observed(object.clone(), Seen::Known(Some(there.clone()))));
+        let says_why = plan
+            .status
+            .conditions
+            .iter()
+            .any(|it| it.message.contains("orion db unprotect app"));
+        assert_eq!(
+            (drops(&plan), goes(&plan), says_why),
+            (!is_protected, false, is_protected)
+        );
+    }
 }
 
 #[test]

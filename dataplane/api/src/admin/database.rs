@@ -1,9 +1,10 @@
 //! Admin API types for databases: the resource, its limits, and the requests that create, change and list it.
 
-use super::{OperationId, TokenKeys};
+use super::{Block, Controls, OperationId, Quotas, QuotasChange, TokenKeys};
 use crate::hrana::ReadPolicy;
 use crate::{DatabaseId, DatabaseName, Epoch, GroupName, NodeId, Version};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use utoipa::{IntoParams, ToSchema};
 
 /// Maximum length of an idempotency key, both here and in the header of SQL requests.
@@ -73,6 +74,9 @@ pub struct Database {
     /// When the database's time to live ends and it is dropped, as Unix time in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at_ms: Option<u64>,
+    /// Its labels, quotas, block and protection.
+    #[serde(flatten)]
+    pub controls: Controls,
 }
 
 /// The source of a branch.
@@ -253,7 +257,7 @@ impl LimitsChange {
 /// Body of `PATCH /databases/{name}`. Omitted fields keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[serde(expecting = "an object with limits, policies or token_keys")]
+#[serde(expecting = "an object with limits, policies, controls or token_keys")]
 pub struct ChangeDatabase {
     /// Changes to the limits, effective immediately. Open streams stay open and keep the `transaction_bytes`
     /// that they started with.
@@ -292,6 +296,28 @@ pub struct ChangeDatabase {
     )]
     #[schema(value_type = Option<u64>)]
     pub ttl_ms: Option<Option<u64>>,
+    /// Labels to set. `null` removes a label, and the others stay.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, Option<String>>,
+    /// Changes to the quotas.
+    #[serde(default, skip_serializing_if = "QuotasChange::is_empty")]
+    pub quotas: QuotasChange,
+    /// Blocks the database's clients. `null` ends the block.
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(value_type = Option<Block>)]
+    pub block: Option<Option<Block>>,
+    /// Whether a drop is refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delete_protection: Option<bool>,
+}
+
+/// Tells a `null` from an omitted field.
+fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Option<Block>>, D::Error> {
+    Option::deserialize(field).map(Some)
 }
 
 /// Body of `POST /databases`. If the database already exists with the same settings, the request returns it
@@ -318,9 +344,41 @@ pub struct CreateDatabase {
     /// In a fleet and without `group`: the region in which the placer chooses a group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
+    /// The database starts as a branch of this one, and has its limits, labels and quotas unless the request
+    /// sets them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub template: Option<DatabaseName>,
+    /// Labels, by which lists can be filtered.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// The quotas.
+    #[serde(default, skip_serializing_if = "Quotas::is_empty")]
+    pub quotas: Quotas,
+    /// Whether a drop is refused.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delete_protection: bool,
 }
 
 impl CreateDatabase {
+    /// The controls of the new database, which has the labels and quotas of `template` unless it has its own.
+    pub fn controls(&self, mut template: Controls) -> Controls {
+        template.labels.extend(self.labels.clone());
+        Controls {
+            labels: template.labels,
+            quotas: self.quotas.or(template.quotas),
+            block: None,
+            delete_protection: self.delete_protection,
+        }
+    }
+
+    /// Whether an existing database has the labels, the quotas and the protection that the request asks for.
+    pub fn is_met_by(&self, controls: &Controls) -> bool {
+        let asked = self.controls(controls.clone());
+        (asked.labels, asked.quotas) == (controls.labels.clone(), controls.quotas)
+            && (controls.delete_protection || !self.delete_protection)
+    }
+
     /// A request with this name and default settings.
     pub fn named(name: DatabaseName) -> CreateDatabase {
         CreateDatabase {
@@ -329,6 +387,10 @@ impl CreateDatabase {
             limits: Limits::default(),
             group: None,
             region: None,
+            template: None,
+            labels: BTreeMap::new(),
+            quotas: Quotas::default(),
+            delete_protection: false,
         }
     }
 }
@@ -350,6 +412,9 @@ pub struct ListDatabases {
     /// Return only databases whose names start with this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
+    /// Return only databases whose labels meet all of these conditions, such as `plan=pro,region!=eu,beta`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub labels: Option<String>,
     /// In a fleet: list only the databases of this server's groups.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub local: bool,
@@ -367,6 +432,7 @@ impl ListDatabases {
             ("after", self.after.clone()),
             ("limit", self.limit.map(|limit| limit.to_string())),
             ("prefix", self.prefix.clone()),
+            ("labels", self.labels.clone()),
             ("local", flag(self.local)),
             ("partial", flag(self.partial)),
         ];

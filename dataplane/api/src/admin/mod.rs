@@ -4,6 +4,7 @@
 //! generated from them. Every request that changes state is idempotent and returns the resource. Fields are
 //! only ever added, and readers ignore unknown fields.
 
+mod controls;
 mod database;
 mod deprecated;
 mod fleet;
@@ -16,10 +17,13 @@ mod placement;
 mod placer;
 mod running_write;
 mod standby;
+mod token;
 mod token_keys;
 mod topology;
 mod transfer;
+mod usage;
 
+pub use controls::{Block, BlockScope, Controls, Quotas, QuotasChange, Selector, TENANT_FORMAT};
 pub use database::{
     ChangeDatabase, CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState,
     IDEMPOTENCY_KEY_BYTES_MAX, Limits, LimitsChange, ListDatabases, POLICY_FORMAT, Parent, Precondition,
@@ -49,6 +53,7 @@ pub use standby::{
     DEFAULT_MAX_STALENESS_MS, DeclareStandby, FAILOVER_MS_MIN, FailoverSettings, FollowedGroup, Promotion,
     RemoteTenant, STANDBY_SOURCES_MAX, Standby, StandbyList, StandbyState, StartPromotion, Takeover,
 };
+pub use token::{CreateToken, Token};
 pub use token_keys::{TOKEN_KEYS_FORMAT, TOKEN_KEYS_MAX, TokenKeys};
 pub use topology::{
     ChangeFormatLevel, ChangeLeader, ChangeMembers, END_FORMAT, Group, GroupList, Member, Node, NodeList,
@@ -57,6 +62,7 @@ pub use topology::{
 pub use transfer::{
     BANDWIDTH_MIN, COPY_TIMEOUT_MS, CopyProgress, Grant, RemoteSource, RequestGrant, TransferRequest,
 };
+pub use usage::{GetUsage, Usage, UsagePeriod, month_of};
 
 /// The path prefix of all admin routes.
 pub const ROOT: &str = "/_orion/v1";

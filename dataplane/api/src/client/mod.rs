@@ -15,6 +15,7 @@ mod relay;
 mod sql;
 mod standby;
 mod stream;
+mod tenants;
 mod transfer;
 mod trust;
 

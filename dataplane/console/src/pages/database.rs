@@ -11,7 +11,8 @@ use crate::session::Scope;
 use crate::user::User;
 use crate::widgets::{Tone, card, figure, notice, state, table};
 use maud::{Markup, html};
-use orion_api::admin::{OperationStatus, Topology};
+use orion_api::Kind;
+use orion_api::admin::{BlockScope, OperationStatus, Topology};
 use serde::Deserialize;
 
 const RECENT_MOVES: usize = 10;
@@ -38,12 +39,21 @@ pub(crate) async fn show(user: User, database: Database) -> Result<Page, Error> 
     let operations = client.list_operations(name).await?.operations;
     let recent = Vec::from_iter(operations.into_iter().rev().take(RECENT_MOVES));
     let standbys = client.list_standbys(name).await?.standbys;
-    let summary = summary(&user, &database).await?;
+    let block = client.get_database(name).await?.controls.block;
+    // In a fleet, the summary is read through the database, and so meets its block.
+    let summary = match summary(&user, &database).await {
+        Err(error) if error.kind() == Kind::Forbidden => html! { (error) },
+        summary => summary?,
+    };
     let explanation = match user.sees_fleet() {
         true => Some(client.explain(name).await?),
         false => None,
     };
     let content = html! {
+        @if let Some(block) = block {
+            @let what = if block.scope == BlockScope::All { "All requests" } else { "Writes" };
+            (notice(Tone::Warn, format!("{what} are blocked. {}", block.reason)))
+        }
         (summary)
         @if let Some(explanation) = explanation {
             p.hint { (explanation.reason) @if explanation.pinned { " It is pinned to its group." } }

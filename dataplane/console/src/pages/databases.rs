@@ -64,7 +64,16 @@ pub(crate) async fn show(user: User, Form(filter): Form<Filter>) -> Result<Page,
         _ if user.sees_fleet() && filter.group.is_empty() => list_fleet(&user, &filter).await?,
         Scope::Admin | Scope::AllDatabases => search(&Catalog::of_views(&user.views), &filter).await?,
     };
-    Ok(Page::new("Databases", content))
+    let actions = html! {
+        .toolbar {
+            a.button.primary href={ (ROOT) "/new" } { "New database" }
+            a.button href={ (ROOT) "/dropped" } { "Dropped databases" }
+        }
+    };
+    Ok(Page::new(
+        "Databases",
+        html! { @if user.scope == Scope::Admin { (actions) } (content) },
+    ))
 }
 
 async fn list_fleet(user: &User, filter: &Filter) -> Result<Markup, Error> {
@@ -183,6 +192,7 @@ fn entry_table(entries: &[Entry]) -> Markup {
 fn shortcuts(name: &DatabaseName) -> Markup {
     html! {
         td.number {
+            a href=(database_url(name, "/data")) { "Data" } " · "
             a href=(database_url(name, "/schema")) { "Schema" } " · "
             a href=(database_url(name, "/sql")) { "SQL" }
         }

@@ -2,11 +2,13 @@
 
 use super::results;
 use super::schema::Selection;
+use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::extract::{Database, Form};
 use crate::layout::Page;
 use crate::widgets::database_url;
 use crate::{Shared, csv, script};
+use axum::Json;
 use axum::body::Body;
 use axum::response::{Html, IntoResponse, Response};
 use bytes::Bytes;
@@ -43,15 +45,19 @@ fn client_at(database: &Database, at: &str) -> Result<(Client, Option<Moment>), 
 pub(crate) async fn show(database: Database, Form(selection): Form<Selection>) -> Page {
     let sql = selection
         .table
-        .map(|name| format!("SELECT * FROM \"{}\" LIMIT 100;", name.replace('"', "\"\"")));
+        .map(|name| format!("SELECT * FROM {} LIMIT 100;", crate::table::quoted(&name)));
     let content = html! {
         form.card.editor method="post" action=(database_url(&database.name, "/sql")) data-target="#results" {
             textarea #sql name="sql" rows="8" aria-label="SQL" placeholder="SELECT * FROM sqlite_schema;"
-                autofocus spellcheck="false" autocapitalize="off" { (sql.unwrap_or_default()) }
+                autofocus spellcheck="false" autocapitalize="off" data-names=(database_url(&database.name, "/names")) {
+                (sql.unwrap_or_default())
+            }
+            div #completions role="group" aria-label="Completions" hidden {}
             footer {
                 button.primary { "Run" }
                 input #at name="at" aria-label="As of" placeholder="As of: now" autocomplete="off"
                     title="Read the past: -10m, 2027-01-31T09:30:00Z or v12";
+                select #history aria-label="History" {}
                 p.hint {
                     kbd { "Ctrl" } " or " kbd { "⌘" } " + " kbd { "Enter" }
                     " runs all statements, up to the first error."
@@ -61,6 +67,18 @@ pub(crate) async fn show(database: Database, Form(selection): Form<Selection>) -
         div #results .stack {}
     };
     Page::of_database(&database.name, "SQL", content)
+}
+
+/// Views and virtual tables are not asked for their columns, because that can fail.
+const NAMES: &str = "SELECT t.name AS \"table\", c.name AS \"column\" FROM sqlite_schema AS t \
+    LEFT JOIN pragma_table_info(iif(t.rootpage > 0, t.name, '')) AS c \
+    WHERE t.type IN ('table', 'view') AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB '_orion_*'";
+
+/// The tables and their columns, for completion.
+pub(crate) async fn names(database: Database) -> Result<Json<Vec<serde_json::Value>>, Error> {
+    Ok(Json(
+        Catalog::of_database(&database.client).rows(NAMES, &[]).await?,
+    ))
 }
 
 /// Returns only the results, so that the browser keeps the editor with its cursor and undo history.

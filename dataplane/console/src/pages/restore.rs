@@ -13,6 +13,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use chrono::NaiveDateTime;
 use maud::{Markup, html};
 use orion_api::admin::{CreateDatabase, Job, JobPhase, OperationId, RestoreSource, StartRestore};
+use orion_api::client::Client;
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -27,7 +28,7 @@ pub(crate) struct Fields {
 pub(crate) async fn show_branch(_: Admin, database: Database) -> Result<Page, Error> {
     let introduction = html! {
         h2 { "Branch this database" }
-        p.hint { "A branch is a new database with a full copy of the present state. The two are independent." }
+        p.hint { "A branch is a new database that starts with the present state. The two are independent." }
     };
     form(&database, "Branch", introduction).await
 }
@@ -102,13 +103,18 @@ pub(crate) async fn submit(
         copy: false,
         ttl_ms: None,
     };
-    let job = source.client.restore(&request).await?;
+    advance(&source.client, &request).await
+}
+
+/// Starts or polls a job, and leads to its database once that exists.
+pub(super) async fn advance(client: &Client, request: &StartRestore) -> Result<Response, Error> {
+    let job = client.restore(request).await?;
     match (&job.error, job.phase) {
         (Some(error), _) => Err(Error::Invalid(format!("{} ({})", error.error, error.code))),
         (None, JobPhase::Completed) => {
             Ok(Redirect::to(&database_url(&request.database.name, "")).into_response())
         }
-        (None, _) => Ok(Page::of_database(&source.name, "Copying", progress(&job)).into_response()),
+        (None, _) => Ok(Page::new("Copying", progress(&job)).into_response()),
     }
 }
 

@@ -18,7 +18,7 @@ const ROWS_MAX: usize = 1000;
 const CELLS_MAX: usize = 30_000;
 
 /// LIMIT: the bytes that a cell shows of a text, and of a blob.
-const TEXT_BYTES_MAX: usize = 1000;
+pub(super) const TEXT_BYTES_MAX: usize = 1000;
 const BLOB_BYTES_MAX: usize = 24;
 
 pub(super) fn render(database: &DatabaseName, at: Option<Moment>, report: &Report) -> Result<Markup, Error> {
@@ -108,7 +108,7 @@ fn grid(result: &StatementResult, rows_max: usize) -> Markup {
                     @for row in rows {
                         tr {
                             @for (value, is_numeric) in row.iter().zip(&numeric) {
-                                td.number[*is_numeric] { (cell(value)) }
+                                td.number[*is_numeric] { (cell(value, 0)) }
                             }
                         }
                     }
@@ -129,8 +129,12 @@ fn grid(result: &StatementResult, rows_max: usize) -> Markup {
     }
 }
 
-fn cell(value: &Value) -> Markup {
-    let rest = |bytes: usize, shown| html! { @if bytes > shown { i { "… " (format::size(bytes as u64)) } } };
+/// `whole_bytes` is the size of the value that this is the start of, or zero.
+pub(super) fn cell(value: &Value, whole_bytes: usize) -> Markup {
+    let rest = |bytes: usize, shown| {
+        let bytes = bytes.max(whole_bytes);
+        html! { @if bytes > shown { i { "… " (format::size(bytes as u64)) } } }
+    };
     html! {
         @match value {
             Value::Null => i { "NULL" },

@@ -79,14 +79,7 @@ pub(crate) async fn show(database: Database, Form(selection): Form<Selection>) -
     let details = details(&catalog, &database.name, chosen, &attached).await;
     let content = html! {
         .browser {
-            nav.card aria-label="Tables and views" {
-                @for table in &tables {
-                    a href=(query(&[("table", &table.name)]))
-                        aria-current=[(table.name == chosen.name).then_some("true")] {
-                        (table.name) @if table.kind == "view" { " " span.badge { "view" } }
-                    }
-                }
-            }
+            (crate::table::links(tables.iter().map(|it| (it.name.as_str(), it.kind.as_str())), &chosen.name))
             .stack { (details) }
         }
     };

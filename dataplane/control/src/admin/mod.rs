@@ -1,6 +1,7 @@
 //! [`NodeAdmin`] implements the admin API for the databases, groups and members of one node.
 
 mod placement;
+mod tenants;
 
 use super::history::Histories;
 use super::imports::Imports;
@@ -11,11 +12,11 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use openraft::ServerState;
 use orion_api::admin::{
-    AppliedObject, BlobMetrics, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers,
+    AppliedObject, BlobMetrics, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, Controls,
     CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, Group, GroupList,
     IdempotencyMetrics, Limits, ListDatabases, Member, Metrics, Node as NodeObject, NodeList, ObjectList,
-    Parent, PlacementCause, PlacementMetrics, RaftMetrics, RaftState, Role, StorageMetrics, TOKEN_KEYS_MAX,
-    TokenKeys, WriteActivity,
+    Parent, PlacementCause, PlacementMetrics, RaftMetrics, RaftState, Role, Selector, StorageMetrics,
+    TOKEN_KEYS_MAX, TokenKeys, WriteActivity,
 };
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, LogIndex, NodeId};
 use orion_core::clock::now_ms;
@@ -28,10 +29,11 @@ use orion_group::group;
 use orion_group::group::standby::TakeoverRecord;
 use orion_group::group::{NameLocks, place, to_its_end};
 use orion_http::http::admin::{
-    Admin, Copy, Created, Error, FleetAdmin, HistoryAdmin, ImportAdmin, PlacementAdmin,
+    Admin, Copy, Created, Error, FleetAdmin, HistoryAdmin, ImportAdmin, PlacementAdmin, TenantAdmin,
 };
 use orion_placement::{Placement, drain_status};
-use orion_session::auth::{PublicKey, SharedAuth};
+use orion_session::Sessions;
+use orion_session::auth::PublicKey;
 use orion_storage::store::{Area, Operation};
 use serde_json::Value;
 use std::io;
@@ -69,7 +71,7 @@ pub(super) struct NodeAdmin {
     imports: Imports,
     histories: Arc<Histories>,
     manifests: Arc<Manifests>,
-    auth: SharedAuth,
+    sessions: Arc<Sessions>,
     placement: Arc<Placement>,
 }
 
@@ -78,7 +80,7 @@ impl NodeAdmin {
         node: Arc<Node>,
         url: String,
         manifests: Arc<Manifests>,
-        auth: SharedAuth,
+        sessions: Arc<Sessions>,
         placement: Arc<Placement>,
     ) -> NodeAdmin {
         NodeAdmin {
@@ -90,7 +92,7 @@ impl NodeAdmin {
             name_locks: NameLocks::default(),
             copies: Arc::new(Semaphore::new(COPIES_AT_ONCE)),
             manifests,
-            auth,
+            sessions,
             placement,
         }
     }
@@ -106,6 +108,7 @@ impl NodeAdmin {
                 name: self.node.name_of(id),
             }),
             expires_at_ms: info.policy.expires_at_ms(),
+            controls: info.controls,
             id: info.id,
             name: info.name,
             state,
@@ -212,6 +215,21 @@ impl NodeAdmin {
         Ok(Some(tombstone))
     }
 
+    /// The group for a new database, and why it goes there.
+    fn group_for(&self, spec: &CreateDatabase) -> Result<(Arc<Hosted>, PlacementCause), Error> {
+        match (&spec.group, spec.region.as_deref()) {
+            (None, region) => Ok((
+                self.placement.group_for(&spec.name, region)?,
+                PlacementCause::Placed,
+            )),
+            (Some(group), None) => Ok((self.hosted(group)?, PlacementCause::Named)),
+            (Some(_), Some(_)) => Err(Error::new(
+                Code::InvalidRequest,
+                "name a group or a region, not both",
+            )),
+        }
+    }
+
     fn hosted(&self, name: &GroupName) -> Result<Arc<Hosted>, Error> {
         let hosted = self.node.hosted_named(name);
         hosted.ok_or_else(|| error(name, LifecycleError::NoGroup(name.clone())))
@@ -262,7 +280,7 @@ impl NodeAdmin {
             format_level: group.catalog.format_level(),
             databases: group.catalog.served() as u64,
             troubles: self.node.problems(hosted),
-            token_keys: self.auth.public_keys(),
+            token_keys: self.sessions.auth.group_keys(),
             ended: hosted.is_empty(),
             placement: Some(hosted.placement()),
             drain: drain_status(&self.placement, hosted),
@@ -285,17 +303,28 @@ impl Admin for NodeAdmin {
         }
         self.placement.await_claims().await;
         let limit = query.limit.unwrap_or(PAGE).clamp(1, PAGE) as usize;
-        let after = match query.after {
+        let mut after = match query.after {
             // Earlier releases returned a bare name as `next`, after listing all databases of that name.
             Some(name) if !name.contains(',') => format!("{name},~"),
             after => after.unwrap_or_default(),
         };
         let prefix = query.prefix.unwrap_or_default();
-        let page = (self.node).after(after.as_str().max(&prefix), query.include_deleted, limit + 1);
-        let page = page
-            .into_iter()
-            .filter(|info| place(&info.name, info.id).starts_with(&prefix));
-        let mut databases: Vec<Database> = page.map(|info| self.database(info)).collect();
+        let selector = query.labels.map_or(Ok(Selector::default()), |text| text.parse());
+        let selector = selector.map_err(|why| Error::new(Code::InvalidRequest, format!("labels: {why}")))?;
+        let mut databases = Vec::new();
+        while databases.len() <= limit {
+            let mut page = (self.node).after(after.as_str().max(&prefix), query.include_deleted, limit + 1);
+            page.retain(|info| place(&info.name, info.id).starts_with(&prefix));
+            let last = page
+                .get(limit..)
+                .and_then(<[_]>::last)
+                .map(|info| place(&info.name, info.id));
+            page.retain(|info| selector.matches(&info.controls.labels));
+            databases.extend(page.into_iter().map(|info| self.database(info)));
+            let Some(last) = last else { break };
+            after = last;
+            tokio::task::yield_now().await;
+        }
         let has_more = databases.len() > limit;
         databases.truncate(limit);
         let next = databases
@@ -310,19 +339,11 @@ impl Admin for NodeAdmin {
     }
 
     async fn create_database(&self, spec: CreateDatabase) -> Result<Created, Error> {
-        let (hosted, cause) = match (&spec.group, spec.region.as_deref()) {
-            (None, region) => (
-                self.placement.group_for(&spec.name, region)?,
-                PlacementCause::Placed,
-            ),
-            (Some(group), None) => (self.hosted(group)?, PlacementCause::Named),
-            (Some(_), Some(_)) => {
-                return Err(Error::new(
-                    Code::InvalidRequest,
-                    "name a group or a region, not both",
-                ));
-            }
-        };
+        if spec.template.is_some() {
+            return self.create_from_template(spec, &Default::default()).await;
+        }
+        let (hosted, cause) = self.group_for(&spec)?;
+        let controls = spec.controls(Controls::default());
         let group = &hosted.group.name;
         limits::check(&spec.limits)?;
         let limits = limits::wished(&spec.limits);
@@ -335,7 +356,7 @@ impl Admin for NodeAdmin {
             let is_same = spec.group.as_ref().is_none_or(|asked| *asked == info.group)
                 && match operation {
                     Some(operation) => info.id.as_bytes() == operation.as_bytes(),
-                    None => info.limits == limits,
+                    None => info.limits == limits && spec.is_met_by(&info.controls),
                 };
             Some(match is_same {
                 true => Ok(Created::Existing(self.database(info))),
@@ -356,7 +377,7 @@ impl Admin for NodeAdmin {
         let created = to_its_end(async move {
             let _guard = turn;
             let info = node
-                .create(Some(&in_group), name.as_str(), limits, operation)
+                .create_with(Some(&in_group), name.as_str(), (limits, controls), operation)
                 .await?;
             if let Err(error) = placement.note_created(&name, info.id, cause).await {
                 tracing::warn!(database = %name, %error, "cannot record why a database is in its group");
@@ -460,7 +481,7 @@ impl Admin for NodeAdmin {
         change: ChangeDatabase,
     ) -> Result<Database, Error> {
         // Validate everything first, so that a partly invalid request changes nothing.
-        let keys = change.token_keys.map(requested_keys).transpose()?;
+        let keys = change.token_keys.clone().map(requested_keys).transpose()?;
         limits::check(&change.limits.of(&Limits::default()))?;
         if change.statement_time_max_ms == Some(Some(0)) {
             let message =
@@ -470,7 +491,12 @@ impl Admin for NodeAdmin {
         self.find_in_all_groups(&name).await?;
         let meant = Meant::new(name.as_str(), id);
         let failed = |why| self.error_in_its_group(&name, id, why);
-        // The policy comes first, because it needs the newest format level.
+        // The controls and the policy come first, because they need the newest format level.
+        let hosted = self.node.of(name.as_str());
+        let changed = hosted
+            .change_controls(meant, |before| before.changed(&change))
+            .await;
+        changed.map_err(failed)?;
         let policy = |policy: Policy| {
             let policy = match change.dropped_retention_ms {
                 Some(retention) => policy.with_retention(retention.map(Duration::from_millis)),
@@ -709,6 +735,10 @@ impl Admin for NodeAdmin {
     }
 
     fn placement(&self) -> Option<&dyn PlacementAdmin> {
+        Some(self)
+    }
+
+    fn tenants(&self) -> Option<&dyn TenantAdmin> {
         Some(self)
     }
 

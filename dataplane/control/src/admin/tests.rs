@@ -1,12 +1,15 @@
 //! Tests of the admin API on a complete node.
 
 use super::*;
+use orion_core::memory_pool::MemoryPool;
 use orion_engine::database::{IdempotencyKey, RequestOptions};
 use orion_engine::node::Options;
 use orion_engine::node::testing::{Script, options, until_first_entries_are_written};
-use orion_session::auth::Auth;
+use orion_session::auth::{Auth, SharedAuth};
+use orion_session::hrana::{ConnectionPermits, Service};
 use orion_testkit::wait::until;
 use std::path::Path;
+use std::time::Duration;
 
 /// A node, and the API on it.
 async fn start(dir: &Path) -> (Arc<Node>, Arc<NodeAdmin>) {
@@ -24,11 +27,24 @@ async fn start_with(options: Options) -> (Arc<Node>, Arc<NodeAdmin>) {
         "http://here".into(),
     );
     let manifests = Arc::new(Manifests::new(Arc::clone(&node), Arc::clone(&placement)));
+    let memory = || MemoryPool::new(1 << 20, 0, Duration::ZERO);
+    let sessions = Arc::new(Sessions {
+        databases: Arc::clone(&node.databases),
+        directory: None,
+        service: Service::new(node.id(), Default::default(), memory()),
+        auth,
+        bodies: memory(),
+        requests: ConnectionPermits::new(1, 1),
+        errors: Default::default(),
+        templates: Default::default(),
+        default_database: None,
+        has_warned_of_default: Default::default(),
+    });
     let admin = NodeAdmin::new(
         Arc::clone(&node),
         "http://here".into(),
         manifests,
-        auth,
+        sessions,
         placement,
     );
     (node, Arc::new(admin))

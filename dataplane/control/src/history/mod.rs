@@ -6,6 +6,9 @@ mod in_place;
 mod repair;
 mod restore;
 mod source;
+mod template;
+
+pub(super) use template::Template;
 
 use super::admin::error;
 use super::jobs::{Jobs, Running, cancelled, disk_error};
@@ -36,6 +39,7 @@ pub(super) struct Histories {
     node: Arc<Node>,
     placement: Arc<Placement>,
     jobs: Jobs,
+    templates: Arc<tokio::sync::Semaphore>,
     starts: Arc<ArchiveStarts>,
     earliest: Arc<Mutex<HashMap<DatabaseId, Earliest>>>,
 }
@@ -47,6 +51,7 @@ impl Histories {
             jobs: Jobs::new(Arc::clone(node)),
             node: Arc::clone(node),
             placement,
+            templates: Arc::new(tokio::sync::Semaphore::new(template::AT_ONCE)),
             starts: Arc::default(),
             earliest: Arc::default(),
         });

@@ -8,12 +8,12 @@ use super::{Histories, failed, not_leader};
 use crate::admin::error;
 use crate::jobs::Running;
 use crate::limits;
-use orion_api::admin::{IDEMPOTENCY_KEY_BYTES_MAX, Job, JobPhase, RestoreSource, StartRestore};
+use orion_api::admin::{Controls, IDEMPOTENCY_KEY_BYTES_MAX, Job, JobPhase, RestoreSource, StartRestore};
 use orion_api::{Code, DatabaseId, Version};
 use orion_core::clock::now_ms;
 use orion_core::entry::BRANCH_FORMAT;
 use orion_engine::database::Databases;
-use orion_engine::node::{DatabaseInfo, FileImport, Hosted};
+use orion_engine::node::{DatabaseInfo, Hosted, NewDatabase};
 use orion_group::archive::history::Goal;
 use orion_http::http::admin::Error;
 use std::sync::Arc;
@@ -36,6 +36,12 @@ impl Histories {
             Error::new(Code::InvalidRequest, message)
         })?;
         limits::check(&request.database.limits)?;
+        if request.database.template.is_some() {
+            return Err(Error::new(
+                Code::InvalidRequest,
+                "a restore has a source, and so no template",
+            ));
+        }
         let job = format!("restore/{name}/{key}");
         if let Some(job) = self.jobs.poll(&job).await {
             return Ok(job);
@@ -70,18 +76,30 @@ impl Histories {
             None => {}
         }
         let source = source?;
-        let checked = self.node.check_import(&hosted, name).await;
-        checked.map_err(|why| error(&group.name, why))?;
-        if request.ttl_ms.is_some() {
-            let checked = hosted.check_format("a time to live", BRANCH_FORMAT);
-            checked.map_err(|why| error(&group.name, why))?;
-        }
+        self.check_new(&hosted, &request).await?;
         let (this, id) = (self.clone(), DatabaseId::random_of_key(name, &key));
         let work = |running: Arc<Running>| async move {
             this.run_restore(&running, &hosted, (id, &request), &source, keys)
                 .await
         };
         self.jobs.start(job, work).await
+    }
+
+    /// Fails if the group could not create the requested database now.
+    pub(super) async fn check_new(&self, hosted: &Hosted, request: &StartRestore) -> Result<(), Error> {
+        let failed = |why| error(&hosted.group.name, why);
+        self.node
+            .check_import(hosted, &request.database.name)
+            .await
+            .map_err(failed)?;
+        if request.ttl_ms.is_some() {
+            hosted
+                .check_format("a time to live", BRANCH_FORMAT)
+                .map_err(failed)?;
+        }
+        hosted
+            .check_controls(&request.database.controls(Controls::default()))
+            .map_err(failed)
     }
 
     async fn find_source(&self, request: &StartRestore) -> Result<Source, Error> {
@@ -115,7 +133,7 @@ impl Histories {
         })
     }
 
-    async fn run_restore(
+    pub(super) async fn run_restore(
         &self,
         running: &Running,
         hosted: &Hosted,
@@ -163,18 +181,24 @@ impl Histories {
             policy = orion_placement::pinned_at_creation(hosted, policy);
         }
         let token_keys = with_keys.and_then(|it| it.token_keys.clone());
+        let before = undropped.map(|it| it.controls.clone()).unwrap_or_default();
+        let controls = Controls {
+            block: before.block.clone(),
+            ..request.database.controls(before)
+        };
         running.enter(JobPhase::Storing, 0);
-        let import = FileImport {
+        let import = NewDatabase {
             id,
             name: name.clone(),
             limits,
             policy,
+            controls,
             token_keys: token_keys.as_deref().cloned(),
             content: loaded.content.clone(),
             cancel: running.cancel.clone(),
         };
         let progress = |done| running.enter(JobPhase::Storing, done);
-        let imported = Box::pin(self.node.import(hosted, &import, progress)).await;
+        let imported = Box::pin(self.node.import_content(hosted, &import, progress)).await;
         imported.map_err(|why| failed(group, why))?;
         tracing::info!(database = %name, source = %source.id, version = %loaded.version, "restored a database");
         Ok(())

@@ -1,6 +1,8 @@
 //! The log's commands, except [`Commit`], which has its own file.
 
-use super::{Commit, Inherit, Limits, Move, PageChange, Policy, TokenKeys};
+use super::{
+    AddUsage, Commit, Controls, Inherit, Limits, Move, PageChange, Policy, SetControls, TokenKeys, Usage,
+};
 use crate::replica::Replica;
 use bytes::Bytes;
 
@@ -10,7 +12,7 @@ pub struct Command {
     /// What to do.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
     )]
     pub kind: Option<Kind>,
 }
@@ -81,6 +83,12 @@ pub enum Kind {
     /// Adds the dropped databases of another group. Since level 6.
     #[prost(message, tag = "21")]
     Inherit(Inherit),
+    /// A database's labels, quotas, block or protection change. Since level 6.
+    #[prost(message, tag = "22")]
+    SetControls(SetControls),
+    /// Members report what clients have used. Since level 6.
+    #[prost(message, tag = "23")]
+    AddUsage(AddUsage),
 }
 
 impl Kind {
@@ -108,6 +116,8 @@ impl Kind {
             Kind::Heartbeat(()) => "heartbeat",
             Kind::SetReplica(_) => "set_replica",
             Kind::Inherit(_) => "inherit",
+            Kind::SetControls(_) => "set_controls",
+            Kind::AddUsage(_) => "add_usage",
         }
     }
 }
@@ -170,6 +180,12 @@ pub struct Create {
     /// The token keys that it starts with. Since level 6.
     #[prost(message, optional, boxed, tag = "7")]
     pub token_keys: Option<Box<TokenKeys>>,
+    /// The controls that it starts with. Since level 6.
+    #[prost(message, optional, boxed, tag = "8")]
+    pub controls: Option<Box<Controls>>,
+    /// What it has used so far, in a snapshot or on its way to another group. Since level 6.
+    #[prost(message, optional, boxed, tag = "9")]
+    pub usage: Option<Box<Usage>>,
 }
 
 /// Creates a database at version 1, with the pages of a checkpoint. Without pages, it stays at version 0.

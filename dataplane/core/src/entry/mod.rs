@@ -9,11 +9,13 @@
 
 mod command;
 mod commit;
+mod controls;
 mod limits;
 mod moves;
 mod policy;
 mod token_keys;
 mod tombstone;
+mod usage;
 
 use bytes::Bytes;
 use prost::Message;
@@ -25,11 +27,13 @@ pub use command::{
     SetLimits, SetObject, SetPolicy, SetReplica, SetSigningKey, SetTokenKeys, Unpin,
 };
 pub use commit::{Commit, CommitBody, NewBase, PageChange, PageContent, Record};
+pub use controls::{Controls, SetControls};
 pub use limits::Limits;
 pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer, Progress, Promotion};
 pub use policy::{Placed, Policy};
 pub use token_keys::{Revoked, TokenKeys, keys_at_target};
 pub use tombstone::{Inherit, LastState, Tombstone};
+pub use usage::{AddUsage, Counts, Reading, Report, Usage};
 
 use crate::page::{Image, PageNo};
 
@@ -38,8 +42,8 @@ use crate::page::{Image, PageNo};
 /// Level 2 added token keys of databases, level 3 their policies and the end of groups, level 4 the removal
 /// of old tombstones, and level 5 imports, moves between groups, failover, the times of commits, embedded
 /// replicas and the change feed. Level 6 added the last state of dropped databases, their transfer to another
-/// group, revocations that outlast a drop, the streams of the Redis protocol, large commits, and
-/// branches that share objects.
+/// group, revocations that outlast a drop, the streams of the Redis protocol, large commits, branches
+/// that share objects, and the controls and the usage of databases.
 pub const FORMAT_LEVEL: u32 = 6;
 
 /// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.

@@ -12,7 +12,7 @@ pub struct TokenKeys {
     /// Whether the group's keys are accepted too.
     #[prost(bool, tag = "2")]
     pub with_group: bool,
-    /// The tokens that an earlier database of the same name had revoked. Since level 6.
+    /// The tokens that this database, or an earlier one of the same name, has revoked. Since level 6.
     #[prost(message, optional, tag = "3")]
     pub revoked: Option<Revoked>,
 }
@@ -26,6 +26,13 @@ pub struct Revoked {
     /// The lowest accepted value of the claim `iat`, in Unix seconds.
     #[prost(uint64, tag = "2")]
     pub before_s: u64,
+    /// The id of the database, if it has revoked the tokens itself. They then get no access through the id
+    /// either.
+    #[prost(string, optional, tag = "3")]
+    pub id: Option<String>,
+    /// The database's own keys that were set afterwards. Their tokens need no claim `iat`.
+    #[prost(bytes = "vec", repeated, tag = "4")]
+    pub later_keys: Vec<Vec<u8>>,
 }
 
 impl TokenKeys {

@@ -55,6 +55,12 @@ impl RequestOptions {
     pub const MAX_STALENESS: Duration = Duration::from_secs(10);
     /// The longest key.
     pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 512;
+
+    /// Whether the request counts as usage, and meets blocks and quotas. The server's own work does not, nor
+    /// does an admin's migration or vacuum.
+    pub fn is_metered(&self) -> bool {
+        matches!(self.admission, Admission::Token { .. }) && self.allowance != Some(Allowance::Unlimited)
+    }
 }
 
 impl Default for RequestOptions {

@@ -190,6 +190,10 @@ impl Stream {
             .check_admission(options)
             .map_err(|error| self.bound(error))?;
         let was_open = !self.is_autocommit();
+        if !work.is_idle() {
+            self.check_controls(options, was_open)
+                .map_err(|error| self.bound(error))?;
+        }
         let session = self.take()?;
         // INVARIANT: a transaction that must be told of its rollback needs no confirmation either, because
         // failing the whole request would end the stream (see `watch`). Tested by
@@ -233,6 +237,19 @@ impl Stream {
             self.database.acknowledge_write(options).await?;
         }
         Ok(finished)
+    }
+
+    fn check_controls(&self, options: &RequestOptions, is_in_transaction: bool) -> Result<(), Error> {
+        match self.holds_write_lock() {
+            true => self.database.check_open_write(options)?,
+            false => self.database.check_reads(options)?,
+        }
+        // The first unit has begun on a shared connection, and was counted there.
+        let is_first = self.slot.lock().units == 1;
+        match is_first {
+            true => Ok(()),
+            false => self.database.check_rate(options, is_in_transaction),
+        }
     }
 
     /// INVARIANT: a read timeout never holds the write lock or an old version for longer than the
@@ -350,6 +367,7 @@ impl Stream {
         }
         let confirmed = self.database.wait_to_write(options).await;
         confirmed.map_err(|error| self.bound(error))?;
+        self.database.check_writes(options)?;
         self.database.wait_for_capacity().await?;
         let granted = self.database.queue.acquire_write_lock();
         match deadline::within(self.database.options.commit_deadline, granted).await {
@@ -545,7 +563,8 @@ fn has_statements(work: &impl Work) -> bool {
 /// retries inside the transaction that it assumes is open, but would restart a transaction that the same unit
 /// began. Tested by `a_transaction_stays_open_when_the_overlay_is_full`.
 fn is_of_statement(error: &Error, was_open: bool) -> bool {
-    error.code == Code::TransactionBusy || (error.code == Code::Overloaded && was_open)
+    matches!(error.code, Code::TransactionBusy | Code::Blocked)
+        || (error.code == Code::Overloaded && was_open)
 }
 
 /// A session being passed to an SQL thread. It is closed there even if its client leaves first.

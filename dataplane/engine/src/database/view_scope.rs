@@ -1,4 +1,4 @@
-//! Gives a unit of work the system views that its [`ViewScope`] allows, and its [`Allowance`].
+//! Gives a unit of work the system views that its [`ViewScope`] allows and its [`Allowance`], and meters it.
 //!
 //! Connections are shared between clients, so both travel with the unit. [`Scoped`] sets them on whichever
 //! connection runs the unit, and clears them afterwards.
@@ -9,11 +9,14 @@
 use super::{Error, Finished, Progress, Work};
 use bytes::Bytes;
 use orion_api::DatabaseId;
+use orion_core::clock::thread_time;
+use orion_core::entry::Counts;
+use orion_group::group::Meter;
 use orion_sqlite::sql::{Allowance, Connection, SystemViews};
 use orion_sqlite::vfs::Table;
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Which rows of `_orion.<view>` a request sees. In the database `_orion` itself, every request sees all
 /// rows.
@@ -69,6 +72,7 @@ impl DatabaseViews {
         work: Box<dyn Work>,
         scope: ViewScope,
         allowance: Option<Allowance>,
+        meter: Option<Arc<Meter>>,
     ) -> Scoped {
         let views = Arc::clone(match scope {
             ViewScope::Database => &self.database,
@@ -78,6 +82,11 @@ impl DatabaseViews {
             work,
             views,
             allowance,
+            metered: meter.map(|meter| Metered {
+                meter,
+                counts: Counts::default(),
+                cpu: Duration::ZERO,
+            }),
         }
     }
 }
@@ -88,11 +97,55 @@ pub(super) struct Scoped {
     work: Box<dyn Work>,
     views: Arc<SystemViews>,
     allowance: Option<Allowance>,
+    metered: Option<Metered>,
+}
+
+/// What a unit has used so far.
+///
+/// INVARIANT: its rows and its request count only once it has a reply, because another member may run it
+/// again. Tested by `usage_equals_what_the_clients_did_across_a_change_of_leader_and_a_move`.
+struct Metered {
+    meter: Arc<Meter>,
+    counts: Counts,
+    cpu: Duration,
+}
+
+impl Metered {
+    fn run(
+        &mut self,
+        connection: &mut Connection,
+        work: impl FnOnce(&mut Connection) -> Progress,
+    ) -> Progress {
+        // Reading the thread's clock is a system call. Inline work never waits, so any clock will do for it.
+        let (began, cpu) = (Instant::now(), (!connection.is_inline()).then(thread_time));
+        connection.take_effort();
+        let progress = work(connection);
+        self.cpu += cpu.map_or_else(|| began.elapsed(), |before| thread_time().saturating_sub(before));
+        let effort = connection.take_effort();
+        self.counts.rows_read += effort.rows_read;
+        self.counts.rows_written += effort.rows_written;
+        // The rest of such a unit counts the request.
+        self.counts.requests = u64::from(progress != Progress::NeedsOwnConnection);
+        progress
+    }
+}
+
+impl Drop for Metered {
+    fn drop(&mut self) {
+        let cpu_us = (self.cpu.as_nanos() as u64 + 500) / 1000;
+        self.meter.add(Counts {
+            cpu_us,
+            ..Counts::default()
+        });
+    }
 }
 
 impl Scoped {
     /// Returns the unit with its own type, which must be `W`.
     pub(super) fn into_inner<W: Work>(finished: Finished<Scoped>) -> Finished<W> {
+        if let Some(metered) = &finished.work.metered {
+            metered.meter.add(metered.counts);
+        }
         let work: Box<dyn Any> = finished.work.work;
         Finished {
             work: *work
@@ -115,17 +168,28 @@ impl Work for Scoped {
         self.work.time().max(self.allowance.map(Allowance::time))
     }
 
+    fn is_idle(&self) -> bool {
+        self.work.is_idle()
+    }
+
     fn resume(&mut self, connection: &mut Connection) -> Progress {
         connection.set_system_views(Some(Arc::clone(&self.views)));
-        let progress = match self.allowance {
+        let mut run = |connection: &mut Connection| match self.allowance {
             Some(allowance) => connection.allowing(allowance, |it| self.work.resume(it)),
             None => self.work.resume(connection),
+        };
+        let progress = match &mut self.metered {
+            Some(metered) => metered.run(connection, run),
+            None => run(connection),
         };
         connection.set_system_views(None);
         progress
     }
 
     fn restart(&mut self) {
+        if let Some(metered) = &mut self.metered {
+            metered.counts = Counts::default();
+        }
         self.work.restart();
     }
 

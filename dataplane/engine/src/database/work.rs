@@ -21,6 +21,12 @@ pub trait Work: Any + Send {
         None
     }
 
+    /// Whether the unit reads and writes no data, like one that only closes a stream. It is then no request
+    /// for usage and quotas.
+    fn is_idle(&self) -> bool {
+        false
+    }
+
     /// Goes on from where it stopped.
     fn resume(&mut self, connection: &mut Connection) -> Progress;
 
@@ -48,6 +54,10 @@ impl<W: Work> Work for Box<W> {
 
     fn time(&self) -> Option<Duration> {
         W::time(self)
+    }
+
+    fn is_idle(&self) -> bool {
+        W::is_idle(self)
     }
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {

@@ -62,7 +62,7 @@ pub use copies::IDLE_REFRESH_MS;
 pub use error::Error;
 pub use hosted::Hosted;
 pub use lifecycle::{DatabaseInfo, LifecycleError, Meant};
-pub use lifecycle::{FileImport, ImportError};
+pub use lifecycle::{FileImport, ImportError, NewDatabase};
 pub use options::{Cluster, Options};
 
 /// A running node.

@@ -15,6 +15,7 @@ mod statements;
 mod storage;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 use crate::database::ViewScope;
 use crate::node::Node;
@@ -27,7 +28,7 @@ use std::sync::Arc;
 type Rows = fn(&Node, &str) -> Vec<Vec<Value>>;
 
 /// Name, columns and rows of each.
-const VIEWS: [(&str, &str, Rows); 9] = [
+const VIEWS: [(&str, &str, Rows); 11] = [
     ("database_catalog", databases::CATALOG, |node, _| {
         databases::catalog(node)
     }),
@@ -37,6 +38,7 @@ const VIEWS: [(&str, &str, Rows); 9] = [
     ("database_standbys", standbys::COLUMNS, |node, _| {
         standbys::rows(node)
     }),
+    ("database_usage", usage::MONTH, |node, _| usage::month(node)),
     ("idempotency_metrics", statements::KEYS, |node, _| {
         statements::keys(node)
     }),
@@ -51,6 +53,8 @@ const VIEWS: [(&str, &str, Rows); 9] = [
     ("storage_pressure", storage::COLUMNS, |node, _| {
         storage::rows(node)
     }),
+    // `install` gives each database its own rows.
+    (usage::HISTORY_NAME, usage::HISTORY, |_, _| Vec::new()),
 ];
 
 /// What the views are called. No schema has them.
@@ -95,8 +99,10 @@ pub fn install(node: &Arc<Node>, url: &str) {
         }
     });
     let all = Arc::from(tables.clone());
+    let weak = Arc::downgrade(node);
     let scoped = move |scope, database| {
         let in_scope = |view: &Table| match scope {
+            _ if view.name == usage::HISTORY_NAME => usage::history(weak.clone(), database),
             ViewScope::Database => scope::restricted(view, database),
             ViewScope::Node => view.clone(),
         };

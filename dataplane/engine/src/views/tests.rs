@@ -128,6 +128,7 @@ async fn a_database_sees_only_its_own_rows_of_the_views() {
         [
             "database_catalog",
             "database_placement",
+            "database_usage",
             "idempotency_metrics",
             "query_stats"
         ]

@@ -268,6 +268,7 @@ fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
         Some(Kind::SetLimits(limits)) => (id(&limits.database), None),
         Some(Kind::SetTokenKeys(set)) => (id(&set.database), None),
         Some(Kind::SetPolicy(set)) => (id(&set.database), None),
+        Some(Kind::SetControls(set)) => (id(&set.database), None),
         Some(Kind::SetReplica(set)) => (id(&set.database), None),
         Some(Kind::Move(step)) => (id(&step.database), None),
         Some(
@@ -278,6 +279,7 @@ fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
             | Kind::End(_)
             | Kind::Heartbeat(())
             | Kind::Inherit(_)
+            | Kind::AddUsage(_)
             | Kind::Forget(_),
         )
         | None => (None, None),

@@ -1,17 +1,18 @@
 //! A [`Database`] is one entry of the catalog: its replicated settings and its newest version. Its
 //! connections and its commit queue are in `orion_engine::database`.
 
-use super::WriteRegions;
 use super::moves::Destination;
 use super::parts::Parts;
+use super::{Meter, WriteRegions};
 use arc_swap::{ArcSwap, ArcSwapOption};
+use orion_api::admin::Controls;
 use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
-use orion_core::entry::{self, LastState, Limits, Policy, TokenKeys};
+use orion_core::entry::{self, LastState, Limits, Policy, TokenKeys, Usage};
 use orion_core::secret::Secret;
 use orion_storage::overlay::Snapshot;
 use parking_lot::{Mutex, RwLock};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
+use std::sync::{Arc, OnceLock};
 
 /// Whether a database is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +71,11 @@ pub struct Database {
     pub token_keys: ArcSwapOption<TokenKeys>,
     /// `None` means the default policy, which nearly all databases have.
     pub(super) policy: ArcSwapOption<Policy>,
+    /// Its labels, quotas, block and protection. `None` means that it has none.
+    pub controls: ArcSwapOption<Controls>,
+    /// What the log has recorded of its usage.
+    pub usage: ArcSwapOption<Usage>,
+    pub(super) meter: OnceLock<Arc<Meter>>,
     /// The state of its embedded replicas.
     pub(super) replicas: Mutex<super::Replicas>,
     /// The newest applied version. INVARIANT: only applied commits are published, so a reader never sees data
@@ -130,6 +136,9 @@ impl Database {
             limits: ArcSwap::from_pointee(create.limits.unwrap_or_default()),
             token_keys: ArcSwapOption::new(detached(create.token_keys.as_deref().cloned())),
             policy: ArcSwapOption::empty(),
+            controls: ArcSwapOption::from_pointee(create.controls.as_ref().map(|it| it.read())),
+            usage: ArcSwapOption::from_pointee(create.usage.as_deref().cloned()),
+            meter: OnceLock::new(),
             replicas: Mutex::default(),
             published: ArcSwap::from_pointee(Snapshot::empty(id, epoch)),
             changed: tokio::sync::Notify::new(),
@@ -153,6 +162,8 @@ impl Database {
             limits: Some(limits),
             name_position: self.name_position,
             token_keys: None,
+            controls: self.controls.load().as_deref().and_then(entry::Controls::of),
+            usage: self.usage.load().as_deref().cloned().map(Box::new),
         }
     }
 
@@ -211,6 +222,8 @@ impl Database {
         self.limits.store(other.limits.load_full());
         self.token_keys.store(other.token_keys.load_full());
         self.policy.store(other.policy.load_full());
+        self.controls.store(other.controls.load_full());
+        self.usage.store(other.usage.load_full());
         *self.replicas.lock() = other.replicas();
         let state = |of: &Snapshot| (of.epoch, of.version, of.chain, of.checkpoint.clone());
         let arrived = other.published.load_full();

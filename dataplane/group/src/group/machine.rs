@@ -217,6 +217,16 @@ impl Machine {
                 database.set_policy(Some(set.policy.unwrap_or_default().with_restored(restored)));
                 Ok(None)
             }
+            Kind::SetControls(set) => {
+                let controls = set.controls.as_ref().map(|it| Arc::new(it.read()));
+                self.active(&set.database)?.controls.store(controls);
+                Ok(None)
+            }
+            Kind::AddUsage(usage) => {
+                let is_member = |node| self.membership.membership().get_node(&node).is_some();
+                self.catalog.apply_usage(usage, is_member);
+                Ok(None)
+            }
             Kind::SetReplica(set) => {
                 let database = self.active(&set.database)?;
                 if Epoch(set.epoch) != database.epoch {

@@ -43,6 +43,7 @@ pub mod standby;
 #[cfg(test)]
 pub(crate) mod tests;
 mod tombstones;
+mod usage;
 mod without_store;
 mod write_regions;
 
@@ -61,6 +62,7 @@ pub use replay::{Replay, found};
 pub use replicas::Replicas;
 pub use settings::Setting;
 pub use snapshots::Options;
+pub use usage::Meter;
 pub use write_regions::WriteRegions;
 
 /// Why a group cannot start or go on.

@@ -46,6 +46,7 @@ mod state;
 mod status;
 #[cfg(test)]
 mod tests;
+mod usage;
 mod v1;
 
 pub use add_on::{client_of, read_small_body};

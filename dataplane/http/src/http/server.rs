@@ -1,6 +1,6 @@
 //! The HTTP port of a real node. Nothing here is generic, so the handlers are compiled in this crate.
 
-use super::{Dispatcher, Http, Loopback, Observer, insights, replica, router};
+use super::{Dispatcher, Http, Loopback, Observer, insights, replica, router, usage};
 use axum::Router;
 use futures::future::{BoxFuture, FutureExt};
 use orion_engine::node::Node;
@@ -37,6 +37,7 @@ impl Server {
         } = self;
         let others = others
             .merge(replica::router(Arc::clone(&http)))
+            .merge(usage::router(Arc::clone(&node)))
             .merge(insights::router(Arc::clone(&http), Arc::clone(&node)));
         let mut router = router(Arc::clone(&http), others);
         if let Some(observer) = gateway.observer() {

@@ -5,7 +5,7 @@ use super::body::{Arrival, Reading};
 use super::headers::{self, Asked, bearer};
 use super::health::Readiness;
 use super::status::HttpError;
-use super::{Pace, cors, fair_queue, observe};
+use super::{Pace, admin, cors, fair_queue, observe};
 use crate::auth::{AuthError, Grant};
 use crate::hrana::{Answer, Databases, Target, token};
 use axum::Router;
@@ -110,25 +110,31 @@ impl<D: Databases> Http<D> {
         self.auth.verify(bearer(headers)).map_err(refused)
     }
 
-    /// Wraps `routes` so that they accept only requests whose token allows the admin API.
+    /// Wraps `routes` so that they accept only requests whose token allows them in the admin API.
     pub fn guard_admin(self: &Arc<Self>, routes: Router) -> Router {
         let http = Arc::clone(self);
         routes.layer(from_fn(move |request: Request, next: Next| {
-            let (parts, body) = request.into_parts();
-            let wanted = match parts.method.is_safe() {
-                true => Access::Read,
-                false => Access::Write,
-            };
-            let allowed = http
-                .check_page(&parts)
-                .and_then(|()| http.authorize(&parts.headers))
-                .and_then(|grant| grant.admin(wanted).map_err(refused))
-                .map(|()| observe::note_admin(&http.auth, body));
+            let http = Arc::clone(&http);
             async move {
-                match allowed {
-                    Ok(body) => next.run(Request::from_parts(parts, body)).await,
-                    Err(error) => error.into_response(),
+                let (mut parts, mut body) = request.into_parts();
+                http.check_page(&parts)?;
+                let grant = http.authorize(&parts.headers)?;
+                let wanted = match parts.method.is_safe() {
+                    true => Access::Read,
+                    false => Access::Write,
+                };
+                if let Err(no_admin) = grant.admin(wanted) {
+                    let limited = admin::Limited {
+                        grant: &grant,
+                        templates: &http.templates,
+                    };
+                    body = limited
+                        .admit(&mut parts, body)
+                        .await?
+                        .ok_or_else(|| refused(no_admin))?;
                 }
+                let body = observe::note_admin(&http.auth, body);
+                Ok::<_, HttpError>(next.run(Request::from_parts(parts, body)).await)
             }
         }))
     }

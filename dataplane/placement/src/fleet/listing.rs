@@ -8,10 +8,9 @@
 
 use super::Fleet;
 use crate::Error;
-use axum::body::Body;
-use axum::http::{HeaderMap, Request, header};
+use axum::http::HeaderMap;
 use futures::future::{join, join_all};
-use orion_api::admin::{Database, DatabaseList, DatabaseState, ListDatabases, ROOT};
+use orion_api::admin::{Database, DatabaseList, DatabaseState, ListDatabases};
 use orion_api::{Code, GroupName};
 use orion_group::group::place;
 use orion_http::http::admin::Admin;
@@ -117,13 +116,7 @@ impl Listing<'_> {
     }
 
     async fn ask(&self, to: &Redirect, query: &ListDatabases) -> Result<DatabaseList, Error> {
-        let mut request = Request::get(format!("{ROOT}{}", query.path()));
-        if let Some(token) = self.headers.get(header::AUTHORIZATION) {
-            request = request.header(header::AUTHORIZATION, token);
-        }
-        let request = request.body(Body::empty());
-        let request = request.map_err(|why| Error::new(Code::InvalidRequest, why.to_string()))?;
-        self.fleet.call(to, request).await
+        self.fleet.get(to, &query.path(), self.headers).await
     }
 
     /// What the target of a released database has of it now.

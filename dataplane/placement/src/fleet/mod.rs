@@ -22,7 +22,7 @@ pub(crate) use reporter::{rebalance, report};
 
 use crate::{Error, Placement};
 use axum::body::Body;
-use axum::http::Request;
+use axum::http::{HeaderMap, Request, header};
 use orion_api::admin::{self, FleetGroup, Rebalance};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseName, GroupName};
@@ -227,6 +227,25 @@ impl Fleet {
             self.directory.note_unreachable(to);
             Err(failed(&why))
         })
+    }
+
+    /// Reads from another group's admin API, with the token in a client's `headers`.
+    async fn get<T: DeserializeOwned>(
+        &self,
+        to: &Redirect,
+        path: &str,
+        headers: &HeaderMap,
+    ) -> Result<T, Error> {
+        let mut request = Request::get(format!("{}{path}", admin::ROOT));
+        if let Some(token) = headers.get(header::AUTHORIZATION) {
+            request = request.header(header::AUTHORIZATION, token);
+        }
+        let request = request.body(Body::empty());
+        self.call(
+            to,
+            request.map_err(|why| Error::new(Code::InvalidRequest, why.to_string()))?,
+        )
+        .await
     }
 }
 

@@ -9,12 +9,13 @@ use crate::{Error, Placement};
 use async_trait::async_trait;
 use axum::body::Body;
 use axum::extract::Request;
+use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router, routing};
 use orion_api::admin::{
-    self, CreateDatabase, Explanation, FleetGroup, ListDatabases, ROOT, RestoreSource, StartImport,
+    self, CreateDatabase, Database, Explanation, FleetGroup, ListDatabases, ROOT, RestoreSource, StartImport,
     StartRestore,
 };
 use orion_api::{Code, DatabaseName, GroupName};
@@ -47,6 +48,32 @@ impl Placement {
         let fleet = self.fleet()?;
         let reports = fleet.groups(fleet.settings.interval).await.ok()?;
         Some(reports.iter().find(|it| it.name == *group)?.format_level)
+    }
+
+    /// The database of this name, if another server of the fleet has it. `headers` have the token to ask
+    /// with.
+    pub async fn remote_database(
+        &self,
+        name: &DatabaseName,
+        headers: &HeaderMap,
+    ) -> Result<Option<Database>, Error> {
+        let Some(fleet) = self
+            .fleet()
+            .filter(|_| self.node.groups.find(name.as_str()).is_none())
+        else {
+            return Ok(None);
+        };
+        match fleet
+            .directory
+            .route(name.as_str(), Need::Known, Asker::Trusted)
+            .await?
+        {
+            Some(to) => fleet
+                .get(&to, &format!("/databases/{name}"), headers)
+                .await
+                .map(Some),
+            None => Ok(None),
+        }
     }
 
     /// The routes that other groups call without a token.
@@ -118,7 +145,7 @@ impl Cover {
                     _ => serde_json::from_slice(&bytes).ok().map(Subject::Copy),
                 }
             }
-            (_, ["v1", "namespaces", name, "create"]) => {
+            (_, ["v1", "namespaces", name, "create"] | ["databases", name, "first-use"]) => {
                 name.parse().ok().map(CreateDatabase::named).map(Subject::New)
             }
             (_, ["databases", _, "standbys", group]) | (_, ["groups", group, ..]) => {

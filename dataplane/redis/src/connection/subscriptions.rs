@@ -24,7 +24,12 @@ impl Connection {
         let server = Arc::clone(&self.server);
         let session = self.session().await?;
         let error = match session.authorize().await {
-            Ok(authorized) => return Ok((authorized.database().id(), false)),
+            Ok(authorized) => {
+                authorized
+                    .check_block()
+                    .map_err(|it| Error::orion(it.code, it.message))?;
+                return Ok((authorized.database().id(), false));
+            }
             Err(error) => error,
         };
         // An empty batch waits for a move that is in progress, and fails with any lasting error.

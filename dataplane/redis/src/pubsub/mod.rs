@@ -66,6 +66,7 @@ pub(crate) fn deliver(
     authorized: &mut Authorized,
     message: &Message,
 ) -> Result<i64, orion_session::Error> {
+    authorized.check_block()?;
     match authorized.options().access {
         Access::Write => Ok(server.hub.deliver(authorized.database().id(), message)),
         Access::Read => Err(orion_session::Error::new(

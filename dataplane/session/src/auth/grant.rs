@@ -1,7 +1,9 @@
-//! The permissions of a verified token: access to all databases, to single databases, and to the admin API.
+//! The permissions of a verified token: access to all databases, to those under a prefix, to single ones,
+//! and to the admin API.
 
 use super::AuthError;
 use orion_api::{DatabaseId, Moment};
+use orion_core::entry::Revoked;
 use orion_engine::database::Access;
 use std::collections::HashMap;
 
@@ -15,10 +17,25 @@ pub struct Grant {
     everywhere: Option<Access>,
     /// Access to single databases, by name or id. The higher of this and `everywhere` applies.
     databases: HashMap<String, Access>,
+    /// Access to the databases whose names start with a text.
+    under: Option<(String, Access)>,
+    /// Set if it may manage those databases.
+    provisioner: Option<Provisioner>,
     /// Access to the admin API.
     admin: Option<Access>,
     /// Whether it may read the past of its databases without being an admin.
     history: bool,
+}
+
+/// The right to manage the databases under a prefix of names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Provisioner {
+    /// What the names start with.
+    pub prefix: String,
+    /// With [`Access::Read`], it may only look at them.
+    pub access: Access,
+    /// When its token expires, in Unix seconds.
+    pub expires_s: Option<u64>,
 }
 
 impl Grant {
@@ -26,9 +43,9 @@ impl Grant {
     pub fn all() -> Grant {
         Grant {
             everywhere: Some(Access::Write),
-            databases: HashMap::new(),
             admin: Some(Access::Write),
             history: true,
+            ..Grant::default()
         }
     }
 
@@ -56,6 +73,53 @@ impl Grant {
         }
     }
 
+    /// Adds access to the databases whose names start with `prefix`.
+    pub fn under(self, prefix: String, access: Access) -> Grant {
+        Grant {
+            under: Some((prefix, access)),
+            ..self
+        }
+    }
+
+    /// Adds the right to manage the databases under its prefix. That includes branches of their past.
+    pub(super) fn with_provisioner(self, expires_s: Option<u64>) -> Grant {
+        let provisioner = self.under.clone().map(|(prefix, access)| Provisioner {
+            prefix,
+            access,
+            expires_s,
+        });
+        Grant {
+            history: self.history || provisioner.is_some(),
+            provisioner,
+            ..self
+        }
+    }
+
+    /// Its right to manage databases, if it has one.
+    pub fn provisioner(&self) -> Option<&Provisioner> {
+        self.provisioner.as_ref()
+    }
+
+    /// Whether it lists a database by this name.
+    pub fn names(&self, name: &str) -> bool {
+        self.databases.contains_key(name)
+    }
+
+    /// The names and ids that it lists.
+    pub fn listed(&self) -> impl Iterator<Item = &str> {
+        self.databases.keys().map(String::as_str)
+    }
+
+    /// The access that it has to a name without listing it.
+    fn broadly(&self, name: &str) -> Option<Access> {
+        let under = self.under.as_ref().filter(|(prefix, _)| name.starts_with(prefix));
+        self.everywhere.max(under.map(|(_, access)| *access))
+    }
+
+    fn is_broad(&self) -> bool {
+        self.everywhere.is_some() || self.under.is_some()
+    }
+
     /// Adds access to one database, identified by its name or id.
     pub fn allow(&mut self, database: String, access: Access) {
         let held = self.databases.entry(database).or_insert(access);
@@ -64,36 +128,48 @@ impl Grant {
 
     /// Removes the access to single databases. Returns `None` if no access to any database is left.
     pub(super) fn without_names(self) -> Option<Grant> {
-        self.everywhere.is_some().then(|| Grant {
+        self.is_broad().then(|| Grant {
             databases: HashMap::new(),
             ..self
         })
     }
 
-    /// Removes the access through a name whose earlier tokens are revoked. Fails if nothing else is left.
-    pub(super) fn without_name(mut self, name: &str) -> Result<Grant, AuthError> {
-        match self.databases.remove(name) {
-            Some(_) if self.everywhere.is_none() && self.databases.is_empty() => Err(AuthError::Stranger(
-                "an earlier database of this name revoked its tokens; use a new token with the claim iat, or one for the database's id",
-            )),
+    /// Removes the access through a name or an id whose tokens are revoked. Fails if nothing else is left.
+    pub(super) fn without(mut self, revoked: &Revoked) -> Result<Grant, AuthError> {
+        let by_id = revoked.id.as_ref().and_then(|id| self.databases.remove(id));
+        match self.databases.remove(&revoked.name).or(by_id) {
+            Some(_) if !self.is_broad() && self.databases.is_empty() => {
+                Err(AuthError::Stranger(match revoked.id {
+                    Some(_) => {
+                        "the database's tokens were revoked after it was issued; use a new token, with the claim iat"
+                    }
+                    None => {
+                        "an earlier database of this name revoked its tokens; use a new token with the claim iat, or one for the database's id"
+                    }
+                }))
+            }
             _ => Ok(self),
         }
     }
 
     /// Returns the name or id of the database, if the grant covers exactly one.
     pub(super) fn into_only_database(self) -> Option<String> {
-        let is_single = self.everywhere.is_none() && self.databases.len() == 1;
+        let is_single = !self.is_broad() && self.databases.len() == 1;
         self.databases.into_keys().next().filter(|_| is_single)
     }
 
     /// Whether it covers all databases without being an admin's.
     pub(super) fn is_unscoped(&self) -> bool {
-        self.everywhere.is_some() && self.admin.is_none()
+        self.broadly("").is_some() && self.admin.is_none()
     }
 
     /// Removes the access to the admin API.
     pub(super) fn without_admin(self) -> Grant {
-        Grant { admin: None, ..self }
+        Grant {
+            admin: None,
+            provisioner: None,
+            ..self
+        }
     }
 
     /// Returns the access to a database, or an error if the grant does not cover it. A name such as
@@ -114,13 +190,14 @@ impl Grant {
             let by_id = self.databases.get(&id.to_string());
             self.databases.get(name).max(by_id).copied()
         };
-        self.everywhere.max(single).ok_or(NOT_THIS_ONE)
+        self.broadly(name).max(single).ok_or(NOT_THIS_ONE)
     }
 
     /// Checks whether the client may learn that no database has this name. A token for single databases must
     /// not reveal which other databases exist.
     pub fn may_miss(&self, name: &str) -> Result<(), AuthError> {
-        let is_known = self.everywhere.is_some() || self.admin.is_some() || self.databases.contains_key(name);
+        let is_known =
+            self.broadly(name).is_some() || self.admin.is_some() || self.databases.contains_key(name);
         is_known.then_some(()).ok_or(NOT_THIS_ONE)
     }
 

@@ -11,6 +11,9 @@
 //! - `id`: the id or name of the only database that `a` applies to. Without it, `a` applies to all databases.
 //!   A null or empty `id` is a signer's mistake, so the token is rejected unless it has `p` or `admin`.
 //! - `a`: `ro`, `rw` (the default) or `roa`. Orion does not support ATTACH, so `roa` means `ro`.
+//! - `db_prefix`: `a` applies to the databases whose names start with this text, and `id` to none. Such a
+//!   token should have an empty `p` too, or a server that does not know the claim lets it into all databases.
+//! - `provision`: `true` also lets the token manage the databases under its `db_prefix`.
 //! - `sub`: the token's holder. It grants nothing, and appears in the audit log.
 //! - `perm`: Turso's permissions by table. Orion cannot enforce them, so it rejects such a token.
 //! - `history`: `true` also lets the token read the past of its databases. Admins need no such claim.
@@ -46,6 +49,16 @@ pub struct Claims {
     /// Permissions by database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p: Option<Rights>,
+    /// The start of the names of the databases that `a` applies to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub db_prefix: Option<String>,
+    /// Whether the token may manage those databases. Only the value `true` counts.
+    #[serde(
+        default,
+        deserialize_with = "is_true",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub provision: bool,
     /// Permissions by table. A token that has them is rejected.
     #[serde(default, skip_serializing)]
     pub perm: Option<IgnoredAny>,
@@ -127,10 +140,15 @@ pub enum Right {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rights {
+    #[serde(skip_serializing_if = "Option::is_none")]
     ro: Option<Names>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     rw: Option<Names>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     roa: Option<Names>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     rwa: Option<Names>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     ddl: Option<Names>,
 }
 
@@ -156,6 +174,15 @@ impl Claims {
         token.map_err(serde::ser::Error::custom)
     }
 
+    /// Restricts the token to the databases under a prefix, also on a server that does not know `db_prefix`.
+    pub fn under(self, prefix: String) -> Claims {
+        Claims {
+            db_prefix: Some(prefix),
+            p: Some(Rights::default()),
+            ..self
+        }
+    }
+
     /// Converts the claims to permissions.
     ///
     /// INVARIANT: a token that lists databases gives no access to others. Tested by
@@ -164,6 +191,9 @@ impl Claims {
         let said = self.a.map(Right::access);
         let mut grant = Grant::default();
         match (&self.p, self.id.filter(|id| !(self.admin && id.is_empty()))) {
+            _ if let Some(prefix) = &self.db_prefix => {
+                grant = grant.under(prefix.clone(), said.unwrap_or(Access::Write))
+            }
             (Some(_), _) => {}
             (None, Some(id)) => grant.allow(id, said.unwrap_or(Access::Write)),
             (None, None) => grant = Grant::everywhere(said.unwrap_or(Access::Write)),
@@ -182,6 +212,9 @@ impl Claims {
                 listed = listed.max(Some(access));
                 grant.allow(name, access);
             }
+        }
+        if self.provision {
+            grant = grant.with_provisioner(self.exp.map(|exp| exp as u64));
         }
         if self.history {
             grant = grant.with_history();

@@ -13,16 +13,21 @@
 //! - Static tokens, which cover all databases, are not affected.
 //! - After a drop, the next database of that name rejects the tokens that name it and predate it.
 //!
+//! A server with a signing key issues tokens itself (`issue`). They count like those of the group's keys, but
+//! never for the admin API.
+//!
 //! The transports call this module. It does not parse headers or classify statements.
 
 mod grant;
 mod identity;
+mod issue;
 mod jwt;
 mod shared;
 mod signer;
 
-pub use grant::Grant;
+pub use grant::{Grant, Provisioner};
 pub(crate) use identity::{subject_of, token_id};
+pub use issue::Covers;
 pub use jwt::{Audience, Claims, Right, Rights};
 pub use orion_api::PublicKey;
 pub use orion_core::signing_key::{KeyError, SigningKey};
@@ -32,6 +37,7 @@ use orion_api::Code;
 use orion_core::entry::TokenKeys;
 use sha2::{Digest, Sha256};
 use signer::Signer;
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 use subtle::ConstantTimeEq;
 
@@ -50,6 +56,8 @@ pub enum Auth {
 pub struct Verifier {
     /// The public keys that verify JWTs.
     pub keys: Vec<PublicKey>,
+    /// The key with which this server signs tokens.
+    pub signing_key: Option<Arc<SigningKey>>,
     /// The static tokens.
     pub tokens: Vec<StaticToken>,
     /// The accepted values of the claim `aud`. A JWT without that claim is accepted too.
@@ -147,15 +155,16 @@ impl Verifier {
             return self.check_scope(grant.clone());
         }
         let seconds = now.duration_since(UNIX_EPOCH).map_or(0, |age| age.as_secs());
-        let signer =
-            |message: &str, signature: &str| Signer::find(&self.keys, keys, hash, message, signature);
+        let signer = |message: &str, signature: &str| Signer::find(self, keys, hash, message, signature);
         let (claims, signer) = jwt::verify(token, signer, &self.audience, seconds)?;
-        let revoked = keys.and_then(|keys| keys.revoked.as_ref());
+        let revoked = keys
+            .and_then(|keys| keys.revoked.as_ref())
+            .filter(|_| signer != Signer::LaterKey);
         let revoked = revoked.filter(|it| claims.iat.is_none_or(|issued| issued < it.before_s as f64));
         let grant = self.check_scope(claims.grant())?;
         match revoked {
-            Some(revoked) => signer.limit(grant.without_name(&revoked.name)?),
-            None => signer.limit(grant),
+            Some(revoked) => signer.limit(grant.without(revoked)?, keys),
+            None => signer.limit(grant, keys),
         }
     }
 

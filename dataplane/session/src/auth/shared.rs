@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// An [`Auth`] that can be replaced while requests are being verified.
 #[derive(Clone, Debug)]
-pub struct SharedAuth(Arc<ArcSwap<Auth>>);
+pub struct SharedAuth(pub(super) Arc<ArcSwap<Auth>>);
 
 /// Authentication cannot be enabled or disabled while the server runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,8 +35,24 @@ impl SharedAuth {
         matches!(&**self.0.load(), Auth::Enabled(_))
     }
 
-    /// Returns the current public keys as URL-safe base64, or `None` if authentication is disabled.
+    /// Like [`SharedAuth::group_keys`], with the key that verifies the server's own tokens.
     pub fn public_keys(&self) -> Option<Vec<String>> {
+        let Auth::Enabled(verifier) = &**self.0.load() else {
+            return None;
+        };
+        let own = verifier.signing_key.as_ref().map(|key| key.public());
+        Some(
+            verifier
+                .keys
+                .iter()
+                .chain(&own)
+                .map(PublicKey::to_base64)
+                .collect(),
+        )
+    }
+
+    /// Returns the configured public keys as URL-safe base64, or `None` if authentication is disabled.
+    pub fn group_keys(&self) -> Option<Vec<String>> {
         match &**self.0.load() {
             Auth::Disabled => None,
             Auth::Enabled(verifier) => Some(verifier.keys.iter().map(PublicKey::to_base64).collect()),

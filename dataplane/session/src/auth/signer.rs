@@ -3,7 +3,7 @@
 //! A database's own keys replace its group's keys, because otherwise no token could be revoked. Members learn
 //! of new keys at different times, so only the leader finally refuses a token that no known key has signed.
 
-use super::{AuthError, Grant, PublicKey};
+use super::{AuthError, Grant, PublicKey, Verifier};
 use orion_core::entry::TokenKeys;
 use orion_core::signing_key;
 use quick_cache::sync::Cache;
@@ -26,16 +26,18 @@ static CHECKED: LazyLock<Cache<(TokenHash, [u8; 32]), bool>> = LazyLock::new(|| 
 pub(super) enum Signer {
     /// A key of the group.
     Group,
-    /// A key of the group, when the database accepts only its own keys for tokens that name it.
-    GroupBefore,
+    /// The key with which the server signs tokens.
+    Server,
     /// One of the database's own keys.
     Database,
+    /// Such a key that was set after the database had revoked its tokens.
+    LaterKey,
 }
 
 impl Signer {
     /// Finds the signer. Tries the database's own keys first, because they sign most of its tokens.
     pub(super) fn find(
-        group: &[PublicKey],
+        verifier: &Verifier,
         database: Option<&TokenKeys>,
         token: TokenHash,
         message: &str,
@@ -50,29 +52,44 @@ impl Signer {
             })
         };
         let mut own = database.into_iter().flat_map(|keys| &keys.own);
-        if own.any(|key| PublicKey::from_bytes(key).is_ok_and(|key| has_signed(&key))) {
-            return Some(Signer::Database);
+        if let Some(key) = own.find(|key| PublicKey::from_bytes(key).is_ok_and(|key| has_signed(&key))) {
+            let mut later = database
+                .iter()
+                .flat_map(|keys| &keys.revoked)
+                .flat_map(|it| &it.later_keys);
+            return Some(if later.any(|later| later == key) {
+                Signer::LaterKey
+            } else {
+                Signer::Database
+            });
         }
-        let counts = database.is_none_or(|keys| keys.with_group);
-        let signer = if counts {
-            Signer::Group
-        } else {
-            Signer::GroupBefore
-        };
-        group.iter().any(has_signed).then_some(signer)
+        if verifier
+            .signing_key
+            .as_ref()
+            .is_some_and(|key| has_signed(&key.public()))
+        {
+            return Some(Signer::Server);
+        }
+        verifier.keys.iter().any(has_signed).then_some(Signer::Group)
     }
 
     /// Restricts `grant` to the permissions that this signer may give.
     ///
-    /// INVARIANT: a database's own key never grants the admin API. Tested by
-    /// `a_databases_own_key_is_good_for_it_alone`.
-    pub(super) fn limit(self, grant: Grant) -> Result<Grant, AuthError> {
-        match self {
-            Signer::Group => Ok(grant),
-            Signer::GroupBefore => grant.without_names().ok_or(AuthError::Stranger(
+    /// INVARIANT: neither a database's own key nor the server's key grants the admin API. Tested by
+    /// `a_databases_own_key_is_good_for_it_alone` and `the_servers_key_makes_no_admin_and_no_provisioner`.
+    pub(super) fn limit(self, grant: Grant, database: Option<&TokenKeys>) -> Result<Grant, AuthError> {
+        let grant = if self == Signer::Group {
+            grant
+        } else {
+            grant.without_admin()
+        };
+        match matches!(self, Signer::Database | Signer::LaterKey)
+            || database.is_none_or(|keys| keys.with_group)
+        {
+            true => Ok(grant),
+            false => grant.without_names().ok_or(AuthError::Stranger(
                 "this database's tokens are now signed with a different key",
             )),
-            Signer::Database => Ok(grant.without_admin()),
         }
     }
 }

@@ -411,6 +411,16 @@ impl Work for Unit {
         self.plan.texts(visit);
     }
 
+    fn is_idle(&self) -> bool {
+        let is_idle = |task: &Task| {
+            matches!(
+                task,
+                Task::Answered(_) | Task::Describe(_) | Task::GetAutocommit | Task::Close
+            )
+        };
+        self.plan.tasks.iter().all(is_idle)
+    }
+
     /// INVARIANT: waiting for the write lock or for a thread does not count toward the statements' time
     /// limit. Tested by `waiting_for_the_write_lock_does_not_count_against_the_timeout`.
     fn resume(&mut self, connection: &mut Connection) -> Progress {

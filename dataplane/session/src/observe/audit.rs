@@ -12,7 +12,7 @@ use std::sync::Arc;
 const TEXT_BYTES_MAX: usize = 256;
 
 /// The fields of a body that are logged. Others may hold a secret, such as a grant's token or a SQL script.
-const DETAILS: [&str; 10] = [
+const DETAILS: [&str; 17] = [
     "/group",
     "/target_group",
     "/source/name",
@@ -23,6 +23,13 @@ const DETAILS: [&str; 10] = [
     "/read_policy",
     "/token_keys",
     "/drain",
+    "/template",
+    "/quotas",
+    "/block",
+    "/delete_protection",
+    "/read_only",
+    "/history",
+    "/ttl_ms",
 ];
 
 /// An authorized admin action.

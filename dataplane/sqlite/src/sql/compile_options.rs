@@ -1,7 +1,6 @@
 //! Checks SQLite's compile options once at startup.
 //!
-//! Without the required options, the VFS would not receive commits as batches. `.cargo/config.toml` and
-//! `build.rs` set them.
+//! Without the required options, the VFS would not receive commits as batches. `orion-libsqlite` sets them.
 
 use crate::vfs;
 
@@ -51,7 +50,7 @@ mod tests {
 
     #[test]
     fn this_build_is_compiled_as_it_must_be() {
-        check().expect("LIBSQLITE3_FLAGS of .cargo/config.toml");
+        check().expect("orion-libsqlite sets the options");
     }
 
     #[test]

@@ -16,7 +16,7 @@ use super::options::{Access, Allowance, Options, Role};
 use super::policy::Policy;
 use super::prepare::For;
 use super::rebuild::Rebuild;
-use super::result::{Description, Parameter, StatementResult};
+use super::result::{Description, Effort, Parameter, StatementResult};
 use super::savepoints::Savepoints;
 use super::schema_change::SchemaChange;
 use super::statement::{Source, Wanted, column_bytes, columns, too_large};
@@ -70,6 +70,9 @@ pub struct Connection {
     pub(super) views: Views,
     in_doubt: RefCell<Option<Error>>,
     pub(super) counters: Counters,
+    /// Those of the last statement.
+    pub(super) rows_read: Cell<u64>,
+    pub(super) effort: Cell<Effort>,
     pub(super) fingerprints: Fingerprints,
     /// That of the schema, as of the last guarded statement.
     pub(super) fingerprint: Cell<Option<orion_pgtypes::Fingerprint>>,
@@ -131,6 +134,8 @@ impl Connection {
             views: Views::default(),
             in_doubt: RefCell::default(),
             counters,
+            rows_read: Cell::new(0),
+            effort: Cell::default(),
             fingerprints: Fingerprints::default(),
             fingerprint: Cell::new(None),
             link: Arc::clone(&link),

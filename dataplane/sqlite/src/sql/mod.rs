@@ -72,7 +72,7 @@ pub use insights::{Advice, Improvement, Insights, Profile, advise};
 pub use integrity::check_integrity;
 pub use options::{Access, Allowance, Limits, Options, Role};
 pub use orion_api::Value;
-pub use result::{Column, Description, Parameter, StatementResult};
+pub use result::{Column, Description, Effort, Parameter, StatementResult};
 pub use script_file::ScriptRunner;
 pub use splitter::{Splitter, words};
 pub use spool::Spool;

@@ -25,12 +25,23 @@ pub struct StatementResult {
     pub affected_row_count: u64,
     /// Of the last row that this statement inserted.
     pub last_insert_rowid: Option<i64>,
-    /// Rows that full scans stepped over, and rows returned.
+    /// Rows that it returned, also if they were not wanted.
+    pub rows_returned: u64,
+    /// Rows that it visited in tables, indexes and sorts, in triggers too.
     pub rows_read: u64,
     /// Rows written, by triggers and foreign keys too.
     pub rows_written: u64,
     /// How long it took to prepare and run.
     pub duration: Duration,
+}
+
+/// The sum over statements, including those that failed or were rolled back.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Effort {
+    /// See [`StatementResult::rows_read`].
+    pub rows_read: u64,
+    /// See [`StatementResult::rows_written`].
+    pub rows_written: u64,
 }
 
 impl StatementResult {

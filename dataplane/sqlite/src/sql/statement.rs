@@ -6,12 +6,12 @@ use super::error::Circumstances;
 use super::expected_panics::catch_expected_panic;
 use super::facts::{Facts, TransactionControl};
 use super::functions::polygons;
-use super::result::{Column, StatementResult};
+use super::result::{Column, Effort, StatementResult};
 use super::schema;
 use super::schema_change::SchemaChange;
 use super::spool::{Spool, Spooler};
 use super::{Code, Error, Kind, Value, words};
-use crate::vfs::scratch_failed;
+use crate::vfs::{rows_visited, scratch_failed};
 use bytes::Bytes;
 use orion_pgtypes::Fingerprint;
 use rusqlite::types::ValueRef;
@@ -54,6 +54,11 @@ pub(super) struct Source<'a> {
 }
 
 impl Connection {
+    /// What the statements since the last call have done.
+    pub fn take_effort(&mut self) -> Effort {
+        self.effort.take()
+    }
+
     pub(super) fn arm(&self, budget: &Budget, began: Instant) {
         let own = began + self.options.limits.statement_time;
         self.watch.arm(budget.deadline().min(own));
@@ -69,10 +74,16 @@ impl Connection {
         began: Instant,
     ) -> Result<StatementResult, Error> {
         let sample = self.sample(source.sql)?;
+        self.rows_read.set(0);
         let result = self.run_within_limits(statement, source, wanted, budget, began);
-        if let Some(sample) = sample
-            && !result.as_ref().is_err_and(|error| self.will_retry(error))
-        {
+        if result.as_ref().is_err_and(|error| self.will_retry(error)) {
+            return result;
+        }
+        self.effort.update(|before| Effort {
+            rows_read: before.rows_read + self.rows_read.get(),
+            rows_written: before.rows_written + result.as_ref().map_or(0, |it| it.rows_written),
+        });
+        if let Some(sample) = sample {
             sample.finish(statement, &result, began);
         }
         result
@@ -172,7 +183,9 @@ impl Connection {
                 let mut step = || match change {
                     Some(change) => self.change_schema(change).map(|()| Some(Rows::default())),
                     None => {
+                        let visited = rows_visited(&self.inner);
                         let stepped = self.step_current(statement, wanted, budget);
+                        self.rows_read.set(rows_visited(&self.inner) - visited);
                         if facts.written != 0 && !facts.is_command {
                             self.counters.note_own_write();
                         }
@@ -241,7 +254,6 @@ impl Connection {
         let written = self.counters.total_changes(&self.inner) - changes_before;
         // Otherwise `changes()` would count a module's internal writes.
         let has_changed_rows = written > 0 && writes && !facts.is_command && !facts.may_drop_table();
-        let scanned = u64::try_from(statement.get_status(StatementStatus::FullscanStep)).unwrap_or(0);
         Ok(StatementResult {
             cols,
             rows,
@@ -252,7 +264,8 @@ impl Connection {
                 0
             },
             last_insert_rowid: (facts.inserts && has_changed_rows).then(|| self.inner.last_insert_rowid()),
-            rows_read: scanned.saturating_add(returned),
+            rows_returned: returned,
+            rows_read: self.rows_read.get(),
             rows_written: written,
             duration: began.elapsed(),
         })

@@ -51,6 +51,12 @@ pub fn statement_bytes(connection: &Connection) -> u64 {
     read_status(unsafe { connection.handle() }, ffi::SQLITE_DBSTATUS_STMT_USED)
 }
 
+/// The rows that the connection's statements have visited since it was opened.
+pub fn rows_visited(connection: &Connection) -> u64 {
+    // SAFETY: the handle is open as long as `connection` is borrowed.
+    unsafe { orion_libsqlite::orion_rows_visited(connection.handle()) }
+}
+
 /// Calls `handler` with the size of the page cache about every `operations` steps of SQLite's virtual
 /// machine. If it returns true, the running statement is interrupted.
 pub fn watch(

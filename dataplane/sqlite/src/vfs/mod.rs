@@ -57,7 +57,7 @@ mod temp_file;
 #[cfg(test)]
 mod tests;
 
-pub use control::{is_keyword, memory_used, reset_cache, statement_bytes, watch};
+pub use control::{is_keyword, memory_used, reset_cache, rows_visited, statement_bytes, watch};
 pub use counters::Counters;
 #[cfg(test)]
 pub(crate) use function::without_sqlites_chance;

@@ -5,7 +5,6 @@ use super::moves::patiently;
 use super::tables::fields;
 use crate::cli::output::{Format, size};
 use anyhow::bail;
-use k8s_openapi::jiff::{Span, SpanRelativeTo};
 use orion_api::admin::{
     CreateDatabase, Database, DatabaseState, Job, JobPhase, Limits, ListDatabases, OperationId,
     RestoreInPlace, RestoreSource, StartRestore,
@@ -120,17 +119,10 @@ pub(super) struct NewDatabase {
     #[arg(long)]
     copy: bool,
     /// Drop the new database after this time, such as 30m, 12h or 7d.
-    #[arg(long, value_name = "DURATION", value_parser = parse_ttl)]
+    #[arg(long, value_name = "DURATION", value_parser = orion_api::parse_duration_ms)]
     ttl: Option<u64>,
     #[command(flatten)]
     limits: LimitOptions,
-}
-
-/// Parses a time to live as milliseconds.
-pub(super) fn parse_ttl(text: &str) -> Result<u64, &'static str> {
-    let span = text.parse::<Span>().ok().filter(|span| span.is_positive());
-    let duration = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()).ok());
-    (duration.and_then(|it| it.as_millis().try_into().ok())).ok_or("write a duration such as 30m, 12h or 7d")
 }
 
 /// A database as `orion db get` shows it.
@@ -265,11 +257,10 @@ pub(super) async fn ask(
     let key = placement.idempotency_key.clone();
     let request = StartRestore {
         database: CreateDatabase {
-            region: None,
-            name: new.clone(),
             idempotency_key: Some(key.unwrap_or_else(|| OperationId::new_v4().to_string())),
             limits: (&placement.limits).into(),
             group: placement.group.clone(),
+            ..CreateDatabase::named(new.clone())
         },
         source,
         time_ms: at.and_then(Moment::time_ms),

@@ -9,15 +9,19 @@ mod long_writes;
 mod migrate;
 mod moves;
 mod observe;
+mod sections;
 mod settings;
 mod standbys;
 pub(super) mod tables;
+mod tenants;
 #[cfg(test)]
 mod tests;
 
+pub(super) use sections::with_sections;
+
 use super::output::Format;
 use super::remote::Remote;
-use super::transfer;
+use super::{shell, transfer};
 use anyhow::Context;
 use limits::{LimitName, LimitOptions};
 use orion_api::admin::{ChangeDatabase, CreateDatabase, Database, DatabaseState, ListDatabases, TokenKeys};
@@ -25,7 +29,7 @@ use orion_api::client::Client;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{DatabaseName, GroupName};
 use orion_session::auth::PublicKey;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use tables::{Placement, databases, fields, metrics, nodes, placement};
 
 /// Options of `orion db`.
@@ -54,8 +58,12 @@ enum Command {
         /// List only the databases whose names start with this text.
         #[arg(long)]
         prefix: Option<String>,
+        /// List only the databases whose labels meet this condition: KEY, KEY=VALUE or KEY!=VALUE. Repeat the
+        /// option for several.
+        #[arg(long, short, value_name = "CONDITION")]
+        label: Vec<String>,
     },
-    /// Create a database.
+    /// Create a database, empty or from a template.
     ///
     /// If the database already exists with the same limits, the command shows it and succeeds. Limits that
     /// are not given follow the `limits` section of the server's configuration.
@@ -72,14 +80,33 @@ enum Command {
         /// In a fleet: the region in which the placer chooses a group.
         #[arg(long, conflicts_with = "group")]
         region: Option<String>,
+        /// Start as a branch of this database, with its limits, labels and quotas.
+        #[arg(long, alias = "from-db", value_name = "NAME")]
+        template: Option<DatabaseName>,
+        /// A label. Repeat the option for several.
+        #[arg(long, short, value_name = "KEY=VALUE", value_parser = tenants::parse_label)]
+        label: Vec<(String, String)>,
         #[command(flatten)]
         limits: LimitOptions,
     },
     /// Show a database's state, size, limits, endpoint, parent and earliest restorable time.
+    #[command(visible_alias = "show")]
     Get {
         /// The name of the database.
         name: DatabaseName,
     },
+    /// Open a SQL shell on a database, as `orion cli` does.
+    Shell {
+        /// The name of the database, or of a view of its past, such as shop@v12.
+        name: String,
+        /// Run this SQL and exit.
+        #[arg(conflicts_with = "execute")]
+        sql: Option<String>,
+        #[command(flatten)]
+        session: shell::SessionOptions,
+    },
+    #[command(flatten)]
+    Tenants(tenants::Command),
     /// Show the group that holds a database, and the members of that group.
     Placement {
         /// The name of the database.
@@ -168,16 +195,20 @@ enum Command {
         #[arg(long, group = "policy", conflicts_with = "dropped_retention_ms")]
         reset_dropped_retention: bool,
         /// Drop the database after this time from now, such as 30m, 12h or 7d.
-        #[arg(long, group = "policy", value_name = "DURATION", value_parser = history::parse_ttl)]
+        #[arg(long, group = "policy", value_name = "DURATION", value_parser = orion_api::parse_duration_ms)]
         ttl: Option<u64>,
         /// Remove the database's time to live.
         #[arg(long, group = "policy", conflicts_with = "ttl")]
         no_ttl: bool,
     },
     /// Drop a database. `orion db undrop` can bring it back until its retention period ends.
+    #[command(visible_alias = "destroy")]
     Drop {
         /// The name of the database.
         name: DatabaseName,
+        /// Do not ask. The command asks only in a terminal.
+        #[arg(long, short)]
+        yes: bool,
     },
     #[command(flatten)]
     History(history::Command),
@@ -207,6 +238,21 @@ fn read_policy(text: &str) -> Result<ReadPolicy, String> {
 /// Runs one command.
 pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()> {
     let (runtime, client) = options.remote.connect(options.url.as_deref())?;
+    if let Command::Shell { name, sql, session } = &options.command {
+        orion_api::Moment::split(name)
+            .0
+            .parse::<DatabaseName>()
+            .or_else(|why| match name.as_str() {
+                "_orion" => Ok(DatabaseName::of_views()),
+                _ => Err(why),
+            })?;
+        return shell::run_with(
+            &runtime,
+            client.with_database(name),
+            &session.executing(sql.clone()),
+            out,
+        );
+    }
     let result = runtime.block_on(ask(&client, &options.command, options.output, out));
     // An import that was interrupted may still be reading its file.
     runtime.shutdown_background();
@@ -215,7 +261,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
 
 /// Drops a database by its id, because a proxy may repeat the request after another database has taken the
 /// name.
-async fn drop_database(client: &Client, name: &DatabaseName) -> anyhow::Result<Database> {
+async fn drop_database(client: &Client, name: &DatabaseName, asks: bool) -> anyhow::Result<Database> {
     if let Some(of_url) = client.database().and_then(|name| name.parse().ok()) {
         let why = "nothing was dropped, because the URL's path names neither a database nor a server";
         client.get_database(&of_url).await.context(why)?;
@@ -227,7 +273,21 @@ async fn drop_database(client: &Client, name: &DatabaseName) -> anyhow::Result<D
         }
         found => found,
     };
-    Ok(client.drop_database_by_id(name, found?.id).await?)
+    let found = found?;
+    if asks && found.state != DatabaseState::Dropped && !found.controls.delete_protection {
+        eprint!(
+            "Drop the database {name} ({}) at {}? [y/N] ",
+            super::output::size(found.size_bytes),
+            client.root()
+        );
+        let mut answer = String::new();
+        std::io::stdin().read_line(&mut answer)?;
+        anyhow::ensure!(
+            matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"),
+            "nothing was dropped"
+        );
+    }
+    Ok(client.drop_database_by_id(name, found.id).await?)
 }
 
 /// Lists what there is to list, and then fails if groups of a fleet are missing.
@@ -263,10 +323,12 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
         Command::List {
             include_deleted,
             prefix,
+            label,
         } => {
             let query = ListDatabases {
                 include_deleted: *include_deleted,
                 prefix: prefix.clone(),
+                labels: (!label.is_empty()).then(|| label.join(",")),
                 ..ListDatabases::default()
             };
             list(client, query, format, out).await
@@ -276,14 +338,18 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             idempotency_key,
             group,
             region,
+            template,
+            label,
             limits,
         } => {
             let requested = CreateDatabase {
-                name: name.clone(),
+                template: template.clone(),
+                labels: label.iter().cloned().collect(),
                 region: region.clone(),
                 idempotency_key: idempotency_key.clone(),
                 limits: limits.into(),
                 group: group.clone(),
+                ..CreateDatabase::named(name.clone())
             };
             format.print(&client.create_database(&requested).await?, fields, out)
         }
@@ -368,7 +434,12 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             };
             format.print(&client.change_database(name, &change).await?, fields, out)
         }
-        Command::Drop { name } => format.print(&drop_database(client, name).await?, fields, out),
+        Command::Drop { name, yes } => {
+            let asks = !yes && std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
+            format.print(&drop_database(client, name, asks).await?, fields, out)
+        }
+        Command::Shell { .. } => anyhow::bail!("the shell needs the runtime for itself"),
+        Command::Tenants(command) => tenants::ask(client, command, format, out).await,
         Command::History(command) => history::ask(client, command, format, out).await,
         Command::Moves(command) => moves::ask(client, command, format, out).await,
         Command::Fleet(command) => fleet::ask(client, command, format, out).await,

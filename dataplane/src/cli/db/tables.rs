@@ -1,21 +1,33 @@
 //! Formats the objects of the admin API as tables, for `orion db` and the shell.
 
-use crate::cli::output::{Rows, size};
+use crate::cli::output::{Rows, quantity, size};
 use orion_api::GroupName;
 use orion_api::admin::{Database, Group, Metrics, NodeList, ProblemKind};
 
 /// A line for each database.
 pub(in crate::cli) fn databases(all: &[Database]) -> Rows {
-    let mut rows = Rows::new(&["NAME", "STATE", "GROUP", "VERSION", "SIZE", "ID"]);
+    let has_labels = all.iter().any(|it| !it.controls.labels.is_empty());
+    let mut rows = Rows::new(
+        &["NAME", "STATE", "GROUP", "VERSION", "SIZE", "ID", "LABELS"][..6 + usize::from(has_labels)],
+    );
     for database in all {
-        rows.add(vec![
+        let labels = Vec::from_iter(
+            database
+                .controls
+                .labels
+                .iter()
+                .map(|(key, value)| format!("{key}={value}")),
+        );
+        let mut cells = vec![
             database.name.to_string(),
             database.state.as_str().to_owned(),
             database.group.to_string(),
             format!("{}.{}", database.epoch, database.version),
             size(database.size_bytes),
             database.id.to_string(),
-        ]);
+        ];
+        cells.extend(has_labels.then(|| labels.join(",")));
+        rows.add(cells);
     }
     rows
 }
@@ -191,6 +203,9 @@ fn flatten(path: String, value: &serde_json::Value, rows: &mut Rows) {
             }
         }
         serde_json::Value::String(text) => rows.add(vec![path, text.clone()]),
+        other if let Some(number) = other.as_u64() => {
+            rows.add(<[String; 2]>::from(quantity(&path, number)).into())
+        }
         other => rows.add(vec![path, other.to_string()]),
     }
 }

@@ -8,6 +8,7 @@ use orion_session::auth::SigningKey;
 
 fn sample() -> Database {
     Database {
+        controls: Default::default(),
         parent: None,
         expires_at_ms: None,
         id: "67e55044-10b1-426f-9247-bb680e5fe0c8".parse().expect("an id"),

@@ -3,6 +3,7 @@
 //! On a terminal an error is shown and the next line is read. In a script the first error ends the command
 //! with exit code 1, because later statements depend on earlier ones.
 
+mod complete;
 mod csv_import;
 mod dot;
 mod dumps;
@@ -17,8 +18,8 @@ use std::io::{IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use rustyline::DefaultEditor;
 use rustyline::error::ReadlineError;
+use rustyline::{CompletionType, Editor};
 
 use super::hint;
 use super::input::Script;
@@ -40,7 +41,7 @@ pub(super) struct Options {
 }
 
 /// The options that do not depend on how the shell connects.
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub(super) struct SessionOptions {
     /// Run this SQL and exit.
     #[arg(long, short, allow_hyphen_values = true)]
@@ -51,6 +52,16 @@ pub(super) struct SessionOptions {
     /// In csv mode, put an apostrophe before text that a spreadsheet would evaluate as a formula.
     #[arg(long)]
     escape_formulas: bool,
+}
+
+impl SessionOptions {
+    /// These options, with `sql` in place of `--execute` if there is any.
+    pub(super) fn executing(&self, sql: Option<String>) -> SessionOptions {
+        SessionOptions {
+            execute: sql.or_else(|| self.execute.clone()),
+            ..self.clone()
+        }
+    }
 }
 
 /// Runs the shell until its input ends.
@@ -200,7 +211,8 @@ fn converse(
     runtime: &tokio::runtime::Runtime,
     out: &mut impl Write,
 ) -> anyhow::Result<()> {
-    let mut editor = DefaultEditor::new()?;
+    let config = rustyline::Config::builder().completion_type(CompletionType::List);
+    let mut editor = Editor::<_, rustyline::history::DefaultHistory>::with_config(config.build())?;
     let history = history_path();
     if let Some(path) = &history {
         let _ = editor.load_history(path); // there is none at the first start
@@ -211,6 +223,9 @@ fn converse(
         env!("CARGO_PKG_VERSION")
     )?;
     loop {
+        // A dot command may have changed the database.
+        let client = session.client().clone();
+        editor.set_helper(Some(complete::Completion { runtime, client }));
         let line = match editor.readline(session.prompt().as_str()) {
             Ok(line) => line,
             Err(ReadlineError::Interrupted) => {

@@ -108,6 +108,10 @@ impl Session {
         }
     }
 
+    pub(super) fn client(&self) -> &Client {
+        &self.client
+    }
+
     /// Enters script mode, in which [`Rows`] are buffered until another statement, the end of the script or
     /// [`Session::send_rows`].
     pub(super) fn begin_script(&mut self) -> Outer {

@@ -38,9 +38,14 @@ fn marker((database, base): Base) -> Path {
 }
 
 impl Bases {
-    /// Deletes one base, which its own database must not need any more. Returns false if clones keep a part
-    /// of it, which goes when they release it. This may be repeated.
-    pub async fn delete_base(&self, database: DatabaseId, base: Epoch) -> Result<bool, Error> {
+    /// Deletes one base, which its own database must not need any more. The part that clones use goes when
+    /// they release it. This may be repeated.
+    pub async fn delete_base(&self, database: DatabaseId, base: Epoch) -> Result<(), Error> {
+        self.delete_unless_pinned(database, base).await.map(drop)
+    }
+
+    /// Returns false if clones keep a part of the base.
+    async fn delete_unless_pinned(&self, database: DatabaseId, base: Epoch) -> Result<bool, Error> {
         let base = (database, base);
         let newest = match self.close(base).await {
             // Without a readable manifest, only this object tells whether a branch may need the tables.
@@ -88,7 +93,7 @@ impl Bases {
         let mut kept = vec![owner.clone()];
         // A clone tends to have a higher number than its source, and its deletion spares the source a marker.
         for base in self.numbers(database).await?.into_iter().rev() {
-            if !self.delete_base(database, base).await? {
+            if !self.delete_unless_pinned(database, base).await? {
                 kept.push(Bases::path(database, base));
             }
         }

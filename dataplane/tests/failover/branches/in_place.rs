@@ -130,6 +130,10 @@ async fn a_restore_with_more_changes_than_memory_goes_through_a_file() {
     }
     let (version, expected) = (site.database("app").await.version, digest(&site, "app").await);
     site.sql("app", "DELETE FROM t").await.expect("deleted");
+    // These force a flush, so that the rebuilt base is newer than the version.
+    for _ in 0..6 {
+        site.insert("app", 2000).await;
+    }
     // Without its checkpoints, the history starts with the empty database.
     site.db("rebuild app").await.expect("rebuilt");
     let first = format!("db/{}/{:020}", site.database("app").await.id, 1);

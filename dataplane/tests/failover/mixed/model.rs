@@ -2,7 +2,7 @@
 
 use super::ledger::Ledger;
 use orion_api::{DatabaseId, DatabaseName, GroupName};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -21,6 +21,7 @@ pub struct Database {
     /// The earliest time to which it can be restored and has its table.
     pub restorable_from_ms: u64,
     pub ledger: Arc<Ledger>,
+    pub labels: BTreeMap<String, String>,
 }
 
 /// A group, and the index of the server that runs it.

@@ -249,6 +249,16 @@ impl World {
             }
             let all = server.client.all_databases(true).await.expect("a listing");
             self.compare_with_tombstones(index, &all);
+            for database in self.model.live_on(index) {
+                let listed = all
+                    .iter()
+                    .find(|it| it.id == database.id && it.group == database.place.group);
+                assert_eq!(
+                    listed.map(|it| &it.controls.labels),
+                    Some(&database.labels),
+                    "the labels of {database}"
+                );
+            }
             let listed = server.site.admin().all_databases(false).await.expect("a listing");
             let mut ids = Vec::from_iter(listed.iter().map(|it| it.id));
             ids.sort();
@@ -308,6 +318,7 @@ impl World {
                 .next_multiple_of(1000)
                 .max(now_ms() + 1),
             ledger: Arc::new(ledger),
+            labels: created.controls.labels,
         });
     }
 

@@ -96,8 +96,6 @@ async fn keys_tokens_limits_and_policies_go_with_the_database() {
     let server = with_two_groups(dir.path(), "").await;
     server.create("app").await;
     let change = ChangeDatabase {
-        ttl_ms: None,
-        statement_time_max_ms: None,
         limits: LimitsChange {
             streams: Some(Some(7)),
             ..LimitsChange::default()
@@ -108,6 +106,7 @@ async fn keys_tokens_limits_and_policies_go_with_the_database() {
         }),
         read_policy: Some(ReadPolicy::Session),
         dropped_retention_ms: Some(Some(12_000)),
+        ..ChangeDatabase::default()
     };
     let before = server
         .client

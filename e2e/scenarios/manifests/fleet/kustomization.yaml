@@ -8,6 +8,8 @@ patches:
     - {op: replace, path: /spec/objectStore/endpoint, value: "http://s3.store.svc:9000"}
     - {op: replace, path: /spec/objectStore/url, value: "s3://bucket/fleet"}
     - {op: add, path: /spec/failover/promoteAfter, value: 10s}
+    - {op: add, path: /spec/auth, value: {requireScope: true, signTokens: true}}
+    - {op: add, path: /spec/templates, value: [{prefix: tenant-, template: appdb}]}
     - {op: add, path: /spec/tls, value: {clients: Required}}
 - target: {kind: ReplicationGroup, name: eu}
   patch: |-

@@ -4,6 +4,7 @@ use crate::sample::{Sample, WITHIN};
 use crate::stage::{Stage, until};
 use anyhow::{Result, bail, ensure};
 use orion_api::Value;
+use orion_api::admin::{CreateDatabase, CreateToken};
 use orion_api::client::{Client, SqlOptions, Trust};
 use orion_api::hrana::Statement;
 use std::time::{Duration, Instant};
@@ -63,6 +64,8 @@ pub async fn an_application_keeps_its_secret_and_its_pod_in_a_fleet(stage: &Stag
     let log = sample.kubectl("logs writer")?;
     ensure!(log.is_empty(), "requests have failed during the move: {log}");
 
+    a_provisioner_creates_a_tenant(sample, &format!("https://{address}:8091"), &trust).await?;
+
     sample.kubectl("wait --for=condition=FailoverReady rg/eu --timeout=60s")?;
     sample.kubectl("wait --for=condition=StandbysFresh db/appdb --timeout=60s")?;
     let lost = Instant::now();
@@ -86,6 +89,39 @@ pub async fn an_application_keeps_its_secret_and_its_pod_in_a_fleet(stage: &Stag
         "the rebalancer moved the database after {:.0} s; writes went on {resumed:.1} s after the loss of its group",
         moved.as_secs_f32()
     ))
+}
+
+/// The nodes of both groups sign with the key that the operator has given them.
+async fn a_provisioner_creates_a_tenant(sample: &Sample<'_>, url: &str, trust: &Trust) -> Result<()> {
+    let key = std::env::temp_dir().join(format!("orion-e2e-{}.key", uuid::Uuid::new_v4()));
+    std::fs::write(&key, sample.secret_of("main-keys", "token.key").await?)?;
+    let orion = std::env::current_exe()?.with_file_name("orion");
+    let arguments = [
+        "token",
+        "create",
+        "--provisioner",
+        "tenant-",
+        "--key",
+        &key.to_string_lossy(),
+    ];
+    let token = sample.stage.run(&orion.to_string_lossy(), &arguments);
+    std::fs::remove_file(&key)?;
+    let provisioner = Client::trusting(url, Some(token?.trim()), trust)?;
+    for group in ["main", "eu"] {
+        let request = CreateDatabase {
+            template: Some("appdb".parse()?),
+            group: Some(group.parse()?),
+            ..CreateDatabase::named(format!("tenant-{group}").parse()?)
+        };
+        provisioner.create_database(&request).await?;
+        let token = provisioner
+            .create_token(Some(&request.name), &CreateToken::default())
+            .await?;
+        let tenant = Client::trusting(url, Some(&token.token), trust)?.with_database(request.name.as_str());
+        run(&tenant, "DELETE FROM written").await?;
+        provisioner.drop_database(&request.name).await?;
+    }
+    Ok(())
 }
 
 async fn run(client: &Client, sql: &str) -> Result<Option<Value>> {

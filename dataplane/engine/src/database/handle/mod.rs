@@ -2,6 +2,7 @@
 //! `freshness` that it requested. It is then tried as a `read`, and becomes a `write` if SQLite asks for the
 //! write lock.
 
+mod controls;
 mod fence;
 mod freshness;
 mod read;
@@ -265,7 +266,8 @@ impl Database {
             Allowance::Time(time) => Some(Allowance::Time(time.min(self.statement_time_max()))),
             Allowance::Unlimited => Some(asked),
         });
-        self.views.scoped(work, options.view_scope, allowance)
+        let meter = (options.is_metered() && !work.is_idle()).then(|| Arc::clone(self.present().meter()));
+        self.views.scoped(work, options.view_scope, allowance, meter)
     }
 
     /// The longest time that a request can ask for.
@@ -296,6 +298,10 @@ impl Database {
             self.check_leads()?;
         }
         let staleness = self.wait_for_policy(options).await?;
+        if !work.is_idle() {
+            self.check_reads(options)?;
+            self.check_rate(options, false)?;
+        }
         // The database may have been dropped or moved during the wait.
         self.check_served()?;
         if self.tables.get().is_some() && options.idempotency.is_some() {

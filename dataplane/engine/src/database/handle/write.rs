@@ -56,8 +56,11 @@ impl Database {
         self.check_leads()?;
         self.wait_to_write(options).await?;
         let mut first_return = None;
-        let overlay_full = loop {
+        let refusal = loop {
             self.check_leads()?;
+            if let Err(blocked) = self.check_writes(options) {
+                break blocked;
+            }
             if let Err(overlay_full) = self.wait_for_capacity().await {
                 break overlay_full;
             }
@@ -79,7 +82,7 @@ impl Database {
             work,
             seen: self.position(),
             staleness: Duration::ZERO,
-            idempotency: Some(replayed.ok_or(overlay_full)?),
+            idempotency: Some(replayed.ok_or(refusal)?),
         })
     }
 

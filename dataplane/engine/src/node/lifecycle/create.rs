@@ -7,7 +7,7 @@ use super::{DatabaseInfo, LifecycleError};
 use crate::node::Hosted;
 use bytes::Bytes;
 use futures::future;
-use orion_api::admin::{OperationStatus, Takeover};
+use orion_api::admin::{Controls, OperationStatus, Takeover};
 use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
 use orion_core::clock::now_ms;
 use orion_core::entry::{self, Kind, Limits, TokenKeys};
@@ -41,7 +41,7 @@ impl Hosted {
     pub(in crate::node) async fn create(
         &self,
         name: &str,
-        limits: Limits,
+        (limits, controls): (Limits, &Controls),
         operation: Option<Uuid>,
         of_node: &[Arc<Hosted>],
         imported: Option<&entry::Import>,
@@ -60,6 +60,7 @@ impl Hosted {
             };
         }
         self.check_takes_database()?;
+        self.check_controls(controls)?;
         if operation.is_some() && self.is_spent(&name, id, of_node).await? {
             return Err(LifecycleError::NotFound(name.to_string()));
         }
@@ -109,13 +110,23 @@ impl Hosted {
         // effect, and its own retry will find it. Tested by
         // `a_create_with_a_key_takes_no_database_of_another_key`.
         let is_others = is_keyed && made != id;
-        let limits = if is_others { Limits::default() } else { limits };
+        let settings = match is_others {
+            true => entry::Create {
+                limits: Some(Limits::default()),
+                ..entry::Create::default()
+            },
+            false => entry::Create {
+                limits: Some(limits),
+                controls: entry::Controls::of(controls),
+                ..entry::Create::default()
+            },
+        };
         let imported = imported.filter(|_| !is_others);
         let mut keys = imported.and_then(|import| import.token_keys.clone());
         if created.is_reused {
             keys = self.with_revocations(keys, &name, of_node).await?;
         }
-        let created = self.commit_create(made, &name, limits, keys, imported).await;
+        let created = self.commit_create(made, &name, settings, keys, imported).await;
         if created.is_err() && self.group.catalog.has_ended() {
             // Nobody would ever free the name.
             self.undo(made, &name, &first, Epoch(1)).await?;
@@ -313,7 +324,7 @@ impl Hosted {
         &self,
         id: DatabaseId,
         name: &DatabaseName,
-        limits: Limits,
+        settings: entry::Create,
         token_keys: Option<TokenKeys>,
         imported: Option<&entry::Import>,
     ) -> Result<(), LifecycleError> {
@@ -322,9 +333,7 @@ impl Hosted {
             name: name.to_string(),
             epoch: 1,
             created_at_ms: now_ms(),
-            limits: Some(limits),
-            name_position: 0,
-            token_keys: None,
+            ..settings
         };
         let kind = match imported.cloned() {
             Some(import) => Kind::Import(Box::new(entry::Import {

@@ -50,9 +50,22 @@ impl Hosted {
     ) -> Result<DatabaseInfo, LifecycleError> {
         self.group.check_leads()?;
         let database = self.find_meant(meant).await?;
+        let is_protected = || {
+            database
+                .controls
+                .load()
+                .as_ref()
+                .is_some_and(|it| it.delete_protection)
+        };
+        let check = || match is_protected() {
+            true => Err(LifecycleError::Protected(database.name.clone())),
+            false => Ok(()),
+        };
+        check()?;
         self.check_owns(&database).await?;
         let flushed = tokio::time::timeout(FLUSH_MAX, self.flush_for_undrop(&database, databases));
         let _write_lock = flushed.await;
+        check()?;
         fail::fail_point!("lifecycle::before_drop");
         let drop = entry::Drop {
             database: Bytes::copy_from_slice(database.id.as_bytes()),

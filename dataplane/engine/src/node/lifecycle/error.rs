@@ -33,6 +33,12 @@ pub enum LifecycleError {
     /// The database has moved to other servers.
     #[error("database \"{0}\" has moved to group \"{1}\"; send this request to a server of that group")]
     Moved(DatabaseName, GroupName),
+    /// The database must not be dropped.
+    #[error("database \"{0}\" is protected against a drop; lift that first, with `orion db unprotect {0}`")]
+    Protected(DatabaseName),
+    /// A database cannot have the requested controls.
+    #[error("{0}")]
+    Controls(String),
     /// The group takes no new databases.
     #[error("group \"{0}\" is being drained and takes no new databases; choose another group")]
     Draining(GroupName),
@@ -95,7 +101,7 @@ impl LifecycleError {
     /// The code for clients.
     pub fn code(&self) -> Code {
         match self {
-            LifecycleError::Name(_) => Code::InvalidRequest,
+            LifecycleError::Name(_) | LifecycleError::Controls(_) => Code::InvalidRequest,
             LifecycleError::Exists(_) | LifecycleError::Lost(_) => Code::DatabaseExists,
             LifecycleError::NotFound(_) => Code::DatabaseNotFound,
             LifecycleError::NoGroup(_) => Code::NotFound,
@@ -105,6 +111,7 @@ impl LifecycleError {
             }
             LifecycleError::Moved(..) => Code::Moved,
             LifecycleError::Full(_) => Code::Quota,
+            LifecycleError::Protected(_) => Code::ObjectConflict,
             LifecycleError::Holds(_)
             | LifecycleError::Draining(_)
             | LifecycleError::GroupRefused(..)

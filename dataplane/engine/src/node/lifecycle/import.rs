@@ -17,11 +17,11 @@ use super::create::usable_name;
 use crate::database::Content;
 use crate::node::{Hosted, Node};
 use bytes::Bytes;
-use orion_api::admin::IMPORT_FORMAT;
+use orion_api::admin::{Controls, IMPORT_FORMAT};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_core::background_io::Urgent;
 use orion_core::entry::{self, Limits, Policy, TokenKeys};
-use orion_core::page::{PageNo, PageSize};
+use orion_core::page::{Extent, PageNo, PageSize};
 use orion_core::{durable, error_chain};
 use orion_group::group::{ImportMarker, imported_header};
 use orion_group::materialize;
@@ -35,7 +35,7 @@ use uuid::Uuid;
 /// How much of the file is read at once. It is a multiple of every page size.
 const READ_BYTES: u64 = 4 << 20;
 
-/// A new database and its content.
+/// A checked SQLite file that is to become a database.
 pub struct FileImport {
     /// The id of the new database.
     pub id: DatabaseId,
@@ -45,6 +45,28 @@ pub struct FileImport {
     pub limits: Limits,
     /// The policies of the new database.
     pub policy: Option<Policy>,
+    /// The token keys of the new database.
+    pub token_keys: Option<TokenKeys>,
+    /// The SQLite file to import.
+    pub file: Arc<File>,
+    /// The page count and page size of the file.
+    pub extent: Extent,
+    /// Cancels the import.
+    pub cancel: CancellationToken,
+}
+
+/// A new database and its content.
+pub struct NewDatabase {
+    /// The id of the new database.
+    pub id: DatabaseId,
+    /// The name of the new database.
+    pub name: DatabaseName,
+    /// The limits of the new database.
+    pub limits: Limits,
+    /// The policies of the new database.
+    pub policy: Option<Policy>,
+    /// The controls of the new database.
+    pub controls: Controls,
     /// The token keys of the new database.
     pub token_keys: Option<TokenKeys>,
     /// Its pages.
@@ -103,11 +125,31 @@ impl Node {
         hosted.check_store().await
     }
 
-    /// Creates the database, or leaves nothing. `progress` gets the number of bytes that are stored.
+    /// Like [`Node::import_content`], for a file.
     pub async fn import(
         &self,
         hosted: &Hosted,
         import: &FileImport,
+        progress: impl Fn(u64),
+    ) -> Result<(), ImportError> {
+        let new = NewDatabase {
+            id: import.id,
+            name: import.name.clone(),
+            limits: import.limits,
+            policy: import.policy,
+            controls: Controls::default(),
+            token_keys: import.token_keys.clone(),
+            content: Content::File(Arc::clone(&import.file), import.extent),
+            cancel: import.cancel.clone(),
+        };
+        self.import_content(hosted, &new, progress).await
+    }
+
+    /// Creates the database, or leaves nothing. `progress` gets the number of bytes that are stored.
+    pub async fn import_content(
+        &self,
+        hosted: &Hosted,
+        import: &NewDatabase,
         progress: impl Fn(u64),
     ) -> Result<(), ImportError> {
         self.check_import(hosted, &import.name).await?;
@@ -128,7 +170,7 @@ impl Node {
     async fn store_and_create(
         &self,
         hosted: &Hosted,
-        import: &FileImport,
+        import: &NewDatabase,
         marker: &ImportMarker,
         progress: impl Fn(u64),
     ) -> Result<(), ImportError> {
@@ -170,7 +212,13 @@ impl Node {
         };
         let (name, groups) = (import.name.as_str(), self.hosted());
         hosted
-            .create(name, import.limits, Some(operation), &groups, Some(&entry))
+            .create(
+                name,
+                (import.limits, &import.controls),
+                Some(operation),
+                &groups,
+                Some(&entry),
+            )
             .await?;
         Ok(())
     }

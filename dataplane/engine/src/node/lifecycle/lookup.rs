@@ -2,7 +2,7 @@
 
 use super::LifecycleError;
 use crate::node::Hosted;
-use orion_api::admin::{DatabaseState, OperationId};
+use orion_api::admin::{Controls, DatabaseState, OperationId};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use orion_core::entry::{Limits, Policy, TokenKeys};
 use orion_core::page::Checksum;
@@ -47,6 +47,8 @@ pub struct DatabaseInfo {
     pub token_keys: Option<Arc<TokenKeys>>,
     /// How fresh its reads are, and how long its objects stay.
     pub policy: Policy,
+    /// Its labels, quotas, block and protection.
+    pub controls: Controls,
     /// Its running move.
     pub operation: Option<OperationId>,
     /// A move is handing it over.
@@ -229,6 +231,7 @@ impl Hosted {
             limits: **database.limits.load(),
             token_keys: database.token_keys.load_full(),
             policy: database.policy(),
+            controls: database.controls.load().as_deref().cloned().unwrap_or_default(),
             operation: self
                 .group
                 .catalog

@@ -16,5 +16,5 @@ mod settings;
 
 pub(super) use drop::PURGES_AT_ONCE;
 pub use error::LifecycleError;
-pub use import::{FileImport, ImportError};
+pub use import::{FileImport, ImportError, NewDatabase};
 pub use lookup::{DatabaseInfo, Meant};

@@ -1,4 +1,4 @@
-//! Keeps tokens revoked across a drop.
+//! Revokes the tokens of one database, and keeps them revoked across a drop.
 //!
 //! A database with keys of its own rejects the group's tokens for its name. A later database of that name has
 //! the group's keys again, so it rejects those tokens by their issue time instead.
@@ -6,16 +6,18 @@
 //! INVARIANT: the object store has the revocation before the name is free, and a create reads it after it has
 //! won the name. Tested by `tokens_that_a_dropped_database_revoked_do_not_open_the_next_one`.
 
-use super::LifecycleError;
+use super::{DatabaseInfo, LifecycleError, Meant};
 use crate::node::Hosted;
+use bytes::Bytes;
 use orion_api::DatabaseName;
 use orion_core::clock::now_ms;
-use orion_core::entry::{REVOCATION_FORMAT, Revoked, TokenKeys};
+use orion_core::entry::{Kind, REVOCATION_FORMAT, Revoked, SetTokenKeys, TokenKeys};
 use orion_group::group::{Database, State};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The first whole second after the drop of a database that had revoked its group's tokens.
+/// The time before which a dropped database had revoked its group's tokens. With keys of its own, it had
+/// revoked all of them, which is until the first whole second after the drop.
 fn revoked_before_s(database: &Database) -> Option<u64> {
     let (State::Dropped { at_ms }
     | State::Purged {
@@ -24,13 +26,53 @@ fn revoked_before_s(database: &Database) -> Option<u64> {
     else {
         return None;
     };
-    let keys = database.token_keys.load();
-    keys.as_ref()
-        .filter(|keys| !keys.with_group)
-        .map(|_| at_ms / 1000 + 1)
+    let keys = database.token_keys.load_full()?;
+    let rotated = keys.revoked.as_ref().filter(|it| it.id.is_some());
+    (!keys.with_group)
+        .then_some(at_ms / 1000 + 1)
+        .max(rotated.map(|it| it.before_s))
+}
+
+/// Waits until `before_s` has passed, so that a token that is issued afterwards is valid.
+async fn outlast(before_s: u64) {
+    let rest_ms = before_s.saturating_mul(1000).saturating_sub(now_ms());
+    tokio::time::sleep(Duration::from_millis(rest_ms.min(1000))).await;
 }
 
 impl Hosted {
+    /// Revokes every token that names the database and was issued until now.
+    pub async fn revoke_tokens(&self, meant: Meant<'_>) -> Result<DatabaseInfo, LifecycleError> {
+        self.group.check_leads()?;
+        self.check_format("revoking tokens", REVOCATION_FORMAT)?;
+        let one = self.changing_settings.begin().await;
+        let database = self.find_meant(meant).await?;
+        let keys = database.token_keys.load().as_deref().cloned();
+        let keys = keys.unwrap_or(TokenKeys {
+            with_group: true,
+            ..TokenKeys::default()
+        });
+        // The server gives no token an earlier time than the last revocation, even if its clock says so.
+        let before_s = (now_ms() / 1000).max(keys.revoked.as_ref().map_or(0, |it| it.before_s)) + 1;
+        let (name, id) = (database.name.to_string(), Some(database.id.to_string()));
+        let set = SetTokenKeys {
+            database: Bytes::copy_from_slice(database.id.as_bytes()),
+            keys: Some(TokenKeys {
+                revoked: Some(Revoked {
+                    name,
+                    before_s,
+                    id,
+                    later_keys: Vec::new(),
+                }),
+                ..keys
+            }),
+        };
+        self.group
+            .write_within(Some(one), Kind::SetTokenKeys(set))
+            .await?;
+        outlast(before_s).await;
+        Ok(self.info(&database))
+    }
+
     /// Records in the object store that a dropped database had revoked tokens. Idempotent.
     pub(super) async fn record_revocation(&self, dropped: &Database) -> Result<(), LifecycleError> {
         if let Some(before_s) = revoked_before_s(dropped) {
@@ -61,13 +103,15 @@ impl Hosted {
             tracing::warn!(database = %name, "a dropped database of this name had revoked tokens, which are valid again below format level {REVOCATION_FORMAT}; give the database keys of its own");
             return Ok(keys);
         }
-        // A token that is issued once the database exists must be valid.
-        let rest_ms = before_s.saturating_mul(1000).saturating_sub(now_ms());
-        tokio::time::sleep(Duration::from_millis(rest_ms.min(1000))).await;
+        outlast(before_s).await;
         let name = name.to_string();
         Ok(Some(TokenKeys {
             with_group: true,
-            revoked: Some(Revoked { name, before_s }),
+            revoked: Some(Revoked {
+                name,
+                before_s,
+                ..Revoked::default()
+            }),
             ..keys.unwrap_or_default()
         }))
     }

@@ -5,6 +5,7 @@ use super::lookup::Summed;
 use super::{DatabaseInfo, LifecycleError, Meant};
 use crate::node::{Hosted, Node};
 use futures::future::BoxFuture;
+use orion_api::admin::Controls;
 use orion_api::{DatabaseId, DatabaseName, GroupName};
 use orion_core::entry::{Limits, Policy, TokenKeys};
 use orion_group::group;
@@ -63,6 +64,17 @@ impl Node {
         limits: Limits,
         operation: Option<Uuid>,
     ) -> BoxFuture<'a, Result<DatabaseInfo, LifecycleError>> {
+        self.create_with(group, name, (limits, Controls::default()), operation)
+    }
+
+    /// Like [`Node::create`], with controls.
+    pub fn create_with<'a>(
+        &'a self,
+        group: Option<&'a GroupName>,
+        name: &'a str,
+        (limits, controls): (Limits, Controls),
+        operation: Option<Uuid>,
+    ) -> BoxFuture<'a, Result<DatabaseInfo, LifecycleError>> {
         Box::pin(async move {
             let hosted = match group {
                 None => self.default_group(),
@@ -71,7 +83,9 @@ impl Node {
                     .ok_or_else(|| LifecycleError::NoGroup(group.clone()))?,
             };
             self.check_is_no_id(name)?;
-            hosted.create(name, limits, operation, &self.hosted(), None).await
+            hosted
+                .create(name, (limits, &controls), operation, &self.hosted(), None)
+                .await
         })
     }
 

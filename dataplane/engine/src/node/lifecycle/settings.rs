@@ -1,10 +1,10 @@
-//! Changes a database's limits, token keys and policies. Each change is one log entry, or none if the setting
-//! already has the requested value.
+//! Changes a database's limits, token keys, policies and controls. Each change is one log entry, or none if
+//! the setting already has the requested value.
 
 use super::{DatabaseInfo, LifecycleError, Meant};
 use crate::node::Hosted;
 use bytes::Bytes;
-use orion_api::admin::{POLICY_FORMAT, TOKEN_KEYS_FORMAT};
+use orion_api::admin::{Controls, POLICY_FORMAT, TENANT_FORMAT, TOKEN_KEYS_FORMAT};
 use orion_core::entry::{self, Kind, Limits, Policy, TokenKeys};
 
 impl Hosted {
@@ -41,9 +41,19 @@ impl Hosted {
         let database = self.find_meant(meant).await?;
         let before = database.token_keys.load_full();
         // The first step of a rotation still accepts the group's key, and must not revive revoked tokens.
-        let revoked = before.as_ref().and_then(|before| before.revoked.clone());
+        let mut revoked = before.as_ref().and_then(|before| before.revoked.clone());
+        let is_own = revoked.as_ref().is_some_and(|it| it.id.is_some());
+        if let Some(revoked) = revoked.as_mut().filter(|_| is_own) {
+            let is_new = |key: &Bytes| before.iter().all(|before| !before.own.contains(key));
+            let later = keys
+                .own
+                .iter()
+                .filter(|key| is_new(key) || revoked.later_keys.contains(&key.to_vec()));
+            revoked.later_keys = later.map(|key| key.to_vec()).collect();
+        }
         let keys = TokenKeys {
-            revoked: revoked.filter(|_| keys.with_group && !keys.own.is_empty()),
+            with_group: keys.with_group || (keys.own.is_empty() && is_own),
+            revoked: revoked.filter(|_| is_own || (keys.with_group && !keys.own.is_empty())),
             ..keys
         };
         if before.as_deref() != Some(&keys).filter(|keys| !keys.is_empty()) {
@@ -88,6 +98,37 @@ impl Hosted {
             self.group.write_within(Some(one), Kind::SetPolicy(set)).await?;
         }
         Ok(self.info(&database))
+    }
+
+    /// Changes a database's controls.
+    pub async fn change_controls(
+        &self,
+        meant: Meant<'_>,
+        change: impl FnOnce(Controls) -> Controls,
+    ) -> Result<(), LifecycleError> {
+        self.group.check_leads()?;
+        let one = self.changing_settings.begin().await;
+        let database = self.find_meant(meant).await?;
+        let before = self.info(&database).controls;
+        let controls = change(before.clone());
+        if controls != before {
+            self.check_controls(&controls)?;
+            let set = entry::SetControls {
+                database: Bytes::copy_from_slice(database.id.as_bytes()),
+                controls: entry::Controls::of(&controls),
+            };
+            self.group.write_within(Some(one), Kind::SetControls(set)).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails unless a database of this group can have these controls.
+    pub fn check_controls(&self, controls: &Controls) -> Result<(), LifecycleError> {
+        controls.check().map_err(LifecycleError::Controls)?;
+        match *controls == Controls::default() {
+            true => Ok(()),
+            false => self.check_format("a label, a quota, a block or a protection", TENANT_FORMAT),
+        }
     }
 
     /// INVARIANT: nothing is proposed that a member may not know: it would apply the entry as something else.

@@ -124,6 +124,8 @@ async fn create(running: &RunningNode) {
     for number in 0..DATABASES {
         let id = DatabaseId::from_bytes([number as u8 + 1; 16]);
         let create = Create {
+            controls: None,
+            usage: None,
             database: Bytes::copy_from_slice(id.as_bytes()),
             name: name_of(number),
             epoch: 1,

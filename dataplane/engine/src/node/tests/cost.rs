@@ -135,13 +135,11 @@ async fn the_merges_of_an_import_leave_no_garbage() {
         limits: Default::default(),
         policy: None,
         token_keys: None,
-        content: {
-            let extent = Extent {
-                page_count: (file.metadata().expect("read").len() / 4096) as u32,
-                page_size: PageSize::new(4096),
-            };
-            crate::database::Content::File(Arc::new(file), extent)
+        extent: Extent {
+            page_count: (file.metadata().expect("read").len() / 4096) as u32,
+            page_size: PageSize::new(4096),
         },
+        file: Arc::new(file),
         cancel: Default::default(),
     };
     node.import(&node.home, &import, |_| ()).await.expect("imported");

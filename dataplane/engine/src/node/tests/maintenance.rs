@@ -506,6 +506,7 @@ async fn the_base_from_before_a_recovery_goes_when_nothing_needs_it() {
     let first = stored(&node).await;
     assert!(node.home.try_to_archive().await);
     super::archived::stop_and_recover(node, dir.path()).await;
+    std::fs::remove_dir_all(dir.path().join("data")).expect("removed");
     let mut options = options(dir.path());
     options.archive.get_or_insert_default().retention = Duration::from_secs(1);
     (options.base.outdated_for, options.base.garbage_age) = (Duration::ZERO, Duration::ZERO);
@@ -525,7 +526,8 @@ async fn the_base_from_before_a_recovery_goes_when_nothing_needs_it() {
     while is_there().await {
         assert!(std::time::Instant::now() < deadline, "the first base stays");
         insert(&node, "app", 1).await;
-        stored(&node).await;
+        // A cleanup fences the scheduler's writer, so the request must be repeated.
+        assert!(node.home.flush(&database).await);
         tidy(group, &database).await.expect("tidied");
         thin().await.expect("thinned");
         tokio::time::sleep(Duration::from_millis(200)).await;

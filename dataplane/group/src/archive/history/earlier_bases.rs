@@ -51,7 +51,7 @@ pub async fn thin_earlier_bases(group: &Group, database: &Database) -> Result<bo
         let mut left = Vec::new();
         for base in &unused {
             match history.is_unused(*base).await {
-                Ok(true) => _ = bases.delete_base(database.id, *base).await?,
+                Ok(true) => bases.delete_base(database.id, *base).await?,
                 Err(error) if error.kind() != base::Kind::Corrupt => return Err(error.into()),
                 Ok(false) | Err(_) => left.push(*base),
             }

@@ -85,6 +85,8 @@ pub(super) struct CapturedDatabase {
     limits: Limits,
     token_keys: Option<Arc<TokenKeys>>,
     policy: Policy,
+    controls: Option<Arc<orion_api::admin::Controls>>,
+    usage: Option<Arc<entry::Usage>>,
     replicas: super::Replicas,
     snapshot: Arc<Snapshot>,
     parts: Vec<entry::Pages>,

@@ -39,6 +39,8 @@ impl Captured {
             limits: **database.limits.load(),
             token_keys: database.token_keys.load_full(),
             policy: database.policy(),
+            controls: database.controls.load_full(),
+            usage: database.usage.load_full(),
             replicas: database.replicas(),
             snapshot: database.published.load_full(),
             parts: database.parts.lock().arrived().to_vec(),
@@ -219,6 +221,8 @@ impl CapturedDatabase {
         DatabaseMessage {
             create: Some(entry::Create {
                 epoch: snapshot.epoch.0,
+                controls: self.controls.as_deref().and_then(entry::Controls::of),
+                usage: self.usage.as_deref().cloned().map(Box::new),
                 ..database.create_entry(self.limits)
             }),
             dropped_at_ms,

@@ -107,6 +107,8 @@ fn an_older_local_snapshot_does_not_replace_a_newer_one() {
 
 fn create(id: DatabaseId, name: &str, epoch: u64) -> Create {
     Create {
+        controls: None,
+        usage: None,
         database: Bytes::copy_from_slice(id.as_bytes()),
         name: name.to_owned(),
         epoch,

@@ -26,10 +26,15 @@ pub trait HistoryAdmin: Send + Sync {
     /// Gives a database or one of its tables an earlier state, or its parent's.
     async fn restore_in_place(
         &self,
-        name: DatabaseName,
-        job: OperationId,
-        request: RestoreInPlace,
-    ) -> Result<Job, Error>;
+        _name: DatabaseName,
+        _job: OperationId,
+        _request: RestoreInPlace,
+    ) -> Result<Job, Error> {
+        Err(Error::new(
+            Code::NotFound,
+            "this server does not restore in place",
+        ))
+    }
 
     /// Checks every page of a database.
     async fn verify(&self, name: DatabaseName, job: OperationId) -> Result<Job, Error>;

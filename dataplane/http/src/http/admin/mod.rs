@@ -7,11 +7,13 @@
 mod fleet;
 mod history;
 mod imports;
+mod limited;
 mod namespaces;
 mod openapi;
 mod placement;
 mod reply;
 mod standbys;
+mod tenants;
 #[cfg(test)]
 mod tests;
 mod transfers;
@@ -41,9 +43,11 @@ use super::path::{NamePair, NamePath};
 pub use fleet::FleetAdmin;
 pub use history::HistoryAdmin;
 pub use imports::ImportAdmin;
+pub(super) use limited::Limited;
 pub use openapi::document;
 pub use placement::PlacementAdmin;
 use reply::{Json, body, invalid, no_such_path, query};
+pub use tenants::TenantAdmin;
 pub use transfers::transfer_router;
 
 /// The error of an admin request.
@@ -123,6 +127,10 @@ pub trait Admin: Send + Sync + 'static {
     fn placement(&self) -> Option<&dyn PlacementAdmin> {
         None
     }
+    /// The operations for templates, tokens and usage. Without them, their routes return 404.
+    fn tenants(&self) -> Option<&dyn TenantAdmin> {
+        None
+    }
     /// The fleet's operations. Without them, their routes return 404.
     fn fleet(&self) -> Option<&dyn FleetAdmin> {
         None
@@ -189,6 +197,7 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
         .merge(fleet::routes())
         .merge(history::routes())
         .merge(imports::routes())
+        .merge(tenants::routes())
         .merge(transfers::routes())
         .merge(placement::routes())
         .fallback(no_such_path)
@@ -208,7 +217,7 @@ async fn list_databases(State(admin): Server, uri: Uri) -> Result<Json<DatabaseL
     Ok(Json(admin.list_databases(query(&uri)?).await?))
 }
 
-/// Create a database. Repeating the same request returns the existing database.
+/// Create a database, empty or from a template. Repeating the same request returns the existing database.
 #[utoipa::path(post, path = "/_orion/v1/databases", tag = "databases", request_body = CreateDatabase, responses(
     (status = 201, body = Database, description = "the database was created"),
     (status = 200, body = Database, description = "the database already exists with the same settings or the same idempotency key"),
@@ -229,7 +238,15 @@ async fn create_database(
             format!("idempotency_key must have 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes, not {key_bytes}");
         return Err(Error::new(Code::InvalidRequest, message));
     }
-    Ok(match admin.create_database(request).await? {
+    let created = match request.template {
+        Some(_) => {
+            tenants::tenants(&*admin)?
+                .create_from_template(request, &headers)
+                .await?
+        }
+        None => admin.create_database(request).await?,
+    };
+    Ok(match created {
         Created::New(database) => (StatusCode::CREATED, Json(database)),
         Created::Existing(database) => (StatusCode::OK, Json(database)),
     })
@@ -293,8 +310,8 @@ async fn copy_database(State(admin): Server, NamePath(name): NamePath) -> Result
     Ok((headers, Body::from_stream(copy.pages)).into_response())
 }
 
-/// Change a database's limits, or the keys that sign its tokens. Only the limits in the request change, and
-/// `null` resets a limit to the node's default.
+/// Change a database's limits, policies, labels, quotas, block, protection or token keys. Only what is in the
+/// request changes, and `null` resets it.
 #[utoipa::path(patch, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path), Precondition), request_body = ChangeDatabase, responses(
     (status = 200, body = Database, description = "the updated database"),
     (status = 400, body = ErrorBody, description = "the change is invalid"),
@@ -316,6 +333,7 @@ async fn change_database(
 /// Drop a database. Its name can be reused at once. Its data is kept until the retention period ends.
 #[utoipa::path(delete, path = "/_orion/v1/databases/{name}", tag = "databases", params(("name" = String, Path), Precondition), responses(
     (status = 200, body = Database, description = "the tombstone, even if the database was already dropped"),
+    (status = 409, body = ErrorBody, description = "the database is protected against a drop"),
     (status = 404, body = ErrorBody, description = "no such database")
 ))]
 async fn drop_database(

@@ -2,8 +2,8 @@
 //!
 //! A namespace is a database. An option that Orion cannot honor is refused by name, and never ignored.
 
-use super::reply::{Json, bytes, invalid};
-use super::{Admin, BODY_BYTES_MAX, Created, Error, Server, parse_name};
+use super::reply::{Json, invalid, optional_body};
+use super::{Admin, Created, Error, Server, parse_name};
 use crate::auth::PublicKey;
 use crate::http::path::{NamePair, NamePath};
 use axum::Router;
@@ -14,12 +14,11 @@ use axum::routing::{delete, get, post};
 use chrono::{DateTime, NaiveDateTime};
 use http::{HeaderMap, StatusCode};
 use orion_api::admin::{
-    ChangeDatabase, CreateDatabase, Database, DatabaseState, JobPhase, OperationId, RestoreSource,
-    StartRestore, TokenKeys,
+    BlockScope, ChangeDatabase, CreateDatabase, Database, DatabaseState, GetUsage, JobPhase, OperationId,
+    RestoreSource, StartRestore, TokenKeys,
 };
 use orion_api::{Code, DatabaseName};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
@@ -54,16 +53,6 @@ enum Size {
 #[serde(deny_unknown_fields)]
 struct Fork {
     timestamp: Option<String>,
-}
-
-/// Parses a body that may be empty.
-async fn optional_body<T: DeserializeOwned + Default>(headers: &HeaderMap, body: Body) -> Result<T, Error> {
-    match bytes(headers, body, BODY_BYTES_MAX).await?.trim_ascii() {
-        [] => Ok(T::default()),
-        json => {
-            serde_json::from_slice(json).map_err(|error| invalid(format!("invalid request body: {error}")))
-        }
-    }
 }
 
 async fn create(
@@ -200,10 +189,11 @@ async fn live(admin: &dyn Admin, name: DatabaseName) -> Result<Database, Error> 
 
 async fn config(State(admin): Server, NamePath(name): NamePath) -> Result<Json<Value>, Error> {
     let database = live(&*admin, parse_name(&name)?).await?;
+    let block = database.controls.block.as_ref();
     Ok(Json(json!({
-        "block_reads": false,
-        "block_writes": false,
-        "block_reason": null,
+        "block_reads": block.is_some_and(|it| it.scope == BlockScope::All),
+        "block_writes": block.is_some(),
+        "block_reason": block.map(|it| &it.reason),
         "max_db_size": database.limits.size_bytes.map(|bytes| format!("{bytes} B")),
         "heartbeat_url": null,
         "jwt_key": database.token_keys.own.first(),
@@ -213,14 +203,27 @@ async fn config(State(admin): Server, NamePath(name): NamePath) -> Result<Json<V
     })))
 }
 
-/// Orion does not count rows or queries for each database, so those fields are left out.
+/// The counts cover the days whose usage is kept.
 async fn stats(State(admin): Server, NamePath(name): NamePath) -> Result<Json<Value>, Error> {
     let database = live(&*admin, parse_name(&name)?).await?;
-    Ok(Json(json!({
+    let mut stats = json!({
         "id": database.id,
         "storage_bytes_used": database.size_bytes,
         "replication_index": database.version,
-    })))
+    });
+    let all = GetUsage {
+        from_ms: Some(0),
+        ..GetUsage::default()
+    };
+    match super::tenants::tenants(&*admin)?.usage(database.name, all).await {
+        Ok(usage) => {
+            stats["rows_read_count"] = usage.total.rows_read.into();
+            stats["rows_written_count"] = usage.total.rows_written.into();
+        }
+        Err(error) if error.code == Code::FormatPending => {}
+        Err(error) => return Err(error),
+    }
+    Ok(Json(stats))
 }
 
 async fn remove(State(admin): Server, NamePath(name): NamePath) -> Result<StatusCode, Error> {

@@ -7,7 +7,7 @@ use utoipa::{Modify, OpenApi};
 #[openapi(
     info(
         title = "Orion admin API",
-        description = "Manages the databases, groups and nodes of Orion's data plane. Errors have the form `{\"error\", \"message\", \"code\"}`. In addition to the listed responses, every operation returns 400 for a malformed path or body. If authentication is enabled, it returns 401 or 403 unless the request has an admin token.",
+        description = "Manages the databases, groups and nodes of Orion's data plane. Errors have the form `{\"error\", \"message\", \"code\"}`. In addition to the listed responses, every operation returns 400 for a malformed path or body. If authentication is enabled, it returns 401 or 403 unless the request has an admin token, or the token of a provisioner that may make it.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
         contact()
     ),
@@ -23,6 +23,11 @@ use utoipa::{Modify, OpenApi};
         super::copy_database,
         super::change_database,
         super::drop_database,
+        super::tenants::create_by_rule,
+        super::tenants::usage,
+        super::tenants::create_token,
+        super::tenants::create_broad_token,
+        super::tenants::revoke_tokens,
         super::imports::start_import,
         super::imports::put_import_part,
         super::imports::get_import,
@@ -74,6 +79,7 @@ use utoipa::{Modify, OpenApi};
     ),
     tags(
         (name = "databases", description = "SQLite databases"),
+        (name = "tokens", description = "Tokens that the server signs"),
         (name = "history", description = "Restores, branches, verifications and rebuilds"),
         (name = "groups", description = "Raft groups: sets of nodes that replicate databases"),
         (name = "placement", description = "Moves of databases between groups"),

@@ -25,7 +25,12 @@ pub trait PlacementAdmin: Send + Sync {
     /// Returns what a move would do, or why it cannot start.
     async fn plan_move(&self, name: DatabaseName, request: StartMove) -> Result<MovePlan, Error>;
     /// Returns which node this one reaches at a URL.
-    async fn probe_forwarding(&self, request: ProbeForwarding) -> Result<Probed, Error>;
+    async fn probe_forwarding(&self, _request: ProbeForwarding) -> Result<Probed, Error> {
+        Err(Error::new(
+            Code::NotFound,
+            "this server does not probe forwarding",
+        ))
+    }
     /// Starts a move at its source.
     async fn start_move(
         &self,

@@ -39,6 +39,19 @@ pub(super) async fn body<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -
     body_within(headers, body, BODY_BYTES_MAX).await
 }
 
+/// Parses a body that may be empty.
+pub(super) async fn optional_body<T: DeserializeOwned + Default>(
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<T, HttpError> {
+    match bytes(headers, body, BODY_BYTES_MAX).await?.trim_ascii() {
+        [] => Ok(T::default()),
+        json => {
+            serde_json::from_slice(json).map_err(|error| invalid(format!("invalid request body: {error}")))
+        }
+    }
+}
+
 /// Like [`body`], with another limit.
 pub(super) async fn body_within<T: DeserializeOwned>(
     headers: &HeaderMap,

@@ -39,6 +39,7 @@ impl Admin for Map {
             };
         }
         let database = Database {
+            controls: Default::default(),
             parent: None,
             expires_at_ms: None,
             id: DatabaseId::random(),
@@ -200,6 +201,10 @@ async fn the_typed_client_does_what_the_routes_offer() {
     client.create_database(&wish("b")).await.expect("created");
     assert_eq!(client.get_database(&first.name).await.expect("there"), first);
     let change = ChangeDatabase {
+        labels: Default::default(),
+        quotas: Default::default(),
+        block: None,
+        delete_protection: None,
         ttl_ms: None,
         statement_time_max_ms: None,
         limits: LimitsChange {

@@ -148,6 +148,7 @@ fn http<D: Databases>(databases: D, settings: HttpSettings, auth: Auth, wait: Du
     let replies = MemoryPool::new(64 << 20, 0, wait);
     let sessions = Arc::new(Sessions {
         directory: None,
+        templates: Default::default(),
         databases,
         service: Service::new(orion_api::NodeId(1), limits(), replies),
         auth: SharedAuth::new(auth),

@@ -149,7 +149,7 @@ impl Sample {
         let result = result.as_ref().ok();
         let call = profile::Call {
             time: result.map_or_else(|| began.elapsed(), |it| it.duration),
-            rows: result.map(|it| it.rows_read.saturating_sub(scanned).max(it.affected_row_count)),
+            rows: result.map(|it| it.rows_returned.max(it.affected_row_count)),
             is_full_scan: scanned > 0 || has_automatic_index,
         };
         self.entry.profile.lock().add(&call, self.weight);

@@ -103,7 +103,8 @@ fn rows_that_a_failed_run_has_read_count_for_no_other() {
     let sql = "SELECT json(a) FROM t";
     run(&mut connection, sql).expect_err("the last is no JSON");
     script(&mut connection, "DELETE FROM t");
-    assert_eq!(run(&mut connection, sql).expect("runs").rows_read, 0);
+    // As in libSQL, the look at an empty table counts as one row.
+    assert_eq!(run(&mut connection, sql).expect("runs").rows_read, 1);
 }
 
 #[test]

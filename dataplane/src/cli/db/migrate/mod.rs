@@ -8,7 +8,7 @@ use crate::cli::hint;
 use crate::cli::output::Format;
 use anyhow::{Context, anyhow, bail};
 use futures::StreamExt;
-use orion_api::admin::DatabaseState;
+use orion_api::admin::{DatabaseState, Selector};
 use orion_api::client::{self, Client};
 use orion_api::{Code, DatabaseName, GroupName, Kind};
 use orion_core::signals::Signals;
@@ -32,9 +32,11 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Options of `orion db migrate`.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
-#[command(override_usage = "orion db migrate [OPTIONS] <NAME | --all | --group <GROUP>> <FOLDER>")]
+#[command(
+    override_usage = "orion db migrate [OPTIONS] <NAME | --all | --group <GROUP> | --label <CONDITION>> <FOLDER>"
+)]
 pub(super) struct Options {
-    /// The name of the database. Omit it with --all or --group.
+    /// The name of the database. Omit it with --all, --group or --label.
     #[arg(value_name = "NAME")]
     name_or_folder: Option<OsString>,
     /// The folder of .sql files.
@@ -45,7 +47,12 @@ pub(super) struct Options {
     /// Migrate every database of this group. This needs an admin token.
     #[arg(long)]
     group: Option<GroupName>,
-    /// Leave out this database, with --all or --group. Repeat the option, or separate names with commas.
+    /// Migrate every database whose labels meet this condition: KEY, KEY=VALUE or KEY!=VALUE. Repeat the
+    /// option for several. This needs an admin's or a provisioner's token.
+    #[arg(long, short, value_name = "CONDITION")]
+    label: Vec<String>,
+    /// Leave out this database, with --all, --group or --label. Repeat the option, or separate names with
+    /// commas.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     exclude: Vec<DatabaseName>,
     /// Go on with the other databases after one has failed. The exit status is still 1.
@@ -104,7 +111,7 @@ pub(super) async fn run(
 
 impl Options {
     fn is_fleet(&self) -> bool {
-        self.all || self.group.is_some()
+        self.all || self.group.is_some() || !self.label.is_empty()
     }
 
     fn arguments(&self) -> anyhow::Result<(Option<DatabaseName>, &Path)> {
@@ -142,6 +149,16 @@ async fn list(client: &Client, options: &Options) -> anyhow::Result<Vec<Database
             "--exclude names the database \"{unknown}\", which does not exist; nothing was applied\n\
              help: `orion db list` lists the databases"
         );
+    }
+    if !options.label.is_empty() {
+        let selector = options
+            .label
+            .join(",")
+            .parse::<Selector>()
+            .map_err(|why| anyhow!("--label: {why}"))?;
+        all.retain(|it| selector.matches(&it.controls.labels));
+        // A mistyped label must not pass for a finished migration.
+        anyhow::ensure!(!all.is_empty(), "no database has such labels");
     }
     all.retain(|it| it.state != DatabaseState::Creating && group.is_none_or(|group| it.group == *group));
     Ok(all.into_iter().map(|database| database.name).collect())

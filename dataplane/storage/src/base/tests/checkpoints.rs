@@ -281,7 +281,7 @@ async fn pages_in_order_wait_for_no_merge() {
         writer.checkpoint(Version(number.into())).await.expect("stored");
     }
     assert_eq!((writer.tables(), writer.runs()), (count, 0));
-    for version in 1..=TABLES_HIGH as u64 {
+    for version in 0..=TABLES_HIGH as u64 {
         materialize(&mut writer, 1000 + version, 1..=1).await;
     }
     assert!(writer.runs() > 0, "tables that overlap are merged");

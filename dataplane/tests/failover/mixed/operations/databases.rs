@@ -148,6 +148,74 @@ pub async fn branch(world: &mut World) {
     }
 }
 
+/// Creates a database from a template, which in a fleet may be on the other server.
+pub async fn from_template(world: &mut World) {
+    let Some(template) = world.pick(Database::is_live) else {
+        return;
+    };
+    let is_fleet = world.is_fleet;
+    let place = world.pick_place(|it| is_fleet || it.server == template.place.server);
+    let request = CreateDatabase {
+        template: Some(template.name.clone()),
+        ..creation(world.model.free_name(), &place)
+    };
+    world.note(format_args!(
+        "create {} in {} from {template}",
+        request.name, place.group
+    ));
+    let (server, began_ms) = (&world.servers[place.server], now_ms());
+    let created = server
+        .site
+        .admin()
+        .create_database(&request)
+        .await
+        .expect("a create");
+    let rows = server.rows(&request.name).await;
+    template
+        .ledger
+        .check(request.name.as_str(), &rows, began_ms..=now_ms());
+    assert_eq!(created.controls.labels, template.labels);
+    world.add(created, place, Ledger::with_rows(&rows));
+}
+
+/// Labels a database, reads its usage, and has a drop refused.
+pub async fn control(world: &mut World) {
+    let Some(database) = world.pick(Database::is_live) else {
+        return;
+    };
+    world.note(format_args!("label and protect {database}"));
+    let (client, name) = (world.server_of(&database).client.clone(), &database.name);
+    let mut change = ChangeDatabase {
+        delete_protection: Some(true),
+        ..ChangeDatabase::default()
+    };
+    change.labels.insert("at".into(), Some(now_ms().to_string()));
+    client.change_database(name, &change).await.expect("a change");
+    client.drop_database(name).await.expect_err("it is protected");
+    let written = async || {
+        client
+            .usage(name, admin::GetUsage::default())
+            .await
+            .expect("usage")
+            .total
+            .rows_written
+    };
+    let before = written().await;
+    world
+        .server_of(&database)
+        .value(name, "CREATE TABLE counted (n)")
+        .await;
+    world
+        .server_of(&database)
+        .value(name, "INSERT INTO counted SELECT * FROM generate_series(1, 500)")
+        .await;
+    world.server_of(&database).value(name, "DROP TABLE counted").await;
+    assert!(written().await >= before + 500, "the usage of {database}");
+    change.delete_protection = Some(false);
+    let changed = client.change_database(name, &change).await.expect("a change");
+    world.model.get_mut(database.id).labels = changed.controls.labels;
+}
+
 /// Restores a live or dropped database to any time of its life.
 pub async fn restore(world: &mut World) {
     let Some(database) = world.pick(|it| it.state != State::Purged) else {

@@ -48,6 +48,8 @@ pub static ALL: &[Operation] = &[
     operation!("undrop", 1, Never, databases::undrop),
     operation!("branch", 1, WithMoves, databases::branch),
     operation!("restore", 2, WithMoves, databases::restore),
+    operation!("template", 1, WithMoves, databases::from_template),
+    operation!("control", 2, WithMoves, databases::control),
     operation!("rewind", 2, WithMoves, databases::rewind),
     operation!("cleanup", 1, Never, databases::cleanup),
     operation!("protocols", 2, WithMoves, super::protocols::write),

@@ -103,6 +103,7 @@ impl Database {
             options.read_policy = ReadPolicy::Strong;
         }
         self.wait_for_policy(&options).await?;
+        self.check_reads(&options)?;
         let snapshot = self.entry.published.load_full();
         self.check_served()?;
         if self.group.catalog.format_level() < replica::FORMAT {

@@ -1,0 +1,32 @@
+//! Tokens that a server signs.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Body of `POST /databases/{name}/tokens` and of `POST /tokens`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct CreateToken {
+    /// Whether the token may only read.
+    pub read_only: bool,
+    /// Whether it may also read the past.
+    pub history: bool,
+    /// How long it is valid. By default it does not expire. It never outlasts a provisioner's own token.
+    pub ttl_ms: Option<u64>,
+}
+
+/// A signed token. The server does not store it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Token {
+    /// The JWT.
+    pub token: String,
+    /// When it expires, as Unix time in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at_ms: Option<u64>,
+}
+
+impl std::fmt::Debug for Token {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Token").finish_non_exhaustive()
+    }
+}
