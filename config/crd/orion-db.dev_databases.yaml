@@ -454,6 +454,15 @@ spec:
                       maxLength: 32
                       minLength: 1
                       type: string
+                    permissions:
+                      description: "Rights by table, such as `notes:data_read,data_add` or `all:data_read`. They narrow `access`."
+                      items:
+                        maxLength: 300
+                        pattern: "^.+:((data_(read|add|update|delete)|schema_(add|update|delete)),)*(data_(read|add|update|delete)|schema_(add|update|delete))$"
+                        type: string
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: atomic
                     secretName:
                       description: The name of the Secret that holds the token.
                       maxLength: 253

@@ -1,5 +1,5 @@
 //! Compiles the source that `libsqlite3-sys` bundles, with the options that the server needs and with a
-//! counter of visited rows.
+//! counter of visited rows. It also reports to the authorizer the uses of tables that SQLite leaves out.
 //!
 //! SQLite has no such counter. Its own option for this, `SQLITE_ENABLE_STMT_SCANSTATUS`, reads the
 //! processor's clock twice for each instruction, and misses triggers and `count(*)`. The build fails if a new
@@ -19,12 +19,40 @@ const OPTIONS: &str = "-DSQLITE_DEFAULT_FOREIGN_KEYS=1 -DSQLITE_DEFAULT_MEMSTATU
     -DSQLITE_THREADSAFE=1 -DSQLITE_USE_URI -DHAVE_ISNAN -DHAVE_LOCALTIME_R -DHAVE_USLEEP=1";
 
 /// Statements that SQLite runs by itself, to load the schema or inside a module, do not count.
-const HEAD: &str = "#define VISIT(N) (db->nVisited += db->nVdbeExec==1 && !db->init.busy ? (N) : 0)\n";
+const HEAD: &str = "#define VISIT(N) (db->nVisited += db->nVdbeExec==1 && !db->init.busy ? (N) : 0)
+#define ASK(CODE, T) if( T ) sqlite3AuthCheck(pParse, CODE, T->zName, 0, 0)\n";
 
-const TAIL: &str = "sqlite3_uint64 orion_rows_visited(sqlite3 *db){ return db->nVisited; }\n";
+/// `src/lib.rs` describes these functions.
+const TAIL: &str = "sqlite3_uint64 orion_rows_visited(sqlite3 *db){ return db->nVisited; }
+int orion_is_nested(sqlite3 *db){
+  Parse *p = db->pParse ? sqlite3ParseToplevel(db->pParse) : 0;
+  return db->nVdbeExec>0 || (p && (p->nested || p->pOuterParse));
+}\n";
 
 /// Each text, how often the source has it, and what is added after it.
-const ADDITIONS: [(&str, usize, &str); 7] = [
+const ADDITIONS: [(&str, usize, &str); 12] = [
+    (
+        "\n  sqlite3VtabMakeWritable(pParse, pTab);",
+        1,
+        " ASK(101, pTab);",
+    ),
+    // The codes are `USES_TABLE` and `MAY_DELETE` of `src/lib.rs`.
+    (
+        "\n      pFrom->pSTab = pTab = sqlite3LocateTableItem(pParse, 0, pFrom);",
+        1,
+        " ASK(100, pTab);",
+    ),
+    (
+        "\n      case OE_Replace: {\n        /* If there are DELETE triggers",
+        1,
+        " */ ASK(101, pTab); /*",
+    ),
+    ("\n        assert( onError==OE_Replace );", 1, " ASK(101, pTab);"),
+    (
+        "\n      sqlite3VtabMakeWritable(pParse, pTab);",
+        2,
+        " ASK(101, pTab);",
+    ),
     ("\n  int nVdbeExec;", 1, " u64 nVisited;"),
     // A seek in a range, and a lookup by rowid.
     ("\n      goto seek_not_found;\n    }\n  }", 1, " VISIT(1);"),

@@ -73,6 +73,9 @@ spec:
                   enabled:
                     description: Whether the nodes write the audit log to their standard output.
                     type: boolean
+                  writes:
+                    description: Whether each statement that writes gets a line too.
+                    type: boolean
                 required:
                 - enabled
                 type: object
@@ -91,6 +94,61 @@ spec:
                     maxItems: 8
                     type: array
                     x-kubernetes-list-type: atomic
+                  jwks:
+                    description: Identity providers whose tokens the nodes accept.
+                    items:
+                      description: An identity provider whose tokens the group accepts.
+                      properties:
+                        accessClaim:
+                          description: "The claim that says `ro` or `rw`. Tokens without it are then rejected."
+                          maxLength: 512
+                          minLength: 1
+                          type: string
+                        adminClaim:
+                          description: "The claim whose value `true` makes an admin. By default no token is one."
+                          maxLength: 512
+                          minLength: 1
+                          type: string
+                        audience:
+                          description: "The claim `aud` must have this value."
+                          maxLength: 512
+                          minLength: 1
+                          type: string
+                        databaseClaim:
+                          description: The claim with the name of a database, or with a list of names.
+                          maxLength: 512
+                          minLength: 1
+                          type: string
+                        databasePrefix:
+                          description: What is put before each of those names.
+                          maxLength: 128
+                          type: string
+                        issuer:
+                          description: "The value of the claim `iss`."
+                          maxLength: 512
+                          minLength: 1
+                          type: string
+                        permissionsClaim:
+                          description: The claim with rights by table. Tokens without it are then rejected.
+                          maxLength: 512
+                          minLength: 1
+                          type: string
+                        url:
+                          description: Where the provider publishes its keys.
+                          maxLength: 2048
+                          pattern: "^https://[^/]+"
+                          type: string
+                      required:
+                      - audience
+                      - databaseClaim
+                      - issuer
+                      - url
+                      type: object
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - issuer
+                    x-kubernetes-list-type: map
                   keyLifetime:
                     description: |-
                       How long a key signs tokens before it is rotated, at least one hour. By default only the annotation
@@ -254,6 +312,31 @@ spec:
                   Moves all databases to `failover.standbyGroups`, or else to the rest of its fleet, and keeps new
                   databases out.
                 type: boolean
+              encryption:
+                description: Encryption at rest. It cannot be removed again.
+                properties:
+                  keySecret:
+                    description: |-
+                      The entry of a Secret with the root key: 32 random bytes in base64. During a rotation the new key is on
+                      the first line, and the old one below it. Keep a copy, because no data can be read without it.
+                    properties:
+                      key:
+                        description: The key in the object's data.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - key
+                    - name
+                    type: object
+                required:
+                - keySecret
+                type: object
               failover:
                 default: {}
                 description: Standby groups, and what happens when the whole group is lost.
@@ -718,6 +801,17 @@ spec:
                     description: Region of the bucket.
                     maxLength: 63
                     type: string
+                  sse:
+                    description: A kind of server-side encryption.
+                    enum:
+                    - S3
+                    - KMS
+                    type: string
+                  sseKmsKeyId:
+                    description: "The key for `sse: KMS`. The default is the account's key for S3."
+                    maxLength: 2048
+                    minLength: 1
+                    type: string
                   url:
                     description: |-
                       The bucket and prefix: s3://, gs:// or az://. Outside Kubernetes, file:// names a directory that all
@@ -748,6 +842,10 @@ spec:
                 - url
                 type: object
                 x-kubernetes-validations:
+                - message: "objectStore.sse: needs an s3:// URL"
+                  rule: "!has(self.sse) || self.url.startsWith('s3:')"
+                - message: "objectStore.sseKmsKeyId: needs sse: KMS"
+                  rule: "!has(self.sseKmsKeyId) || (has(self.sse) && self.sse == 'KMS')"
                 - message: "objectStore.url: cannot change; create a group at the new URL and move the databases"
                   rule: "self.url == oldSelf.url"
                 - message: "objectStore: set exactly one of credentialsSecret and workloadIdentity (neither for file://)"
@@ -1053,6 +1151,8 @@ spec:
             - objectStore
             type: object
             x-kubernetes-validations:
+            - message: "encryption: cannot be removed, because the group's data needs the key"
+              rule: "has(self.encryption) || !has(oldSelf.encryption)"
             - message: "memberSets: replicas of all Voter sets together must be 1, 3, 5 or 7"
               rule: "[1,3,5,7].exists(n, n == self.memberSets.map(m, m.role == 'Voter' ? m.replicas : 0).sum())"
             - message: "mode: needs home.region and a location.region in every member set; without regions use Manual"

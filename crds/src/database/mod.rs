@@ -293,6 +293,8 @@ pub enum DatabaseService {
     None,
 }
 
+const PERMISSION: &str = "^.+:((data_(read|add|update|delete)|schema_(add|update|delete)),)*(data_(read|add|update|delete)|schema_(add|update|delete))$";
+
 /// An additional token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -303,6 +305,10 @@ pub struct Token {
     /// The access that the token grants.
     #[serde(default)]
     pub access: Access,
+    /// Rights by table, such as `notes:data_read,data_add` or `all:data_read`. They narrow `access`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 300), regex(pattern = PERMISSION)), extend("x-kubernetes-list-type" = "atomic"))]
+    pub permissions: Vec<String>,
     /// The name of the Secret that holds the token.
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = SECRET_RULES))]
     pub secret_name: String,

@@ -31,6 +31,15 @@ pub struct TemplateRule {
     pub template: String,
 }
 
+/// Encryption of the group's data on its disks and in the object store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Encryption {
+    /// The entry of a Secret with the root key: 32 random bytes in base64. During a rotation the new key is on
+    /// the first line, and the old one below it. Keep a copy, because no data can be read without it.
+    pub key_secret: KeyRef,
+}
+
 /// The Model Context Protocol endpoint of each database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -69,6 +78,43 @@ pub struct Traces {
 pub struct Audit {
     /// Whether the nodes write the audit log to their standard output.
     pub enabled: bool,
+    /// Whether each statement that writes gets a line too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub writes: bool,
+}
+
+/// An identity provider whose tokens the group accepts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct IdentityProvider {
+    /// The value of the claim `iss`.
+    #[schemars(length(min = 1, max = 512))]
+    pub issuer: String,
+    /// Where the provider publishes its keys.
+    #[schemars(length(max = 2048), regex(pattern = "^https://[^/]+"))]
+    pub url: String,
+    /// The claim `aud` must have this value.
+    #[schemars(length(min = 1, max = 512))]
+    pub audience: String,
+    /// The claim with the name of a database, or with a list of names.
+    #[schemars(length(min = 1, max = 512))]
+    pub database_claim: String,
+    /// What is put before each of those names.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schemars(length(max = 128))]
+    pub database_prefix: String,
+    /// The claim that says `ro` or `rw`. Tokens without it are then rejected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 512))]
+    pub access_claim: Option<String>,
+    /// The claim with rights by table. Tokens without it are then rejected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 512))]
+    pub permissions_claim: Option<String>,
+    /// The claim whose value `true` makes an admin. By default no token is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 512))]
+    pub admin_claim: Option<String>,
 }
 
 /// The client protocols that the nodes serve besides HTTP.

@@ -7,7 +7,9 @@ mod settings;
 mod status;
 mod store;
 
-pub use features::{Audit, Buckets, Dialect, Insights, Mcp, Protocols, TemplateRule, Traces};
+pub use features::{
+    Audit, Buckets, Dialect, Encryption, IdentityProvider, Insights, Mcp, Protocols, TemplateRule, Traces,
+};
 pub use fleet::{Fleet, Rebalance};
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
 pub use settings::{
@@ -19,7 +21,7 @@ pub use status::{
     Databases, Lag, Leader, Member, MemberState, Phase, ReplicationGroupStatus, Takeover, reason,
     type_ as condition,
 };
-pub use store::{ObjectStore, WorkloadIdentity};
+pub use store::{ObjectStore, Sse, WorkloadIdentity};
 
 use crate::reference::LocalRef;
 use crate::schema::{Rule, rule};
@@ -48,7 +50,11 @@ pub(crate) const ROOT_RULES: [Rule; 4] = [
     ),
 ];
 
-const RULES: [Rule; 5] = [
+const RULES: [Rule; 6] = [
+    rule(
+        "has(self.encryption) || !has(oldSelf.encryption)",
+        "encryption: cannot be removed, because the group's data needs the key",
+    ),
     rule(
         "[1,3,5,7].exists(n, n == self.memberSets.map(m, m.role == 'Voter' ? m.replicas : 0).sum())",
         "memberSets: replicas of all Voter sets together must be 1, 3, 5 or 7",
@@ -173,6 +179,9 @@ pub struct ReplicationGroupSpec {
     /// The export of OpenTelemetry traces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traces: Option<Traces>,
+    /// Encryption at rest. It cannot be removed again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
     /// The audit log of admin actions and refused tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit: Option<Audit>,

@@ -204,6 +204,10 @@ pub struct Auth {
     /// Secret `<group>-signer`, or in one that the fleet shares. Deleting the Secret revokes those tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sign_tokens: Option<bool>,
+    /// Identity providers whose tokens the nodes accept.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["issuer"]))]
+    pub jwks: Vec<super::IdentityProvider>,
     /// The lifetime of the tokens that the operator issues, at least ten minutes. By default they do not
     /// expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -225,6 +229,7 @@ impl Default for Auth {
             audience: Vec::new(),
             require_scope: None,
             sign_tokens: None,
+            jwks: Vec::new(),
             token_lifetime: None,
             key_lifetime: None,
             rotation_overlap: day(),

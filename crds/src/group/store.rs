@@ -25,7 +25,15 @@ const ENDPOINT_RULES: [Rule; 1] = [rule(
     "write https://host or http://host:port",
 )];
 
-const RULES: [Rule; 3] = [
+const RULES: [Rule; 5] = [
+    rule(
+        "!has(self.sse) || self.url.startsWith('s3:')",
+        "objectStore.sse: needs an s3:// URL",
+    ),
+    rule(
+        "!has(self.sseKmsKeyId) || (has(self.sse) && self.sse == 'KMS')",
+        "objectStore.sseKmsKeyId: needs sse: KMS",
+    ),
     rule(
         "self.url == oldSelf.url",
         "objectStore.url: cannot change; create a group at the new URL and move the databases",
@@ -74,6 +82,23 @@ pub struct ObjectStore {
     /// the label `azure.workload.identity/use: "true"`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload_identity: Option<WorkloadIdentity>,
+    /// S3's server-side encryption to request for each object. By default the bucket's setting applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sse: Option<Sse>,
+    /// The key for `sse: KMS`. The default is the account's key for S3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 2048))]
+    pub sse_kms_key_id: Option<String>,
+}
+
+/// A kind of server-side encryption.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum Sse {
+    /// SSE-S3.
+    S3,
+    /// SSE-KMS.
+    #[serde(rename = "KMS")]
+    Kms,
 }
 
 /// A ServiceAccount that is bound to a cloud identity.

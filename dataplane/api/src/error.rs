@@ -121,6 +121,8 @@ codes! {
     AuthForbidden = "AUTH_FORBIDDEN", Forbidden;
     /// No database with this name exists.
     DatabaseNotFound = "DATABASE_NOT_FOUND", NotFound;
+    /// The database was erased. A standby in another root then erases its copy.
+    DatabaseErased = "DATABASE_ERASED", NotFound;
     /// The request does not specify a database, and there is no default database.
     NamespaceNotFound = "NAMESPACE_NOT_FOUND", NotFound;
     /// A database with this name already exists.

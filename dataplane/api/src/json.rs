@@ -46,6 +46,7 @@ from_json!(
     admin::Usage,
     admin::DatabaseChecksum,
     admin::DatabaseList,
+    admin::Erasure,
     admin::Explanation,
     admin::WriteActivity,
     admin::Fleet,

@@ -14,6 +14,7 @@ pub mod json;
 mod moment;
 mod number;
 pub mod pem;
+pub mod permissions;
 mod public_key;
 pub mod text;
 mod value;

@@ -11,21 +11,19 @@ use bytes::Bytes;
 use orion_api::admin::{Controls, IMPORT_PART_BYTES, Import, ImportPhase, StartImport};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
+use orion_core::encryption::PrivateFile;
 use orion_core::{durable, entry, error_chain};
 use orion_engine::database::Content;
 use orion_engine::node::{Hosted, ImportError, LifecycleError, NewDatabase, Node};
 use orion_http::http::admin::{Error, ImportAdmin};
 use orion_placement::pinned_at_creation;
-use orion_sqlite::sql::{self, FileError};
+use orion_sqlite::sql::{FileError, LocalFile};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tempfile::TempPath;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -62,7 +60,7 @@ struct Upload {
 }
 
 struct Parts {
-    file: Arc<File>,
+    file: Arc<PrivateFile>,
     offsets: HashSet<u64>,
 }
 
@@ -73,8 +71,7 @@ struct Job {
     limits: entry::Limits,
     policy: Option<entry::Policy>,
     controls: Controls,
-    file: Arc<File>,
-    path: TempPath,
+    file: Arc<PrivateFile>,
 }
 
 impl Imports {
@@ -105,7 +102,7 @@ impl Imports {
     }
 
     /// Creates the file, if the disk has space for it and for the outstanding parts of other uploads.
-    async fn create_file(&self, bytes: u64) -> Result<(File, TempPath), Error> {
+    async fn create_file(&self, bytes: u64) -> Result<PrivateFile, Error> {
         let states = Vec::from_iter(self.all.lock().values().map(|it| it.state.borrow().clone()));
         if states.iter().filter(|state| !state.phase.has_ended()).count() >= OPEN_MAX {
             let message = format!("this node is running {OPEN_MAX} imports; try again when one has ended");
@@ -116,12 +113,13 @@ impl Imports {
             .filter(|state| state.phase == ImportPhase::Uploading);
         let promised: u64 = uploading.map(|state| state.file_bytes - state.done_bytes).sum();
         let (folder, reclaimable) = (self.folder.clone(), self.node.reclaimable_disk_bytes());
+        let is_encrypted = self.node.options().database.encrypts_temp_files;
         let created = durable::run_blocking(move || {
             std::fs::create_dir_all(&folder)?;
             let disk = rustix::fs::statvfs(&folder)?;
             let free = (disk.f_bavail * disk.f_frsize + reclaimable).saturating_sub(promised);
             match free >= bytes.saturating_add(bytes.min(RESERVE_BYTES)) {
-                true => Ok(tempfile::NamedTempFile::new_in(&folder)?.into_parts()),
+                true => PrivateFile::new_in(&folder, is_encrypted),
                 false => Err(io::ErrorKind::StorageFull.into()),
             }
         });
@@ -156,13 +154,13 @@ impl Imports {
             .run_until_cancelled(permit)
             .await
             .ok_or_else(cancelled)??;
-        let (path, cancel) = (job.path.to_path_buf(), upload.cancel.clone());
+        let (file, cancel) = (Arc::clone(&job.file), upload.cancel.clone());
         // A stop of the node drops this future, and must end the check too.
         let _ends_check = upload.cancel.clone().drop_guard();
         let is_cancelled = move || cancel.is_cancelled();
         let checked = durable::run_blocking(move || {
-            sql::convert_vector_indexes(&path, is_cancelled.clone())?;
-            sql::check_file(&path, is_cancelled)
+            LocalFile::Private(&file).convert_vector_indexes(is_cancelled.clone())?;
+            LocalFile::Private(&file).check(is_cancelled)
         })
         .await;
         let extent =
@@ -271,7 +269,7 @@ impl ImportAdmin for Imports {
             );
             return Err(Error::new(Code::Quota, message));
         }
-        let (file, path) = self.create_file(file_bytes).await?;
+        let file = self.create_file(file_bytes).await?;
         let (id, file) = (DatabaseId::random(), Arc::new(file));
         let upload = Arc::new(Upload {
             state: watch::Sender::new(Import {
@@ -296,7 +294,6 @@ impl ImportAdmin for Imports {
             name: database.name,
             limits,
             file,
-            path,
         };
         self.node
             .spawn_maintenance(self.clone().run(Arc::clone(&upload), job));

@@ -7,11 +7,11 @@ use orion_api::Code;
 use orion_api::admin::{Job, JobPhase};
 use orion_api::error::ErrorBody;
 use orion_core::durable;
+use orion_core::encryption::PrivateFile;
 use orion_engine::node::Node;
 use orion_http::http::admin::Error;
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -56,16 +56,12 @@ pub(super) struct Running {
 /// A directory with an empty file for a database. It is deleted when this is dropped.
 pub(super) struct Scratch {
     dir: TempDir,
-    pub(super) file: Arc<File>,
+    pub(super) file: Arc<PrivateFile>,
 }
 
 impl Scratch {
     pub(super) fn dir(&self) -> &Path {
         self.dir.path()
-    }
-
-    pub(super) fn path(&self) -> PathBuf {
-        self.dir.path().join("database")
     }
 }
 
@@ -191,6 +187,7 @@ impl Jobs {
     /// Creates a scratch directory, if the disk has space for a database of `bytes`.
     pub(super) async fn scratch(&self, bytes: u64) -> Result<Scratch, Error> {
         let (folder, reclaimable) = (self.folder.clone(), self.node.reclaimable_disk_bytes());
+        let is_encrypted = self.node.options().database.encrypts_temp_files;
         let created = durable::run_blocking(move || {
             std::fs::create_dir_all(&folder)?;
             let disk = rustix::fs::statvfs(&folder)?;
@@ -198,7 +195,7 @@ impl Jobs {
                 return Err(io::ErrorKind::StorageFull.into());
             }
             let dir = TempDir::new_in(&folder)?;
-            let file = File::create_new(dir.path().join("database"))?.into();
+            let file = PrivateFile::new_in(dir.path(), is_encrypted)?.into();
             Ok(Scratch { dir, file })
         });
         created.await.and_then(|created| created).map_err(disk_error)

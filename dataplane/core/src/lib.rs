@@ -11,6 +11,7 @@ pub mod clock;
 pub mod contention;
 pub mod cores;
 pub mod durable;
+pub mod encryption;
 pub mod entry;
 pub mod error_chain;
 #[cfg(feature = "testing")]

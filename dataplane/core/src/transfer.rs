@@ -45,6 +45,9 @@ pub struct Batch {
     /// The public keys that the source's group verifies tokens with.
     #[prost(string, repeated, tag = "12")]
     pub token_keys: Vec<String>,
+    /// Whether the source encrypts what it stores. A target that does not must not store the batch.
+    #[prost(bool, tag = "13")]
+    pub is_encrypted: bool,
 }
 
 /// One page of a [`Batch`].

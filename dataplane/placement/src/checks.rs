@@ -62,6 +62,7 @@ impl Placement {
             source_epoch: database.epoch,
             requires_tokens: self.auth.needs_tokens(),
             uses_tls: self.clients == ClientTransport::Tls,
+            encrypted: source.group.catalog.is_encrypted(),
             timeout_ms: timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS),
             source: None,
         }
@@ -202,6 +203,9 @@ impl Placement {
             self.clients == ClientTransport::Tls,
             "serves clients over TLS",
         );
+        if arrival.encrypted {
+            compare(true, target.group.catalog.is_encrypted(), "encrypts its data");
+        }
         refusals
     }
 

@@ -157,6 +157,7 @@ impl Placement {
             source_epoch: owner.epoch,
             requires_tokens: profile.requires_tokens,
             uses_tls: profile.uses_tls,
+            encrypted: archive.catalog.is_encrypted(),
             timeout_ms: HANDOVER_TIMEOUT_MS,
             source: None,
         };
@@ -285,6 +286,12 @@ impl Placement {
                 "group \"{name}\" has no room for {arriving} more databases within its `limits.databases` of {limit}"
             );
             obstacles.push(Obstacle::forcible(message));
+        }
+        if archive.catalog.is_encrypted() && !target.group.catalog.is_encrypted() {
+            obstacles.push(Obstacle {
+                message: format!("group \"{source}\" encrypts its data and group \"{name}\" does not"),
+                is_forcible: false,
+            });
         }
         let exposes = self.node.databases.standbys.would_expose(&archive.catalog);
         let Some(profile) = archive.catalog.profile() else {

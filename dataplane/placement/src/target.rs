@@ -62,6 +62,7 @@ pub(super) fn arrival_of_record(placement: &Placement, source: &Hosted, record: 
         source_epoch: record.epoch,
         requires_tokens: placement.auth.needs_tokens(),
         uses_tls: placement.clients == ClientTransport::Tls,
+        encrypted: source.group.catalog.is_encrypted(),
         timeout_ms: record.timeout.as_millis() as u64,
         source: None,
     }

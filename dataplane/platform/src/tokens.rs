@@ -2,6 +2,7 @@
 
 use crate::{Call, Reply, invalid};
 use orion_api::admin::CreateToken;
+use orion_api::permissions::Permissions;
 use orion_api::{DatabaseName, parse_duration_ms};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -23,19 +24,20 @@ enum Authorization {
 impl Call {
     pub(crate) async fn token(&self, name: Option<&DatabaseName>) -> Reply {
         let options: Options = self.query()?;
+        let mut body: Map<String, Value> = self.body()?;
+        let permissions = serde_json::from_value(body.remove("fine_grained_permissions").unwrap_or_default());
+        let permissions: Option<Permissions> =
+            permissions.map_err(|why| invalid(format!("fine_grained_permissions: {why}")))?;
         // Turso's client always sends an empty list of databases to attach.
-        if let Some((key, _)) = self
-            .body::<Map<String, Value>>()?
-            .iter()
-            .find(|(_, value)| !is_empty(value))
-        {
+        if let Some((key, _)) = body.iter().find(|(_, value)| !is_empty(value)) {
             return Err(invalid(format!(
-                "the option {key} is not supported; a token covers a whole database, and no attached one"
+                "the option {key} is not supported; a token covers no attached database"
             )));
         }
         let request = CreateToken {
             read_only: options.authorization == Some(Authorization::ReadOnly),
             history: false,
+            permissions: permissions.filter(|it: &Permissions| !it.0.is_empty()),
             ttl_ms: options
                 .expiration
                 .as_deref()

@@ -1,7 +1,7 @@
 //! [`Sessions`] admits requests on one node: it finds their database, checks their token, and limits how many
 //! are in progress.
 
-use crate::auth::{self, AuthError, Grant, SharedAuth};
+use crate::auth::{AuthError, Grant, SharedAuth};
 use crate::directory::{Asker, Directory, Need, relay_to};
 use crate::hrana::{Answer, ConnectionPermit, ConnectionPermits, Databases, Service, Target};
 use crate::names::{self, Meant};
@@ -79,6 +79,7 @@ impl<D: Databases> Sessions<D> {
     /// `a_token_for_one_database_does_not_tell_which_others_there_are`.
     pub async fn admit(&self, caller: &Caller, purpose: Purpose) -> Result<Admitted<D::Database>, Error> {
         let token = caller.token.as_deref();
+        self.auth.learn_key_of(token).await;
         let meant = Meant::of(caller).map(|meant| match (meant, caller.id) {
             // The node that has relayed the request knows only the id from the token.
             (Meant::Named(name), Some(id)) if name.parse().is_ok_and(|named| id == named) => {
@@ -140,6 +141,8 @@ impl<D: Databases> Sessions<D> {
         let recheck = waits.then(|| self.recheck(token, database.present_id(), &name));
         (options.access, options.purpose) = (access, purpose);
         options.admission = Admission::Token { keys, recheck };
+        options.rights = grant.rights().cloned();
+        options.audit = current::audit_of_writes(&name, token.filter(|_| self.auth.needs_tokens()));
         if grant.is_admin() {
             options.view_scope = ViewScope::Node;
         }
@@ -184,7 +187,7 @@ impl<D: Databases> Sessions<D> {
     }
 
     fn database_of_token(&self, token: Option<&str>) -> Option<String> {
-        let database = auth::only_database_of(token.filter(|_| self.auth.needs_tokens())?)?;
+        let database = self.auth.only_database_of(token?)?;
         let by_id = database.parse().ok().and_then(|id| self.databases.name_of(id));
         Some(by_id.unwrap_or(database))
     }

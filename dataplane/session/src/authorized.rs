@@ -4,6 +4,7 @@ use crate::hrana::token;
 use crate::{Admitted, Called, Caller, Error, Procedure, Sessions, call, cohort};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use orion_api::permissions::Action;
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::{Access, Database, IdempotencyKey, Position, RequestOptions};
 use std::pin::pin;
@@ -49,8 +50,10 @@ impl Authorized {
         &mut self.admitted.options
     }
 
-    /// Fails if the database is blocked, for a request that runs no statement.
+    /// Fails if the database is blocked or the token may not read all of it, for a request that runs no
+    /// statement.
     pub fn check_block(&self) -> Result<(), Error> {
+        self.admitted.options.check_all_tables(&[Action::DataRead])?;
         self.admitted.database.check_reads(&self.admitted.options)
     }
 
@@ -59,12 +62,21 @@ impl Authorized {
         let Admitted {
             database, options, ..
         } = &mut self.admitted;
+        options.check_all_tables(match procedure.access() {
+            Access::Read => &[Action::DataRead],
+            Access::Write => &Action::DATA,
+        })?;
+        // A procedure creates its own tables.
+        let options = &mut RequestOptions {
+            rights: None,
+            ..options.clone()
+        };
         options.idempotency = self.key.take_if(|_| procedure.access() == Access::Write);
         let _permit = self.sessions.permit(database, None)?;
         let reservation = self.sessions.service.new_reservation(database);
         let called = cohort::stage(pin!(call(database, procedure, options, reservation))).await;
         // The body is charged once.
-        options.body_bytes = 0;
+        self.admitted.options.body_bytes = 0;
         called
     }
 

@@ -176,7 +176,10 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
     let mut store_config = config.object_store.clone();
     store_config.retry = store_config.retry.with_long_retries();
     let store = Store::open(&store_config)?;
-    let bases = Arc::new(Bases::new(store.clone(), base::Options::default()));
+    let keys = orion_storage::keys::Keys::new(store.clone(), config.root_keys.clone());
+    // Without the root key, every encrypted database would seem lost.
+    keys.check(&config.group).await?;
+    let bases = Arc::new(Bases::with_keys(store.clone(), base::Options::default(), keys));
     let handle = tokio::runtime::Handle::current();
     let pages = Pages::new(PageCache::new(CACHE_BYTES), bases, handle, TIMEOUT);
     let mut recovery = Recovery {

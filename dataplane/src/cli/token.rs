@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
+use orion_api::permissions::{Permission, Permissions};
 use orion_api::{DatabaseName, InvalidName};
 
 use orion_session::auth::{Claims, Right, SigningKey};
@@ -55,6 +56,10 @@ enum Command {
         /// rows.
         #[arg(long)]
         history: bool,
+        /// Allow only these actions, as in notes:data_read,data_add or all:data_read. Repeat the option for several
+        /// tables. The other actions are data_update, data_delete, schema_add, schema_update and schema_delete.
+        #[arg(long, short, value_name = "TABLE:ACTIONS", conflicts_with_all = ["admin", "provisioner"])]
+        permissions: Vec<Permission>,
         /// How long the token is valid, such as 90s, 15m, 12h or 30d, or "never" for a token that does not
         /// expire.
         #[arg(long, short, default_value = "30d", value_parser = parse_lifetime)]
@@ -121,6 +126,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
             admin,
             provisioner,
             history,
+            permissions,
             expires,
             subject,
         } => {
@@ -131,6 +137,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
                 a: Some((*access).into()),
                 admin: *admin,
                 history: *history,
+                perm: (!permissions.is_empty()).then(|| Permissions(permissions.clone())),
                 exp: expires.0.map(|lifetime| (now + lifetime).as_secs() as f64),
                 iat: Some(now.as_secs() as f64),
                 ..Claims::default()
@@ -217,6 +224,7 @@ mod tests {
             access: Access::Ro,
             admin: false,
             provisioner: None,
+            permissions: Vec::new(),
             history: false,
             expires: parse_lifetime("1h").expect("valid"),
             subject: None,

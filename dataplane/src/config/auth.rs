@@ -8,7 +8,9 @@ use serde::{Deserialize, Deserializer};
 use super::Error;
 use super::raw::written;
 use orion_engine::database;
-use orion_session::auth::{Audience, Auth, Grant, PublicKey, SigningKey, StaticToken, Verifier};
+use orion_session::auth::{
+    Audience, Auth, Grant, Issuer, IssuerSettings, PublicKey, SigningKey, StaticToken, Verifier,
+};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -19,6 +21,8 @@ pub(super) struct RawAuth {
     public_key_files: Option<Vec<PathBuf>>,
     #[serde(deserialize_with = "tokens")]
     tokens: Option<Vec<RawToken>>,
+    #[serde(deserialize_with = "written")]
+    jwks: Option<Vec<IssuerSettings>>,
     signing_key_file: Option<PathBuf>,
     audience: Option<Audience>,
     require_scope: bool,
@@ -94,7 +98,11 @@ impl RawAuth {
     /// is empty. The last key may have been removed to revoke it. Tested by
     /// `an_empty_list_of_keys_admits_no_client`.
     pub(super) fn check(self) -> Result<Auth, Error> {
-        if self.public_keys.is_none() && self.public_key_files.is_none() && self.tokens.is_none() {
+        if self.public_keys.is_none()
+            && self.public_key_files.is_none()
+            && self.tokens.is_none()
+            && self.jwks.is_none()
+        {
             return match self.audience {
                 _ if self.signing_key_file.is_some() => Err(Error::value(
                     "auth.signing_key_file",
@@ -136,6 +144,16 @@ impl RawAuth {
                 ));
             }
             verifier.signing_key = Some(key.into());
+        }
+        let mut seen = HashSet::new();
+        for settings in self.jwks.iter().flatten() {
+            let refuse = |why: String| Error::value("auth.jwks", format!("{:?}: {why}", settings.issuer));
+            if !seen.insert(&settings.issuer) {
+                return Err(refuse("the issuer is listed twice".to_owned()));
+            }
+            verifier
+                .issuers
+                .push(Issuer::new(settings.clone()).map_err(refuse)?.into());
         }
         let mut seen = HashSet::new();
         for token in self.tokens.iter().flatten() {

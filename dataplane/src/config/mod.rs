@@ -11,6 +11,7 @@ mod archive;
 mod auth;
 mod cluster;
 mod defaults;
+mod encryption;
 mod error;
 mod fleet;
 mod http;
@@ -29,6 +30,7 @@ use std::time::Duration;
 use orion_api::{DatabaseName, GroupName};
 use url::Url;
 
+use orion_core::encryption::RootKey;
 use orion_engine::node::Cluster;
 use orion_listener::Certificate;
 use orion_session::auth::Auth;
@@ -109,6 +111,10 @@ pub struct Config {
     pub traces: Option<orion_telemetry::traces::Options>,
     /// Where the audit log is written. `None` disables it.
     pub audit: Option<orion_telemetry::audit::Output>,
+    /// Whether the audit log also gets the statements that write.
+    pub audit_writes: bool,
+    /// The root keys of encryption at rest, the current one first.
+    pub root_keys: Vec<RootKey>,
 }
 
 /// The settings that are reloaded while a server runs.
@@ -122,6 +128,8 @@ pub struct Live {
     pub databases: usize,
     /// The rebalancer's mode, and the CAs of the fleet's other groups.
     pub fleet: orion_placement::FleetLive,
+    /// The root keys of encryption at rest.
+    pub root_keys: Vec<RootKey>,
 }
 
 /// The default limits of a database, and the limits of the node.
@@ -285,6 +293,7 @@ impl Config {
         options.archive = self.archive.clone();
         options.cluster = self.cluster.clone();
         options.raise_format = self.raise_format;
+        options.root_keys = self.root_keys.clone();
         options
     }
 

@@ -64,6 +64,7 @@ pub(super) struct Config {
     log: RawLog,
     traces: super::telemetry::RawTraces,
     audit: super::telemetry::RawAudit,
+    encryption: super::encryption::RawEncryption,
 }
 
 fn templates(rules: Vec<TemplateRule>) -> Result<Vec<TemplateRule>, Error> {
@@ -93,6 +94,17 @@ struct ObjectStore {
     attempts: Option<usize>,
     attempt_timeout_ms: Option<u64>,
     total_timeout_ms: Option<u64>,
+    sse: Option<RawSse>,
+    sse_kms_key_id: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum RawSse {
+    #[serde(alias = "AES256")]
+    S3,
+    #[serde(alias = "aws:kms")]
+    Kms,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -275,6 +287,7 @@ impl Config {
             missing_key_files: self.auth.take_missing_files(),
             auth: self.auth.check()?,
             fleet: self.fleet.check_live()?,
+            root_keys: self.encryption.check()?,
         })
     }
 
@@ -344,7 +357,9 @@ impl Config {
             mcp_allow_writes: self.mcp.allow_writes,
             log: self.log.check(),
             traces: self.traces.check()?,
+            audit_writes: self.audit.writes,
             audit: self.audit.check()?,
+            root_keys: self.encryption.check()?,
             data_dir,
         })
     }
@@ -391,6 +406,15 @@ impl ObjectStore {
         if let Some(directory) = self.credentials_dir {
             config.credentials = store::Credentials::Directory(directory);
         }
+        config.sse = match (self.sse, self.sse_kms_key_id) {
+            (None, None) => None,
+            _ if config.url.scheme() != "s3" => {
+                return Err(Error::value("object_store.sse", "needs an s3:// URL"));
+            }
+            (Some(RawSse::S3), None) => Some(store::Sse::S3),
+            (Some(RawSse::Kms), key) => Some(store::Sse::Kms(key)),
+            (_, Some(_)) => return Err(Error::value("object_store.sse_kms_key_id", "needs `sse: kms`")),
+        };
         let retry = &mut config.retry;
         retry.attempts = self.attempts.unwrap_or(retry.attempts);
         retry.attempt = time(

@@ -35,12 +35,14 @@ impl RawTraces {
 #[serde(deny_unknown_fields, default)]
 pub(super) struct RawAudit {
     output: Option<String>,
+    pub(super) writes: bool,
 }
 
 impl RawAudit {
     /// Returns `None` if the audit log is disabled.
     pub(super) fn check(self) -> Result<Option<audit::Output>, Error> {
         match self.output.as_deref() {
+            None if self.writes => Err(Error::value("audit.writes", "needs `audit.output`")),
             None => Ok(None),
             Some("stdout") => Ok(Some(audit::Output::Stdout)),
             // Without this rule, a word such as `stderr` or `off` would become the name of a file.

@@ -81,6 +81,13 @@ object_store:
   # AWS_ACCESS_KEY_ID). By default the credentials come from the environment.
   # credentials_dir: /var/run/secrets/s3
 
+  # S3's server-side encryption to request for each object: s3 (SSE-S3) or kms (SSE-KMS). By default the
+  # bucket's own setting applies.
+  # sse: kms
+
+  # The key for `sse: kms`. The default is the account's key for S3.
+  # sse_kms_key_id: alias/orion
+
   # How many times a failed request is retried after the first attempt.
   attempts: {attempts}
 
@@ -259,6 +266,10 @@ auth:
   # not be one of the keys above. Its tokens never allow the admin API. Without it, the server signs none.
   # signing_key_file: /etc/orion/server.key
 
+  # Identity providers whose tokens are accepted. Each entry has the keys issuer, url, audience and
+  # database_claim, and may have database_prefix, access_claim, permissions_claim and admin_claim.
+  # jwks: []
+
   # The accepted values of a token's `aud` claim. A token with another value is rejected.
   # audience: []
 
@@ -371,10 +382,20 @@ traces:
   # follows the decision in that header instead.
   sample_rate: 1
 
+# Encryption at rest. It is off by default, and a group cannot turn it off again.
+encryption:
+  # A file with the root key, as `openssl rand -base64 32` prints it. During a rotation the new key is on
+  # the first line, and the old one below it. Changes of the file need no restart. Without the key, no data
+  # can be read.
+  # key_file: /etc/orion/root.key
+
 # The audit log, with one JSON line for each admin action and each refused token.
 audit:
   # Either stdout or the path of a file, which may be rotated at any time. The default is no log.
   # output: /var/log/orion/audit.jsonl
+
+  # Whether each statement that writes gets a line too, with its tables and without its values.
+  writes: false
 "#,
         data_dir = defaults::DATA_DIR,
         listen = defaults::LISTEN,

@@ -120,6 +120,9 @@ fn every_commented_key_of_the_template_is_known() {
             // It needs the files that the lines below it name.
             Some(rest) if rest.starts_with("tls:") => String::new(),
             Some("ca: /etc/orion/ca.pem" | "signing_key_file: /etc/orion/server.key") => String::new(),
+            Some("key_file: /etc/orion/root.key") => String::new(),
+            // The template's store is a directory.
+            Some(rest) if rest.starts_with("sse") => String::new(),
             // `# key: value` is an example of a key; a sentence has a space before its colon.
             Some(rest)
                 if rest.split(':').next().is_some_and(|key| !key.contains(' ')) && rest.contains(": ") =>

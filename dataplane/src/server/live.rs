@@ -1,10 +1,14 @@
-//! Reloads part of the configuration while the server runs: the token keys, so that they can be rotated
-//! without a restart, the limit on the number of databases, and a part of `fleet`.
+//! Reloads part of the configuration while the server runs: the token keys and the root keys, so that they
+//! can be rotated without a restart, the limit on the number of databases, and a part of `fleet`.
 
 use crate::config::{self, Live};
+use orion_core::encryption::RootKey;
 use orion_core::error_chain;
+use orion_engine::node::Node;
 use orion_session::auth::NeedsRestart;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// How soon a change is seen.
@@ -58,5 +62,22 @@ pub(super) async fn keep<L>(
             );
         }
         said = problem;
+    }
+}
+
+/// Passes the root keys that were read to [`rotate`], if they have changed.
+pub(super) fn offer(current: &watch::Sender<Vec<RootKey>>, read: Vec<RootKey>) {
+    let is_same =
+        (current.borrow().iter().map(|it| &it.fingerprint)).eq(read.iter().map(|it| &it.fingerprint));
+    if !is_same {
+        current.send_replace(read);
+    }
+}
+
+/// Gives the node each new list of root keys.
+pub(super) async fn rotate(node: Arc<Node>, mut keys: watch::Receiver<Vec<RootKey>>) {
+    while keys.changed().await.is_ok() {
+        let root = keys.borrow_and_update().clone();
+        node.replace_root_keys(root).await;
     }
 }

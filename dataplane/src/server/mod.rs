@@ -36,6 +36,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// Why the server does not start, or stopped by itself.
@@ -137,7 +138,12 @@ where
     let node = Arc::clone(&server.node);
     let (auth, takes) = (server.auth.clone(), Arc::clone(&node));
     let fleet = server.fleet.clone();
+    let root_keys = watch::Sender::new(server.config.root_keys.clone());
+    server
+        .tasks
+        .spawn(live::rotate(Arc::clone(&node), root_keys.subscribe()));
     let take = move |live: Live| {
+        live::offer(&root_keys, live.root_keys);
         let are_others = auth.replace(live.auth)?;
         takes.set_databases_max(live.databases);
         if let Some(fleet) = &fleet {
@@ -145,6 +151,7 @@ where
         }
         Ok(are_others)
     };
+    server.tasks.spawn(server.auth.clone().keep_issuers_current());
     server.tasks.spawn(live::keep(take, load, stop.clone()));
     let ended = tokio::select! {
         signal = signals.first() => Ok(signal),
@@ -194,6 +201,7 @@ impl Server {
         let listeners = Listeners::bind(&mut config).await?;
         let telemetry = Arc::new(Telemetry {
             audit: config.audit.as_ref().map(AuditLog::open).transpose()?,
+            audits_writes: config.audit_writes,
             tracer: config.traces.as_ref().map(Tracer::start).transpose()?,
         });
         let loops = Arc::new(Loops::per_core().map_err(Error::Threads)?);

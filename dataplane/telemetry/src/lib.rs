@@ -19,6 +19,8 @@ pub struct Telemetry {
     pub tracer: Option<traces::Tracer>,
     /// Records admin actions and refused tokens.
     pub audit: Option<audit::AuditLog>,
+    /// Whether that log also gets the statements that write.
+    pub audits_writes: bool,
 }
 
 impl Telemetry {

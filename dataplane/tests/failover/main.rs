@@ -9,6 +9,7 @@ mod automatic;
 mod branches;
 mod crashes;
 mod dropped;
+mod encryption;
 mod fleet;
 mod large;
 mod many;

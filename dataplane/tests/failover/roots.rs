@@ -40,7 +40,7 @@ const STEPS: [(&str, bool); 17] = [
     ("machine::materialized", true),
 ];
 
-fn to(site: &Site) -> String {
+pub fn to(site: &Site) -> String {
     format!("--target-group {} --target-url {}", site.group, site.url())
 }
 

@@ -78,7 +78,32 @@ impl Root {
 
     /// The files below an object path, in order.
     pub fn files(&self, path: &str) -> Vec<PathBuf> {
-        let (mut files, mut folders) = (Vec::new(), vec![self.object(path)]);
+        Root::files_below(self.object(path))
+    }
+
+    /// The objects and the servers' files that contain `marker`.
+    ///
+    /// Only table blocks are compressed. LZ4 stores the first occurrence of a random text as it is, so this
+    /// also finds what a decompression would show.
+    pub fn files_with(&self, marker: &str) -> Vec<PathBuf> {
+        let has_it = |bytes: Vec<u8>| memchr::memmem::find(&bytes, marker.as_bytes()).is_some();
+        let mut files = Root::files_below(self.dir.path().to_owned());
+        // A server may delete a file meanwhile.
+        files.retain(|file| std::fs::read(file).is_ok_and(has_it));
+        files
+    }
+
+    /// Writes the root's key file, with one key for each letter. Returns the configuration that names it.
+    pub fn set_root_keys(&self, letters: &str) -> String {
+        let line = |letter: char| letter.to_string().repeat(42) + "A=\n";
+        let (file, new) = (self.dir.path().join("root.key"), self.dir.path().join("new.key"));
+        std::fs::write(&new, String::from_iter(letters.chars().map(line))).expect("written");
+        std::fs::rename(new, &file).expect("renamed");
+        format!("encryption: {{key_file: '{}'}}\n", file.display())
+    }
+
+    fn files_below(folder: PathBuf) -> Vec<PathBuf> {
+        let (mut files, mut folders) = (Vec::new(), vec![folder]);
         while let Some(folder) = folders.pop() {
             for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
                 let list = if entry.path().is_dir() {
@@ -176,6 +201,13 @@ impl Process {
             .env("AWS_SECRET_ACCESS_KEY", SECRET)
             .env("AWS_REGION", "us-east-1");
         orion
+    }
+
+    /// Replaces a part of the configuration file. An empty `old` adds `new` at the top.
+    pub fn configure(&self, old: &str, new: &str) {
+        let text = std::fs::read_to_string(&self.config).expect("read");
+        assert!(text.contains(old), "{text}");
+        std::fs::write(&self.config, text.replacen(old, new, 1)).expect("written");
     }
 
     /// Starts the server. With a failpoint, it kills itself when it first passes that.

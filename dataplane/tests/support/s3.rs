@@ -144,7 +144,7 @@ impl S3Server {
         *self.front.failing.lock().expect("nobody panics with it") = text.map(str::to_owned);
     }
 
-    /// Method, path and query of all requests since the last call, as they came.
+    /// Method, path, query and any server-side encryption of all requests since the last call, as they came.
     pub fn take_requests(&self) -> Vec<String> {
         std::mem::take(&mut *self.front.requests.lock().expect("nobody panics with it"))
     }
@@ -250,7 +250,13 @@ struct Front {
 
 impl Front {
     async fn answer(self, request: http::Request<Incoming>) -> io::Result<Response<Bytes>> {
-        let line = format!("{} {}", request.method(), request.uri());
+        let mut line = format!("{} {}", request.method(), request.uri());
+        for name in [
+            "x-amz-server-side-encryption",
+            "x-amz-server-side-encryption-aws-kms-key-id",
+        ] {
+            line.extend(request.headers().get(name).map(|value| format!(" {value:?}")));
+        }
         let fate = self.fate(&line);
         self.requests.lock().expect("nobody panics with it").push(line);
         if lists_from_outside(request.uri()) {

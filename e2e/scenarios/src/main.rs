@@ -36,6 +36,7 @@ macro_rules! scenarios {
 
 const SCENARIOS: &[Scenario] = scenarios![
     install::the_chart_installs,
+    encryption::the_root_key_is_rotated_under_load,
     restores::a_database_is_restored_and_branched,
     failover::an_application_outlasts_the_loss_of_its_group,
     fleet::an_application_keeps_its_secret_and_its_pod_in_a_fleet,

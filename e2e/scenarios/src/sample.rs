@@ -66,6 +66,17 @@ impl Sample<'_> {
         Ok(String::from_utf8(value.0)?)
     }
 
+    /// Signs a token with the key of the group `main`. `option` is one of `orion token create`.
+    pub async fn sign(&self, option: &str) -> Result<String> {
+        let key = std::env::temp_dir().join(format!("orion-e2e-{}.key", uuid::Uuid::new_v4()));
+        std::fs::write(&key, self.secret_of("main-keys", "token.key").await?)?;
+        let orion = std::env::current_exe()?.with_file_name("orion");
+        let arguments = ["token", "create", option, "--key", &key.to_string_lossy()];
+        let token = self.stage.run(&orion.to_string_lossy(), &arguments);
+        std::fs::remove_file(&key)?;
+        Ok(token?.trim().to_owned())
+    }
+
     /// The URL of a group's Service, by its address.
     pub fn url_of(&self, group: &str) -> Result<String> {
         let address = self.field(&format!("service {group}"), ".spec.clusterIP")?;

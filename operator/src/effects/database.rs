@@ -409,17 +409,17 @@ impl<'a> Reconciler<'a> {
 
     fn is_secret_missing(&self) -> bool {
         let namespace = self.database.namespace().unwrap_or_default();
-        self.token_secrets().any(|(name, _)| {
+        self.token_secrets().any(|(name, ..)| {
             let key = ObjectKey::new(&namespace, &name);
             matches!(self.shared.caches.lookup("Secret", &key), Owned::Missing)
         })
     }
 
     /// The Secrets that the spec names, and what their tokens allow.
-    fn token_secrets(&self) -> impl Iterator<Item = (String, Access)> {
+    fn token_secrets(&self) -> impl Iterator<Item = (String, Access, &[String])> {
         let further = self.database.spec.tokens.iter();
-        let further = further.map(|token| (token.secret_name.clone(), token.access));
-        std::iter::once((main_secret_name(self.database), Access::ReadWrite)).chain(further)
+        let further = further.map(|token| (token.secret_name.clone(), token.access, &token.permissions[..]));
+        std::iter::once((main_secret_name(self.database), Access::ReadWrite, &[][..])).chain(further)
     }
 
     fn objects_are_right(&self) -> bool {
@@ -641,7 +641,7 @@ impl<'a> Reconciler<'a> {
         let group = self.group.as_ref()?;
         let tokens: Vec<(String, String)> = self
             .token_secrets()
-            .map(|(secret, access)| (secret, self.token(group, actual, access)))
+            .map(|(secret, access, permissions)| (secret, self.token(group, actual, access, permissions)))
             .collect();
         let secrets: Vec<TokenSecret<'_>> = tokens
             .iter()
@@ -655,7 +655,13 @@ impl<'a> Reconciler<'a> {
         ))
     }
 
-    pub(super) fn token(&self, group: &ReplicationGroup, actual: &DatabaseInfo, access: Access) -> String {
+    pub(super) fn token(
+        &self,
+        group: &ReplicationGroup,
+        actual: &DatabaseInfo,
+        access: Access,
+        permissions: &[String],
+    ) -> String {
         let Some(key) = self.signer() else {
             return String::new();
         };
@@ -666,7 +672,7 @@ impl<'a> Reconciler<'a> {
             (unix_now() / half + 2).saturating_mul(half)
         });
         let access = if access == Access::ReadWrite { "rw" } else { "ro" };
-        key.database_token(&actual.id.to_string(), access, expires)
+        key.database_token(&actual.id.to_string(), access, permissions, expires)
     }
 }
 

@@ -127,7 +127,7 @@ impl Reconciler<'_> {
                 "the name now belongs to another database",
             ));
         }
-        let token = self.token(group, actual, Access::ReadWrite);
+        let token = self.token(group, actual, Access::ReadWrite, &[]);
         let header = HeaderValue::try_from(format!("Bearer {token}")).map_err(SqlOutcome::interrupted)?;
         let client = node.with_authorization((!token.is_empty()).then_some(header));
         Ok(client

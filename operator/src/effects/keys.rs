@@ -66,8 +66,21 @@ impl Key {
     }
 
     /// A token for one database, by its id. The same claims give the same token.
-    pub(crate) fn database_token(&self, id: &str, access: &str, expires: Option<i64>) -> String {
+    pub(crate) fn database_token(
+        &self,
+        id: &str,
+        access: &str,
+        permissions: &[String],
+        expires: Option<i64>,
+    ) -> String {
         let mut claims = json!({ "id": id, "a": access });
+        if !permissions.is_empty() {
+            // The CRD refuses a malformed permission. Here it would allow nothing.
+            let parsed = permissions
+                .iter()
+                .filter_map(|it| it.parse::<orion_api::permissions::Permission>().ok());
+            claims["perm"] = json!(Vec::from_iter(parsed));
+        }
         if let Some(expires) = expires {
             claims["exp"] = json!(expires);
         }
@@ -86,8 +99,8 @@ mod tests {
         let again = Key::of_data(&data(&key.to_pem()), "token.key").expect("the same key");
         assert_eq!(again.public(), key.public());
         assert_eq!(
-            again.database_token("x", "rw", None),
-            key.database_token("x", "rw", None)
+            again.database_token("x", "rw", &[], None),
+            key.database_token("x", "rw", &[], None)
         );
         assert!(Key::of_data(&data("!"), "token.key").is_err());
         assert!(Key::of_data(&BTreeMap::new(), "token.key").is_err());

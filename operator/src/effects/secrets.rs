@@ -229,15 +229,24 @@ fn store_keys(url: &str) -> &'static [&'static str] {
 pub(super) async fn credentials(shared: &Shared, group: &ReplicationGroup) -> Credentials {
     let namespace = group.namespace().unwrap_or_default();
     let store = &group.spec.object_store;
+    let root_key = group.spec.encryption.as_ref().map(|it| &it.key_secret);
+    let entry = Vec::from_iter(root_key.map(|it| it.key.as_str()));
     let needed = [
-        (store.credentials_secret.as_ref(), store_keys(&store.url)),
-        (store.ca_bundle_secret.as_ref(), &["ca.crt"][..]),
+        (
+            store.credentials_secret.as_ref().map(|it| &it.name),
+            store_keys(&store.url),
+        ),
+        (
+            store.ca_bundle_secret.as_ref().map(|it| &it.name),
+            &["ca.crt"][..],
+        ),
+        (root_key.map(|it| &it.name), &entry[..]),
     ];
-    for (reference, keys) in needed {
-        let Some(reference) = reference else { continue };
-        match holding(shared, &ObjectKey::new(&namespace, &reference.name), keys).await {
+    for (name, keys) in needed {
+        let Some(name) = name else { continue };
+        match holding(shared, &ObjectKey::new(&namespace, name), keys).await {
             Ok(_) => {}
-            Err(SecretError::Secret) => return Credentials::Missing(reference.name.clone()),
+            Err(SecretError::Secret) => return Credentials::Missing(name.clone()),
             Err(SecretError::Key(why)) => return Credentials::Invalid(why),
             Err(SecretError::Answer) => return Credentials::Unknown,
         }

@@ -19,6 +19,8 @@ pub(super) const CREDENTIALS: &str = "/var/run/secrets/orion-db.dev/store";
 pub(super) const STORE_CA: &str = "/var/run/secrets/orion-db.dev/store-ca";
 /// Where the peers' certificates are mounted.
 pub(super) const PEERS: &str = "/var/run/secrets/orion-db.dev/peers";
+/// Where the root key of encryption at rest is mounted.
+pub(super) const ROOT_KEY: &str = "/var/run/secrets/orion-db.dev/encryption";
 /// Where the key is mounted with which the nodes sign tokens.
 pub(super) const SIGNER: &str = "/var/run/secrets/orion-db.dev/signer";
 
@@ -206,6 +208,24 @@ fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
     if let Some(insights) = spec.insights.as_ref().filter(|it| it.sample_rate > 0.0) {
         config["insights"] = json!({ "sample_rate": insights.sample_rate });
     }
+    if spec.auth.mode == orion_crds::group::AuthMode::Token && !spec.auth.jwks.is_empty() {
+        let entry = |it: &orion_crds::group::IdentityProvider| {
+            json!({
+                "issuer": it.issuer,
+                "url": it.url,
+                "audience": it.audience,
+                "database_claim": it.database_claim,
+                "database_prefix": it.database_prefix,
+                "access_claim": it.access_claim,
+                "permissions_claim": it.permissions_claim,
+                "admin_claim": it.admin_claim,
+            })
+        };
+        config["auth"]["jwks"] = spec.auth.jwks.iter().map(entry).collect();
+    }
+    if let Some(encryption) = &spec.encryption {
+        config["encryption"] = json!({ "key_file": format!("{ROOT_KEY}/{}", encryption.key_secret.key) });
+    }
     if !spec.templates.is_empty() {
         config["templates"] = json!(spec.templates);
     }
@@ -220,6 +240,9 @@ fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
     }
     if spec.audit.as_ref().is_some_and(|audit| audit.enabled) {
         config["audit"] = json!({ "output": "stdout" });
+        if spec.audit.as_ref().is_some_and(|audit| audit.writes) {
+            config["audit"]["writes"] = json!(true);
+        }
     }
     for protocol in Protocol::enabled(spec.protocols) {
         config[protocol.name()] = json!({ "listen": format!("0.0.0.0:{}", protocol.port()) });
@@ -275,6 +298,16 @@ fn store(context: &Context<'_>) -> Value {
     }
     if spec.credentials_secret.is_some() {
         store["credentials_dir"] = json!(CREDENTIALS);
+    }
+    if let Some(sse) = spec.sse {
+        store["sse"] = json!(if sse == orion_crds::group::Sse::Kms {
+            "kms"
+        } else {
+            "s3"
+        });
+    }
+    if let Some(key) = &spec.sse_kms_key_id {
+        store["sse_kms_key_id"] = json!(key);
     }
     store
 }

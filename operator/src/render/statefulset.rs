@@ -283,6 +283,11 @@ fn mounts(context: &Context<'_>) -> Value {
             .signer_secret()
             .map(|_| read_only("signer", super::config::SIGNER)),
     );
+    mounts.extend(
+        spec.encryption
+            .iter()
+            .map(|_| read_only("encryption", super::config::ROOT_KEY)),
+    );
     json!(mounts)
 }
 
@@ -306,6 +311,11 @@ fn volumes(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
         volumes.push(secret("peers", &context.certificate_secret()));
     }
     volumes.extend(context.signer_secret().map(|name| secret("signer", &name)));
+    volumes.extend(
+        spec.encryption
+            .iter()
+            .map(|it| secret("encryption", &it.key_secret.name)),
+    );
     json!(volumes)
 }
 

@@ -124,6 +124,7 @@ pub fn arrival(database: &Database) -> Arrival {
         source_group: database.group.clone(),
         source_epoch: database.epoch,
         requires_tokens: true,
+        encrypted: false,
         uses_tls: false,
         timeout_ms: 1000,
         source: None,

@@ -230,6 +230,8 @@ impl Shared {
             following: self.following(),
             takeovers: self.standbys.takeovers.clone(),
             remote_tenants: Vec::new(),
+            encrypted: false,
+            root_keys: Vec::new(),
         }
     }
 

@@ -7,6 +7,7 @@
 mod controls;
 mod database;
 mod deprecated;
+mod erasure;
 mod fleet;
 mod history;
 mod import;
@@ -30,6 +31,7 @@ pub use database::{
 };
 #[allow(deprecated, reason = "re-exports the former names")]
 pub use deprecated::{Trouble, TroubleKind};
+pub use erasure::{Erasure, Remainder, RemainderKind};
 pub use fleet::{
     ChangePin, DatabaseLoad, Explanation, FLEET_FORMAT, Fleet, FleetGroup, LOCAL_HEADER, PlacementCause,
     PlannedMove, Rebalance,

@@ -143,6 +143,9 @@ pub struct Arrival {
     pub requires_tokens: bool,
     /// Whether the source serves clients over TLS.
     pub uses_tls: bool,
+    /// Whether the source is encrypted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub encrypted: bool,
     /// How long the target waits for the database.
     pub timeout_ms: u64,
     /// Where a target in another root copies the database from.

@@ -1,10 +1,11 @@
 //! Tokens that a server signs.
 
+use crate::permissions::Permissions;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// Body of `POST /databases/{name}/tokens` and of `POST /tokens`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct CreateToken {
     /// Whether the token may only read.
@@ -13,6 +14,9 @@ pub struct CreateToken {
     pub history: bool,
     /// How long it is valid. By default it does not expire. It never outlasts a provisioner's own token.
     pub ttl_ms: Option<u64>,
+    /// Its rights by table. By default it has all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub permissions: Option<Permissions>,
 }
 
 /// A signed token. The server does not store it.

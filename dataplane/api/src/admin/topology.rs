@@ -79,6 +79,12 @@ pub struct Group {
     /// the last hour. Only the leader of a `follow_the_tenant` group reports them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remote_tenants: Vec<RemoteTenant>,
+    /// Whether the group encrypts the data that it stores.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub encrypted: bool,
+    /// The fingerprints of the root keys that open the object store's keyring, as this member last saw it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub root_keys: Vec<String>,
 }
 
 /// The format level that a group needs before it can be deleted.

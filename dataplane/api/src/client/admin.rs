@@ -130,6 +130,16 @@ impl Client {
             .await
     }
 
+    /// Drops the database with this id, deletes its objects and destroys its key. Safe to retry.
+    pub async fn erase_database(
+        &self,
+        name: &DatabaseName,
+        id: DatabaseId,
+    ) -> Result<crate::admin::Erasure, Error> {
+        let url = self.admin_url(&format!("/databases/{name}/erase?id={id}"));
+        self.json(Method::POST, url, HeaderMap::new(), None::<&()>).await
+    }
+
     /// Applies the complete manifest `object`. `kind` is the path segment of its kind, such as `databases`.
     pub async fn apply_object(&self, kind: &str, name: &str, object: &Value) -> Result<AppliedObject, Error> {
         let url = self.admin_url(&object_path(kind, name));

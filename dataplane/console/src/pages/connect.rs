@@ -85,6 +85,7 @@ pub(crate) async fn create_token(
     let request = CreateToken {
         read_only: fields.read_only,
         history: false,
+        permissions: None,
         ttl_ms: (fields.days > 0).then(|| u64::from(fields.days) * 24 * 3_600_000),
     };
     let token = database

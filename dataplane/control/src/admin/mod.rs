@@ -13,7 +13,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use openraft::ServerState;
 use orion_api::admin::{
     AppliedObject, BlobMetrics, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, Controls,
-    CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, Group, GroupList,
+    CreateDatabase, Database, DatabaseChecksum, DatabaseList, DatabaseState, Erasure, Group, GroupList,
     IdempotencyMetrics, Limits, ListDatabases, Member, Metrics, Node as NodeObject, NodeList, ObjectList,
     Parent, PlacementCause, PlacementMetrics, RaftMetrics, RaftState, Role, Selector, StorageMetrics,
     TOKEN_KEYS_MAX, TokenKeys, WriteActivity,
@@ -287,6 +287,8 @@ impl NodeAdmin {
             following: self.placement.following(hosted),
             takeovers: takeovers.map(|record| record.takeover).collect(),
             remote_tenants: self.placement.remote_tenants(hosted),
+            encrypted: group.catalog.is_encrypted(),
+            root_keys: group.keys().fingerprints(),
         }
     }
 }
@@ -541,6 +543,22 @@ impl Admin for NodeAdmin {
             dropped => dropped,
         };
         Ok(self.database(dropped.map_err(|why| self.error_in_its_group(&name, id, why))?))
+    }
+
+    async fn erase_database(&self, name: DatabaseName, id: DatabaseId) -> Result<Erasure, Error> {
+        let turn = self.name_locks.begin(&name).await;
+        self.find_in_all_groups(&name).await?;
+        let missing = || self.error_in_its_group(&name, Some(id), LifecycleError::NotFound(name.to_string()));
+        let found = self.find(&name, |info| info.id == id && info.moved_at_ms.is_none());
+        let hosted = found
+            .and_then(|info| self.node.hosted_named(&info.group))
+            .ok_or_else(missing)?;
+        let (node, group) = (Arc::clone(&self.node), hosted.group.name.clone());
+        let erased = to_its_end(async move {
+            let _guard = turn;
+            node.erase(&hosted, id).await
+        });
+        erased.await.map_err(|why| error(&group, why))
     }
 
     async fn list_groups(&self) -> Result<GroupList, Error> {

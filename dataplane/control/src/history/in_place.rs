@@ -17,7 +17,7 @@ use orion_core::entry::BRANCH_FORMAT;
 use orion_engine::database::{Allowance, Database, IdempotencyKey, Progress, Recorded, RequestOptions, Work};
 use orion_group::archive::history::Goal;
 use orion_http::http::admin::Error;
-use orion_sqlite::sql::{Connection, SavedTable};
+use orion_sqlite::sql::{Connection, LocalFile, SavedTable};
 use std::sync::Arc;
 
 impl Histories {
@@ -137,11 +137,12 @@ impl Histories {
             .await??;
         running.update(|job| (job.version, job.total_bytes) = (Some(file.version), file.extent.bytes()));
         running.enter(JobPhase::Storing, 0);
-        let (path, table) = (scratch.path(), request.table.unwrap_or_default());
+        let (file, table) = (Arc::clone(&scratch.file), request.table.unwrap_or_default());
         let refused =
             |why: &str| Error::new(Code::InvalidRequest, format!("the table was not restored: {why}"));
-        let open =
-            durable::run_blocking(move || SavedTable::open(&path, &table, request.new_table.as_deref()));
+        let open = durable::run_blocking(move || {
+            SavedTable::open(LocalFile::Private(&file), &table, request.new_table.as_deref())
+        });
         let copy = open
             .await
             .map_err(disk_error)?

@@ -76,8 +76,9 @@ impl Histories {
             Err(why) => return Err(failed(&group.name, why)),
             Ok(_) => {
                 running.enter(JobPhase::Checking, 0);
-                let (path, cancel) = (scratch.path(), running.cancel.clone());
-                let check = move || sql::check_integrity(&path, move || cancel.is_cancelled());
+                let (file, cancel) = (Arc::clone(&scratch.file), running.cancel.clone());
+                let check =
+                    move || sql::LocalFile::Private(&file).check_integrity(move || cancel.is_cancelled());
                 let checked = durable::run_blocking(check).await.map_err(disk_error)?;
                 checked.map_err(|why| Error::new(Code::Internal, why.to_string()))?
             }

@@ -142,6 +142,7 @@ impl Histories {
         keys: Keys,
     ) -> Result<(), Error> {
         let (group, name) = (&hosted.group.name, &request.database.name);
+        check_stays_encrypted(hosted, source).await?;
         let asked = Goal {
             time_ms: request.time_ms,
             version: request.version,
@@ -203,4 +204,25 @@ impl Histories {
         tracing::info!(database = %name, source = %source.id, version = %loaded.version, "restored a database");
         Ok(())
     }
+}
+
+/// Refuses to put the data of an encrypted database into a group that is not encrypted.
+async fn check_stays_encrypted(target: &Hosted, source: &Source) -> Result<(), Error> {
+    let group = &target.group;
+    if group.catalog.is_encrypted()
+        || group
+            .keys()
+            .find(source.id)
+            .await
+            .map_err(super::unavailable)?
+            .is_none()
+    {
+        return Ok(());
+    }
+    let message = format!(
+        "{} is encrypted, and group \"{}\" is not",
+        source.label(),
+        group.name
+    );
+    Err(Error::new(Code::InvalidRequest, message))
 }

@@ -356,8 +356,9 @@ impl Histories {
 
 /// INVARIANT: a file is stored only after it has passed SQLite's check of its structure.
 async fn check(running: &Running, scratch: &Scratch, source: &Source) -> Result<(), Error> {
-    let (path, cancel) = (scratch.path(), running.cancel.clone());
-    let checked = durable::run_blocking(move || sql::check_file(&path, move || cancel.is_cancelled()));
+    let (file, cancel) = (Arc::clone(&scratch.file), running.cancel.clone());
+    let checked =
+        durable::run_blocking(move || sql::LocalFile::Private(&file).check(move || cancel.is_cancelled()));
     match checked.await.map_err(disk_error)? {
         Ok(_) => Ok(()),
         Err(_) if running.cancel.is_cancelled() => Err(cancelled()),

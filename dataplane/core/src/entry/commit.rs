@@ -4,7 +4,7 @@
 //! Commit      body, chain, [time], [checkpoint]
 //! CommitBody  database, epoch, base_version, page_count, page_size, pages*, records*, [transaction, parts],
 //!             [new_base]
-//! PageChange  number, checksum of the resulting image, image | delta
+//! PageChange  number, checksum of the resulting image, image | delta | sealed image | sealed delta
 //! ```
 //!
 //! `chain` is [`Chain::next`] of the previous chain and the encoded body, so one hash checks both content and
@@ -144,11 +144,11 @@ pub struct PageChange {
     /// Page number, from 1.
     #[prost(uint32, tag = "1")]
     pub number: u32,
-    /// [`page::checksum`](crate::page::checksum) of the image that results.
+    /// [`page::checksum`](crate::page::checksum) of the image that results. It is 0 if the content is sealed.
     #[prost(fixed64, tag = "2")]
     pub checksum: u64,
     /// How the image is given.
-    #[prost(oneof = "PageContent", tags = "3, 4")]
+    #[prost(oneof = "PageContent", tags = "3, 4, 5, 6")]
     pub content: Option<PageContent>,
 }
 
@@ -173,6 +173,12 @@ pub enum PageContent {
     /// A [`Delta`](crate::page::Delta) against the version before.
     #[prost(bytes = "bytes", tag = "4")]
     Delta(Bytes),
+    /// An image with its checksum, [encrypted](crate::encryption) with the database's key. Since level 6.
+    #[prost(bytes = "bytes", tag = "5")]
+    SealedImage(Bytes),
+    /// A delta with its checksum, encrypted in the same way. Since level 6.
+    #[prost(bytes = "bytes", tag = "6")]
+    SealedDelta(Bytes),
 }
 
 impl PageContent {
@@ -180,6 +186,7 @@ impl PageContent {
     pub fn len(&self) -> usize {
         match self {
             PageContent::Image(bytes) | PageContent::Delta(bytes) => bytes.len(),
+            PageContent::SealedImage(bytes) | PageContent::SealedDelta(bytes) => bytes.len(),
         }
     }
 

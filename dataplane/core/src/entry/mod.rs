@@ -43,7 +43,7 @@ use crate::page::{Image, PageNo};
 /// of old tombstones, and level 5 imports, moves between groups, failover, the times of commits, embedded
 /// replicas and the change feed. Level 6 added the last state of dropped databases, their transfer to another
 /// group, revocations that outlast a drop, the streams of the Redis protocol, large commits, branches
-/// that share objects, and the controls and the usage of databases.
+/// that share objects, the controls and the usage of databases, encryption and erasure.
 pub const FORMAT_LEVEL: u32 = 6;
 
 /// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.
@@ -62,6 +62,9 @@ pub const LARGE_COMMIT_FORMAT: u32 = 6;
 /// The level since which a base can use the tables of another database, a database can be restored in place,
 /// and a [`Policy`] can have a parent and an expiry.
 pub const BRANCH_FORMAT: u32 = 6;
+
+/// The level since which a group can be encrypted, and a database erased.
+pub const ENCRYPTION_FORMAT: u32 = 6;
 
 /// The level since which tombstones leave the catalog.
 pub const FORGET_FORMAT: u32 = 4;

@@ -4,6 +4,7 @@ use super::{Error, IdempotencyKey, Recorded};
 use bytes::Bytes;
 use orion_api::Code;
 use orion_core::clock::now_ms;
+use orion_core::encryption::{Key, open_record};
 use orion_core::entry::Record;
 use prost::Message;
 use std::time::Duration;
@@ -30,10 +31,15 @@ pub(super) fn record_key(key: &IdempotencyKey) -> Bytes {
     [b"i/", key.key.as_bytes()].concat().into()
 }
 
-/// The record for a request that committed something.
+/// The record for a request that committed something. It is sealed with `cipher`, if there is one.
 ///
 /// INVARIANT: no record ends before `kept_for` is over, by the clock of the leader that wrote it.
-pub(super) fn remember(key: &IdempotencyKey, reply: Option<Bytes>, kept_for: Duration) -> (Record, Recorded) {
+pub(super) fn remember(
+    key: &IdempotencyKey,
+    reply: Option<Bytes>,
+    kept_for: Duration,
+    cipher: Option<&Key>,
+) -> (Record, Recorded) {
     let reply = reply.filter(|reply| reply.len() <= REPLY_BYTES_MAX);
     let recorded = if reply.is_some() {
         Recorded::Stored
@@ -47,19 +53,26 @@ pub(super) fn remember(key: &IdempotencyKey, reply: Option<Bytes>, kept_for: Dur
         reply,
         expires_at_ms,
     };
-    (
-        Record {
-            key: record_key(key),
-            value: stored.encode_to_vec().into(),
-            expires_at_ms,
-        },
-        recorded,
-    )
+    let mut record = Record {
+        key: record_key(key),
+        value: stored.encode_to_vec().into(),
+        expires_at_ms,
+    };
+    if let Some(cipher) = cipher {
+        cipher.seal_record(&mut record);
+    }
+    (record, recorded)
 }
 
 /// Compares a record with a new request that has the same key. Returns `None` if the record has expired.
-pub(super) fn recall(key: &IdempotencyKey, value: &Bytes) -> Result<Option<Recorded>, Error> {
-    let stored = Stored::decode(value.clone()).map_err(|error| {
+pub(super) fn recall(
+    key: &IdempotencyKey,
+    value: &Bytes,
+    cipher: Option<&Key>,
+) -> Result<Option<Recorded>, Error> {
+    let sealed = || Error::new(Code::Corrupt, "cannot decrypt the record of the idempotency key");
+    let value = open_record(cipher, &record_key(key), value).ok_or_else(sealed)?;
+    let stored = Stored::decode(value).map_err(|error| {
         Error::new(
             Code::Corrupt,
             format!("cannot decode the record of the idempotency key: {error}"),

@@ -2,10 +2,12 @@
 //! statements.
 
 use super::{Error, Position, ViewScope};
+use orion_api::Code;
 use orion_api::Version;
 use orion_api::hrana::ReadPolicy;
+use orion_api::permissions::Action;
 use orion_core::entry::TokenKeys;
-use orion_sqlite::sql::{Access, Allowance};
+use orion_sqlite::sql::{Access, Allowance, Rights, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,7 +48,32 @@ pub struct RequestOptions {
     pub allowance: Option<Allowance>,
     /// Whether its client can fetch the rows of a large result in parts.
     pub fetches_rows: bool,
+    /// The token's rights by table, if it has them.
+    pub rights: Option<Arc<Rights>>,
+    /// Where its writes are reported, if they are audited.
+    pub audit: Option<Audit>,
 }
+
+/// Receives the writes of a unit when it ends, and whether its client gets a reply. Without a reply, they may or
+/// may not have been committed.
+#[derive(Clone)]
+pub struct Audit(pub Arc<Report>);
+
+type Report = dyn Fn(Vec<Write>, bool) + Send + Sync;
+
+impl std::fmt::Debug for Audit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Audit")
+    }
+}
+
+impl PartialEq for Audit {
+    fn eq(&self, other: &Audit) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for Audit {}
 
 impl RequestOptions {
     /// How long a read waits where the request does not say.
@@ -55,6 +82,15 @@ impl RequestOptions {
     pub const MAX_STALENESS: Duration = Duration::from_secs(10);
     /// The longest key.
     pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 512;
+
+    /// Fails unless the token may do these actions on all tables. Work that is not a client's SQL needs that.
+    pub fn check_all_tables(&self, actions: &[Action]) -> Result<(), Error> {
+        let Some(rights) = &self.rights else { return Ok(()) };
+        let checked = actions
+            .iter()
+            .try_for_each(|action| rights.permissions().check(*action, None));
+        checked.map_err(|why| Error::new(Code::AuthForbidden, why))
+    }
 
     /// Whether the request counts as usage, and meets blocks and quotas. The server's own work does not, nor
     /// does an admin's migration or vacuum.
@@ -80,6 +116,8 @@ impl Default for RequestOptions {
             view_scope: ViewScope::Database,
             allowance: None,
             fetches_rows: false,
+            rights: None,
+            audit: None,
         }
     }
 }

@@ -64,6 +64,8 @@ pub struct Options {
     pub statement_time_max: Option<Duration>,
     /// Where temporary files go.
     pub temp_dir: PathBuf,
+    /// Whether temporary files are encrypted. A node with a root key sets this.
+    pub encrypts_temp_files: bool,
     /// Bytes of temporary files of the node.
     pub temp_quota: Arc<Quota>,
     /// How many of them may be open.
@@ -131,6 +133,7 @@ impl Options {
             sql: sql::Limits::default(),
             statement_time_max: None,
             temp_dir,
+            encrypts_temp_files: false,
             // The free space of the disk decides.
             temp_quota: Quota::new(u64::MAX, None),
             // A server goes by the descriptors that it has.
@@ -165,6 +168,7 @@ impl Options {
                 directory: self.temp_dir.clone(),
                 quota,
                 files: Arc::clone(&quotas.temp_files),
+                is_encrypted: self.encrypts_temp_files,
             },
             heap: Some(Arc::clone(&quotas.heap)),
             observer: None,

@@ -6,13 +6,13 @@
 //! INVARIANT: a unit never reads the views with another unit's scope. Tested by
 //! `the_scope_of_the_views_belongs_to_each_request`.
 
-use super::{Error, Finished, Progress, Work};
+use super::{Audit, Error, Finished, Progress, RequestOptions, Work};
 use bytes::Bytes;
 use orion_api::DatabaseId;
 use orion_core::clock::thread_time;
 use orion_core::entry::Counts;
 use orion_group::group::Meter;
-use orion_sqlite::sql::{Allowance, Connection, SystemViews};
+use orion_sqlite::sql::{Allowance, Connection, Rights, SystemViews, Write};
 use orion_sqlite::vfs::Table;
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
@@ -70,11 +70,11 @@ impl DatabaseViews {
     pub(super) fn scoped(
         &self,
         work: Box<dyn Work>,
-        scope: ViewScope,
+        options: &RequestOptions,
         allowance: Option<Allowance>,
         meter: Option<Arc<Meter>>,
     ) -> Scoped {
-        let views = Arc::clone(match scope {
+        let views = Arc::clone(match options.view_scope {
             ViewScope::Database => &self.database,
             ViewScope::Node => &self.node,
         });
@@ -82,6 +82,14 @@ impl DatabaseViews {
             work,
             views,
             allowance,
+            rights: options.rights.clone(),
+            audited: options.audit.clone().map(|audit| {
+                Box::new(Audited {
+                    audit,
+                    writes: Vec::new(),
+                    has_reply: false,
+                })
+            }),
             metered: meter.map(|meter| Metered {
                 meter,
                 counts: Counts::default(),
@@ -98,6 +106,23 @@ pub(super) struct Scoped {
     views: Arc<SystemViews>,
     allowance: Option<Allowance>,
     metered: Option<Metered>,
+    rights: Option<Arc<Rights>>,
+    audited: Option<Box<Audited>>,
+}
+
+/// The writes of a unit, which are reported however it ends.
+struct Audited {
+    audit: Audit,
+    writes: Vec<Write>,
+    has_reply: bool,
+}
+
+impl Drop for Audited {
+    fn drop(&mut self) {
+        if !self.writes.is_empty() {
+            self.audit.0(std::mem::take(&mut self.writes), self.has_reply);
+        }
+    }
 }
 
 /// What a unit has used so far.
@@ -142,7 +167,10 @@ impl Drop for Metered {
 
 impl Scoped {
     /// Returns the unit with its own type, which must be `W`.
-    pub(super) fn into_inner<W: Work>(finished: Finished<Scoped>) -> Finished<W> {
+    pub(super) fn into_inner<W: Work>(mut finished: Finished<Scoped>) -> Finished<W> {
+        if let Some(audited) = &mut finished.work.audited {
+            audited.has_reply = true;
+        }
         if let Some(metered) = &finished.work.metered {
             metered.meter.add(metered.counts);
         }
@@ -178,15 +206,24 @@ impl Work for Scoped {
             Some(allowance) => connection.allowing(allowance, |it| self.work.resume(it)),
             None => self.work.resume(connection),
         };
+        let mut run = |connection: &mut Connection| match &mut self.audited {
+            Some(audited) => connection.auditing(&mut audited.writes, &mut run),
+            None => run(connection),
+        };
+        connection.set_rights(self.rights.clone());
         let progress = match &mut self.metered {
             Some(metered) => metered.run(connection, run),
             None => run(connection),
         };
+        connection.set_rights(None);
         connection.set_system_views(None);
         progress
     }
 
     fn restart(&mut self) {
+        if let Some(audited) = &mut self.audited {
+            audited.writes.clear();
+        }
         if let Some(metered) = &mut self.metered {
             metered.counts = Counts::default();
         }

@@ -10,6 +10,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use orion_api::NodeId;
 use orion_api::admin::{MOVE_FORMAT, Problem, ProblemKind, Role, Topology};
+use orion_core::entry::ENCRYPTION_FORMAT;
 use orion_core::error_chain;
 use orion_group::group::{self, Group};
 use orion_raft::peer::wire::{Join, Joined, Known, KnownGroup};
@@ -237,6 +238,7 @@ impl Companion {
             && place.format_level == self.group.reads_format
             // A leader of an older release does not record it.
             && (place.topology == self.topology || self.group.catalog.format_level() < MOVE_FORMAT)
+            && (place.has_root_key == self.group.keys().has_root_key() || self.group.catalog.format_level() < ENCRYPTION_FORMAT)
             && is_complete
             && metrics.current_leader.is_some()
             // Both may date from before a restart. A node that gets no calls may be listed under another
@@ -339,6 +341,7 @@ impl Companion {
             zone: self.topology.zone.clone(),
             founder: (founder != self.group.node).then_some(founder.0),
             format_level: self.group.reads_format,
+            has_root_key: self.group.keys().has_root_key(),
         }
     }
 

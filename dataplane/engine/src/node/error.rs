@@ -115,6 +115,9 @@ pub enum Error {
     /// The snapshot that a recovered group starts from could not be fetched.
     #[error("cannot fetch the recovered state from the object store")]
     Seed(#[from] orion_group::archive::Error),
+    /// The node lacks the root key of its data.
+    #[error(transparent)]
+    Keys(#[from] orion_storage::keys::Error),
     /// The peer network failed.
     #[error(transparent)]
     Peers(#[from] peer::Error),

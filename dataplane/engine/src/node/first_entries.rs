@@ -1,10 +1,10 @@
-//! Entries that a leader writes on its own initiative: the signing secret, the format level, and the
-//! completion of a membership change that an earlier leader started.
+//! Entries that a leader writes on its own initiative: the signing secret, the format level, the start of
+//! encryption, and the completion of a membership change that an earlier leader started.
 
 use bytes::Bytes;
 use orion_core::entry::{Kind, SetSigningKey};
 use orion_core::error_chain;
-use orion_group::group::{Error, Group};
+use orion_group::group::{EncryptionError, Group};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -43,9 +43,9 @@ pub(super) async fn end_changes(group: Arc<Group>, stop: CancellationToken) {
 }
 
 /// As the leader, records which formats this node reads. With `raises`, also raises the group's format level
-/// to the highest one that all members read.
+/// to the highest one that all members read. Turns encryption on when that is possible.
 pub(super) async fn keep_format_level(group: Arc<Group>, raises: bool, stop: CancellationToken) {
-    let unmet = "cannot update the format level yet";
+    let unmet = "cannot update the format level or turn encryption on yet";
     after_each_change(&group, || keep(&group, raises), unmet, stop).await;
 }
 
@@ -53,7 +53,7 @@ pub(super) async fn keep_format_level(group: Arc<Group>, raises: bool, stop: Can
 ///
 /// INVARIANT: failed work is retried even if nothing changes. Tested by
 /// `entries_that_a_leader_could_not_write_are_retried`.
-async fn after_each_change<W: Future<Output = Result<(), Error>>>(
+async fn after_each_change<E: std::error::Error + 'static, W: Future<Output = Result<(), E>>>(
     group: &Group,
     mut work: impl FnMut() -> W,
     unmet: &str,
@@ -78,7 +78,7 @@ async fn after_each_change<W: Future<Output = Result<(), Error>>>(
     stop.run_until_cancelled(keeps_on).await;
 }
 
-async fn keep(group: &Group, raises: bool) -> Result<(), Error> {
+pub(super) async fn keep(group: &Group, raises: bool) -> Result<(), EncryptionError> {
     if !group.serves() {
         return Ok(());
     }
@@ -88,7 +88,13 @@ async fn keep(group: &Group, raises: bool) -> Result<(), Error> {
         group.raise_format(level).await?;
         tracing::info!(group = %group.name, level, "raised the group's format level, because all members support it");
     }
-    Ok(())
+    if group.keys().has_root_key()
+        && !group.catalog.is_encrypted()
+        && let Some(why) = group.encryption_waits_for()
+    {
+        tracing::warn!(group = %group.name, "the group is not encrypted yet, because {why}");
+    }
+    group.begin_encryption().await
 }
 
 #[cfg(test)]
@@ -108,7 +114,7 @@ mod tests {
             if attempts == 3 {
                 stop.cancel();
             }
-            std::future::ready(Err(Error::NotLeader))
+            std::future::ready(Err(orion_group::group::Error::NotLeader))
         };
         let tries = after_each_change(&node.home.group, work, "it fails", stop.clone());
         tokio::time::timeout(30 * AGAIN, tries)

@@ -5,7 +5,9 @@ use super::cluster::Companion;
 use super::group_deletion::{Archivers, Keeping};
 use super::lineage::LineageCheck;
 use super::problems::Unsettled;
-use super::{Cluster, Error, Options, created, duplicate_id, first_entries, incarnation, superseded};
+use super::{
+    Cluster, Error, Options, created, duplicate_id, encryption, first_entries, incarnation, superseded,
+};
 use futures::FutureExt;
 use orion_api::admin::{CreateGroup, GroupPlacement, Role};
 use orion_api::{DatabaseId, DatabaseName, GroupName, NodeId, Version};
@@ -47,6 +49,10 @@ pub struct Hosted {
     /// How long a dropped database's objects stay.
     pub(super) drop_retention: Duration,
     pub(super) default_database: Option<DatabaseName>,
+    /// See [`Options::log_kept_for`].
+    pub(super) log_kept_for: Duration,
+    /// Whether the leader raises the format level by itself.
+    pub(super) raises_format: bool,
     /// LIMIT: databases that are served.
     pub databases_max: AtomicUsize,
     /// Held while a database's limits, policies or keys are read and changed.
@@ -141,6 +147,16 @@ impl Shared {
             let watches = superseded::watch(Arc::clone(&group), self.chains.clone());
             tasks.spawn(stop.clone().run_until_cancelled_owned(watches));
         }
+        if self.peers.is_none() && trusted.initialized() && group.keys().has_root_key() {
+            // The first write is encrypted already. After a failure, the task below tries again.
+            drop(first_entries::keep(&group, options.raise_format).await);
+        }
+        let watches = encryption::watch(Arc::clone(&group), options.data_dir.clone());
+        tasks.spawn(once(
+            &trusted,
+            stop,
+            stop.clone().run_until_cancelled_owned(watches).map(drop),
+        ));
         tasks.spawn(first_entries::keep_secret(Arc::clone(&group), stop.clone()));
         tasks.spawn(first_entries::end_changes(Arc::clone(&group), stop.clone()));
         tasks.spawn(first_entries::keep_format_level(
@@ -185,6 +201,8 @@ impl Shared {
             unsettled,
             drop_retention: options.drop_retention,
             default_database: options.default_database.clone(),
+            log_kept_for: options.log_kept_for(),
+            raises_format: options.raise_format,
             databases_max: options.databases_max.into(),
             changing_settings: ChangeLock::default(),
             changing_objects: ChangeLock::default(),

@@ -134,6 +134,7 @@ impl Start<'_> {
             role: Role::Voter,
             format_level: self.options.format_level,
             topology: self.options.topology.clone(),
+            has_root_key: !self.options.root_keys.is_empty(),
         };
         group::found(&seed, dir, self.node, place)?;
         // A leftover seed file is harmless.

@@ -8,6 +8,7 @@ mod cluster;
 mod copies;
 mod created;
 mod duplicate_id;
+mod encryption;
 mod error;
 mod first_entries;
 mod group_deletion;
@@ -44,6 +45,7 @@ use orion_group::group::{Group, Groups};
 use orion_raft::log::{self, Disk};
 use orion_raft::peer::{self, Peers};
 use orion_storage::base::{self, Bases};
+use orion_storage::keys::Keys;
 use orion_storage::overlay::{PageCache, Pages};
 use orion_storage::owner::Chains;
 use orion_storage::store::Store;
@@ -96,9 +98,11 @@ impl std::fmt::Debug for Node {
 impl Node {
     /// Starts the node. A single node leads its groups when this returns. A cluster node continues to search
     /// for its peers in the background.
-    pub fn start(options: Options) -> BoxFuture<'static, Result<Arc<Node>, Error>> {
+    pub fn start(mut options: Options) -> BoxFuture<'static, Result<Arc<Node>, Error>> {
         Box::pin(async move {
             orion_sqlite::sql::compile_options::check()?;
+            options.database.encrypts_temp_files = !options.root_keys.is_empty();
+            encryption::check_data_dir(&options)?;
             let dir = &options.data_dir;
             let io = |what, path: &std::path::Path| {
                 let path = path.to_owned();
@@ -143,8 +147,12 @@ impl Node {
                     .max((options.page_cache_bytes >> 17) as usize),
                 ..options.base.clone()
             };
-            let bases = Arc::new(Bases::new(store.clone(), base));
-            let cache = PageCache::over(options.page_cache_bytes, page_store::start(&options));
+            let keys = Keys::new(store.clone(), options.root_keys.clone());
+            if keys.has_root_key() || !disk.has_unclaimed_entries() {
+                encryption::check_store(&keys, &options.group).await?;
+            }
+            let cache = PageCache::over(options.page_cache_bytes, page_store::start(&options, &keys));
+            let bases = Arc::new(Bases::with_keys(store.clone(), base, keys));
             let pages = Pages::new(cache, bases, Handle::current(), options.base_timeout);
             let pages =
                 Arc::new(pages.with_warming(options.warms_disk_cache || options.base.waking_bytes > 0));

@@ -74,6 +74,8 @@ pub struct Options {
     pub raise_format: bool,
     /// The settings for materializing overlays into the object store.
     pub materialize: materialize::Options,
+    /// The root keys of encryption at rest, the current one first. Without any, nothing is encrypted.
+    pub root_keys: Vec<orion_core::encryption::RootKey>,
 }
 
 /// How a node is one of several.
@@ -153,6 +155,7 @@ impl Options {
             cluster: None,
             format_level: newest_format(),
             raise_format: true,
+            root_keys: Vec::new(),
             materialize,
         }
     }
@@ -160,6 +163,13 @@ impl Options {
     /// Where local snapshots of a group lie.
     pub(super) fn group_dir(&self, group: &GroupName) -> PathBuf {
         self.data_dir.join("groups").join(group.as_str())
+    }
+
+    /// The time after which an entry has left the log and the archive, if entries keep coming. Both are cut at
+    /// snapshots: one must follow the entry, and another must follow that one's retention.
+    pub(super) fn log_kept_for(&self) -> Duration {
+        let archive = self.archive.as_ref();
+        3 * self.snapshot_age + archive.map_or(Duration::ZERO, |it| it.retention + 3 * it.snapshot_age_of(0))
     }
 
     /// When there are local snapshots.

@@ -96,7 +96,8 @@ impl Standbys {
             let follower = self.get(&declared.source)?;
             let source = Arc::clone(&follower.progress().archive.as_ref()?.catalog);
             let entry = source.get(declared.database).filter(|entry| entry.is_owned())?;
-            (!self.would_expose(&source)).then_some(Readable {
+            let can_read = !source.is_encrypted() || group.keys().has_root_key();
+            (can_read && !self.would_expose(&source)).then_some(Readable {
                 group,
                 entry,
                 source,

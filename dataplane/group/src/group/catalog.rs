@@ -62,6 +62,7 @@ pub struct Catalog {
     pub(super) archived_below: AtomicU64,
     /// Whether the group has ended. An ended group has no databases and accepts none.
     pub(super) has_ended: AtomicBool,
+    pub(super) is_encrypted: AtomicBool,
     /// `None` if the group has never had automatic failover.
     pub(super) lease: arc_swap::ArcSwapOption<super::lease::Terms>,
     secret: Secret,
@@ -306,6 +307,7 @@ impl Catalog {
     }
 
     pub(super) fn note_placement_change(&self) {
+        self.note_encryption();
         self.placement_changes.send_replace(());
     }
 

@@ -23,14 +23,17 @@ impl Group {
         members.map(|(_, place)| place.format_level).min().unwrap_or(0)
     }
 
-    /// On the leader: records this node's highest format level in the membership.
+    /// On the leader: records this node's highest format level in the membership, and whether it has a root
+    /// key.
     pub async fn note_own_format(&self) -> Result<(), Error> {
         let _one = self.changing_members.begin().await;
         let metrics = self.metrics();
+        let has_root_key = self.keys().has_root_key();
         match metrics.membership_config.membership().get_node(&self.node.0) {
-            Some(place) if place.format_level != self.reads_format => {
+            Some(place) if (place.format_level, place.has_root_key) != (self.reads_format, has_root_key) => {
                 let place = Place {
                     format_level: self.reads_format,
+                    has_root_key,
                     ..place.clone()
                 };
                 self.set_place(self.node, place).await

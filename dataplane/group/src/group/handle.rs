@@ -306,6 +306,7 @@ impl Group {
             address,
             role: Role::Voter,
             format_level: self.reads_format,
+            has_root_key: self.keys().has_root_key(),
             ..Place::default()
         };
         let members = BTreeMap::from([(self.node.0, place)]);

@@ -316,6 +316,10 @@ impl Machine {
             self.pages.keep_new(&next, images);
             if before.changed_since.is_none() {
                 self.catalog.mark(database.id, true);
+                // With the key, this member stays warm and can lead during an outage of the object store.
+                if self.catalog.is_encrypted() {
+                    self.pages.bases.keys().preload(database.id, self.pages.runtime());
+                }
             }
             self.catalog.publish(&database, next);
             let after = database.published.load();
@@ -437,12 +441,16 @@ impl Machine {
             dropped_at_ms: at_ms,
             at_ms: purged.purged_at_ms,
         };
+        self.pages.bases.keys().forget(database.id);
         Ok(())
     }
 
     fn forget(&self, forget: &entry::Forget) -> Result<(), Refused> {
         let ids: Result<Vec<_>, _> = forget.databases.iter().map(|id| database_id(id)).collect();
-        self.catalog.forget(&ids?);
+        let ids = ids?;
+        self.catalog.forget(&ids);
+        let gone = ids.into_iter().filter(|id| self.catalog.get(*id).is_none());
+        gone.for_each(|id| self.pages.bases.keys().remove(id));
         Ok(())
     }
 

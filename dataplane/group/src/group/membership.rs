@@ -132,6 +132,7 @@ impl Group {
             role: known.role,
             format_level: join.format_level,
             topology: join.topology(),
+            has_root_key: join.has_root_key,
         };
         if place != *known {
             self.set_place(NodeId(join.node), place).await?;
@@ -166,6 +167,11 @@ impl Group {
         let (level, reads) = (self.catalog.format_level(), join.format_level);
         if reads < level {
             return Err(Error::FormatLevel { level, reads });
+        }
+        if self.catalog.is_encrypted() && !join.has_root_key {
+            return Err(Error::Membership(
+                orion_storage::keys::Error::NoRootKey.to_string(),
+            ));
         }
         let membership = metrics.membership_config.membership();
         if let Some(known) = membership.get_node(&join.node) {
@@ -228,6 +234,7 @@ impl Group {
             topology: join.topology(),
             address: join.address,
             format_level: join.format_level,
+            has_root_key: join.has_root_key,
         };
         let added = ChangeMembers::AddNodes(BTreeMap::from([(join.node, place)]));
         self.change(ChangeMembers::Batch(vec![replaced, added]), true)

@@ -35,6 +35,7 @@ pub(super) fn affects_placement(kind: &str) -> bool {
         Declaration::KIND,
         TakeoverRecord::KIND,
         Mirror::KIND,
+        super::encryption::Encryption::KIND,
     ]
     .contains(&kind)
 }

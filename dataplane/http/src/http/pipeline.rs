@@ -21,6 +21,7 @@ use orion_core::contention;
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::RequestOptions;
 use serde_json::value::RawValue;
+use sha2::{Digest, Sha256};
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -93,7 +94,16 @@ pub(super) async fn execute<D: Databases>(
     let understand = |asked: &mut Asked, body: &[u8]| {
         let request = decode(body, &mut asked.options)?;
         if let Some(key) = asked.idempotency_key.take() {
-            asked.options.idempotency = Some(idempotency_key(key, &request)?);
+            let mut key = idempotency_key(key, &request)?;
+            // A stored reply may have rows that other rights would not show.
+            if let Some(rights) = &asked.options.rights {
+                let rights = serde_json::to_vec(rights.permissions()).unwrap_or_default();
+                key.request_hash = Sha256::new_with_prefix(key.request_hash)
+                    .chain_update(rights)
+                    .finalize()
+                    .into();
+            }
+            asked.options.idempotency = Some(key);
         }
         Ok(request)
     };

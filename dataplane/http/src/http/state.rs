@@ -118,6 +118,7 @@ impl<D: Databases> Http<D> {
             async move {
                 let (mut parts, mut body) = request.into_parts();
                 http.check_page(&parts)?;
+                http.auth.learn_key_of(bearer(&parts.headers)).await;
                 let grant = http.authorize(&parts.headers)?;
                 let wanted = match parts.method.is_safe() {
                     true => Access::Read,

@@ -122,6 +122,11 @@ impl Puller {
             let reply = self.remote.send(&request).await?;
             let damaged = StepError::State("a reply of the source does not match its checksum");
             let mut batch = Batch::from_reply(&reply).ok_or(damaged)?;
+            if batch.is_encrypted && !self.hosted.group.catalog.is_encrypted() {
+                return Err(StepError::State(
+                    "the source encrypts its data and this group does not; turn encryption on here",
+                ));
+            }
             let length = batch.bytes();
             if !matches!(batch.state, Some(MoveState::Aborted(_))) {
                 self.store(&mut batch, length).await?;
@@ -177,6 +182,7 @@ impl Puller {
             Some(writer) => writer,
             None => {
                 group.barrier().await?;
+                (group.create_key(self.mirror.database, orion_storage::keys::Coverage::Later)).await?;
                 let writer = group
                     .pages
                     .bases

@@ -241,6 +241,9 @@ impl Granted<'_> {
     /// The database, after a catch-up. Only the move that took it away may still read it.
     async fn database(&self, record: Option<&MoveRecord>) -> Result<Arc<Database>, Error> {
         Databases::catch_up_with(&self.hosted.group).await?;
+        if self.hosted.group.catalog.erasure(self.grant.database).is_some() {
+            return Err(Error::new(Code::DatabaseErased, "the database was erased"));
+        }
         let database = self
             .hosted
             .group
@@ -320,6 +323,7 @@ impl Granted<'_> {
             true => Error::new(Code::Corrupt, error_chain::text(&why)),
             false => Error::new(Code::Unavailable, error_chain::text(&why)),
         })?;
+        self.open_records(&mut batch.records).await?;
         sessions.with(of, |session| match batch.ends_pass {
             false => session.pin(&self.hosted, &snapshot),
             true => drop(session.pinned.take_if(|(it, _)| it.version <= snapshot.version)),
@@ -336,7 +340,23 @@ impl Granted<'_> {
             .offer_at(&snapshot, object.flatten().map(|it| it.name), &database, None);
         batch.offer = offer.ok_or_else(|| Error::new(Code::Unavailable, "the group has no secret yet"))?;
         (batch.state, batch.token_keys) = (state, self.placement.auth.public_keys().unwrap_or_default());
+        batch.is_encrypted = group.catalog.is_encrypted();
         Ok(batch.to_reply())
+    }
+
+    /// Decrypts records for the other root, in which the database has another key.
+    async fn open_records(&self, records: &mut [entry::Record]) -> Result<(), Error> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        let key = self.hosted.group.keys().find(self.grant.database).await;
+        let key = key.map_err(|why| Error::new(Code::Unavailable, error_chain::text(&why)))?;
+        for record in records {
+            let plain = orion_core::encryption::open_record(key.as_deref(), &record.key, &record.value);
+            record.value = plain
+                .ok_or_else(|| Error::new(Code::Corrupt, "an idempotency record cannot be decrypted"))?;
+        }
+        Ok(())
     }
 
     /// Waits briefly until the target of a move has something to do, and returns the state of the move.

@@ -218,7 +218,13 @@ impl Placement {
             puller.delete_old_checkpoints().await?;
             puller.merge_from(TABLES_MAX).await
         };
-        let Err(error) = refresh.await else { return };
+        let refreshed = match refresh.await {
+            Err(StepError::Source(error)) if error.code() == Some(Code::DatabaseErased) => {
+                self.erase_copy(hosted, id).await
+            }
+            refreshed => refreshed,
+        };
+        let Err(error) = refreshed else { return };
         let text = Some(shortened(StoreError::lasting_text(&error)));
         if let Some(mut state) = hosted.group.catalog.copy_state(id).filter(|it| it.error != text) {
             tracing::warn!(database = %id, error = text, "a standby cannot be refreshed; retrying");
@@ -229,6 +235,24 @@ impl Placement {
                 .set_setting(None, &id.to_string(), Some(&state))
                 .await;
         }
+    }
+
+    /// Destroys the key of a standby whose source was erased, and ends the standby, which deletes its copy.
+    async fn erase_copy(&self, hosted: &Hosted, id: DatabaseId) -> Result<(), StepError> {
+        let (group, owner) = (&hosted.group, hosted.chains.current(id).await?);
+        // After a promotion by force, this root has a database of its own with that id.
+        if owner.is_none_or(|it| it.cause == Cause::OtherRoot) && !group.pages.bases.destroy_key(id).await? {
+            return Err(StepError::State(
+                "the source was erased, but branches in this root still need its key",
+            ));
+        }
+        let _one = self.reserving.lock().await;
+        if let Some(mut mirror) = group.catalog.mirror(id) {
+            tracing::info!(database = %mirror.name, "erasing a standby, because its source was erased");
+            mirror.refresh_interval_ms = None;
+            group.set_setting(None, &id.to_string(), Some(&mirror)).await?;
+        }
+        Ok(())
     }
 
     /// Deals with the end of a move, and then removes a mirror that is no standby, with its copy.

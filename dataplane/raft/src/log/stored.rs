@@ -211,6 +211,8 @@ struct NodeMessage {
     region: Option<String>,
     #[prost(string, optional, tag = "7")]
     zone: Option<String>,
+    #[prost(bool, tag = "8")]
+    has_root_key: bool,
 }
 
 fn place(node: NodeMessage) -> Place {
@@ -228,6 +230,7 @@ fn place(node: NodeMessage) -> Place {
             region: node.region,
             zone: node.zone,
         },
+        has_root_key: node.has_root_key,
     }
 }
 
@@ -254,6 +257,7 @@ pub fn membership_to_bytes(membership: &Membership<u64, Place>) -> Bytes {
                 cloud: node.topology.cloud.clone(),
                 region: node.topology.region.clone(),
                 zone: node.topology.zone.clone(),
+                has_root_key: node.has_root_key,
             })
             .collect(),
     };

@@ -72,6 +72,8 @@ pub struct Place {
     pub format_level: u32,
     /// Where it runs, as it said last.
     pub topology: orion_api::admin::Topology,
+    /// Whether it has a root key for encryption, as it said last. Since level 6.
+    pub has_root_key: bool,
 }
 
 /// A local snapshot file. The `orion-group` crate defines its contents.

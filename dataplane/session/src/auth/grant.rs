@@ -2,10 +2,12 @@
 //! and to the admin API.
 
 use super::AuthError;
+use orion_api::permissions::Permissions;
 use orion_api::{DatabaseId, Moment};
 use orion_core::entry::Revoked;
-use orion_engine::database::Access;
+use orion_engine::database::{Access, Rights};
 use std::collections::HashMap;
+use std::sync::Arc;
 
 /// The error for a database that the token does not cover. It is the same whether or not the database exists.
 const NOT_THIS_ONE: AuthError = AuthError::Forbidden("access to this database");
@@ -25,6 +27,8 @@ pub struct Grant {
     admin: Option<Access>,
     /// Whether it may read the past of its databases without being an admin.
     history: bool,
+    /// Its rights by table in each of those databases. Without them it has all.
+    rights: Option<Arc<Rights>>,
 }
 
 /// The right to manage the databases under a prefix of names.
@@ -93,6 +97,20 @@ impl Grant {
             provisioner,
             ..self
         }
+    }
+
+    /// Limits it to some actions on some tables. It then manages nothing, because a branch or an export would
+    /// show all tables.
+    pub fn with_permissions(self, permissions: Permissions) -> Grant {
+        Grant {
+            rights: Some(Arc::new(Rights::new(permissions))),
+            ..self.without_admin()
+        }
+    }
+
+    /// Its rights by table, if it has them.
+    pub fn rights(&self) -> Option<&Arc<Rights>> {
+        self.rights.as_ref()
     }
 
     /// Its right to manage databases, if it has one.
@@ -181,8 +199,13 @@ impl Grant {
                 "reading the past, which holds deleted rows; create a token with `orion token create --history`",
             ));
         }
+        let only_reads = self
+            .rights
+            .as_ref()
+            .is_some_and(|it| it.permissions().only_read());
+        let most = if only_reads { Access::Read } else { Access::Write };
         if self.everywhere == Some(Access::Write) {
-            return Ok(Access::Write);
+            return Ok(most);
         }
         let single = if self.databases.is_empty() {
             None
@@ -190,7 +213,7 @@ impl Grant {
             let by_id = self.databases.get(&id.to_string());
             self.databases.get(name).max(by_id).copied()
         };
-        self.broadly(name).max(single).ok_or(NOT_THIS_ONE)
+        Ok(self.broadly(name).max(single).ok_or(NOT_THIS_ONE)?.min(most))
     }
 
     /// Checks whether the client may learn that no database has this name. A token for single databases must

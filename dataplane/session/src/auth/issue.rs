@@ -55,6 +55,7 @@ impl SharedAuth {
         let claims = Claims {
             a: Some(if request.read_only { Right::Ro } else { Right::Rw }),
             history: request.history,
+            perm: request.permissions,
             exp: expires_s.map(|seconds| seconds as f64),
             iat: Some((now_ms() / 1000) as f64),
             ..Claims::default()

@@ -15,7 +15,8 @@
 //!   token should have an empty `p` too, or a server that does not know the claim lets it into all databases.
 //! - `provision`: `true` also lets the token manage the databases under its `db_prefix`.
 //! - `sub`: the token's holder. It grants nothing, and appears in the audit log.
-//! - `perm`: Turso's permissions by table. Orion cannot enforce them, so it rejects such a token.
+//! - `perm`: Turso's permissions by table, as `[{"t": [names] | null, "a": [actions]}]`. They narrow what the
+//!   other claims give, and rule out `admin` and `provision`.
 //! - `history`: `true` also lets the token read the past of its databases. Admins need no such claim.
 //! - `admin`: `true` also grants the admin API, which covers all databases. This access is read-only if `a`
 //!   is read-only or, in a token without `a`, if `p` is.
@@ -23,15 +24,15 @@
 use super::{AuthError, Grant, SigningKey};
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::{Algorithm, Header};
+use orion_api::permissions::Permissions;
 use orion_engine::database::Access;
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// How far the signer's clock may be ahead of this node's clock.
 const LEEWAY_SECONDS: f64 = 60.0;
 
 /// Longer tokens are rejected without being parsed. Orion's own tokens are about 300 bytes long.
-const TOKEN_BYTES_MAX: usize = 16 << 10;
+pub(super) const TOKEN_BYTES_MAX: usize = 16 << 10;
 
 /// The claims of a JWT.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -59,9 +60,9 @@ pub struct Claims {
         skip_serializing_if = "std::ops::Not::not"
     )]
     pub provision: bool,
-    /// Permissions by table. A token that has them is rejected.
-    #[serde(default, skip_serializing)]
-    pub perm: Option<IgnoredAny>,
+    /// Permissions by table.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub perm: Option<Permissions>,
     /// Whether the token also grants the admin API.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub admin: bool,
@@ -158,6 +159,23 @@ struct Names {
     ns: Option<Vec<String>>,
 }
 
+impl Rights {
+    /// One access to a list of databases.
+    pub(super) fn of(names: Vec<String>, right: Right) -> Rights {
+        let names = Some(Names { ns: Some(names) });
+        match right.access() {
+            Access::Read => Rights {
+                ro: names,
+                ..Rights::default()
+            },
+            Access::Write => Rights {
+                rw: names,
+                ..Rights::default()
+            },
+        }
+    }
+}
+
 impl Right {
     fn access(self) -> Access {
         match self {
@@ -172,6 +190,18 @@ impl Claims {
     pub fn sign(&self, key: &SigningKey) -> Result<String, serde_json::Error> {
         let token = jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), self, &key.encoding_key());
         token.map_err(serde::ser::Error::custom)
+    }
+
+    /// Checks `exp` and `nbf` at a time in Unix seconds.
+    pub(super) fn check_time(&self, now: u64) -> Result<(), AuthError> {
+        let now = now as f64;
+        if self.exp.is_some_and(|exp| now >= exp) {
+            return Err(AuthError::Invalid("it has expired"));
+        }
+        if self.nbf.is_some_and(|nbf| now + LEEWAY_SECONDS < nbf) {
+            return Err(AuthError::Invalid("it is not valid yet"));
+        }
+        Ok(())
     }
 
     /// Restricts the token to the databases under a prefix, also on a server that does not know `db_prefix`.
@@ -220,6 +250,7 @@ impl Claims {
             grant = grant.with_history();
         }
         match self.admin {
+            _ if let Some(permissions) = self.perm => grant.with_permissions(permissions),
             true => grant.with_admin(said.or(listed).unwrap_or(Access::Write)),
             false => grant,
         }
@@ -247,16 +278,13 @@ pub(super) fn verify<S>(
     let (message, signature) = parts.ok_or(MALFORMED)?;
     let header = jsonwebtoken::decode_header(token).map_err(|_| MALFORMED)?;
     if header.alg != Algorithm::EdDSA || header.crit.is_some() {
-        return Err(AuthError::Invalid("only JWTs with alg EdDSA are supported"));
+        return Err(AuthError::Invalid(
+            "only JWTs with alg EdDSA are supported, unless their issuer (iss) is in auth.jwks",
+        ));
     }
     let signer = signer(message, signature).ok_or(AuthError::Stranger("it is not signed by a known key"))?;
     let claims = unverified(token).ok_or(AuthError::Invalid("its claims are malformed"))?;
-    if claims.perm.is_some() {
-        return Err(AuthError::Invalid(
-            "per-table permissions (perm) are not supported; a token covers a whole database",
-        ));
-    }
-    if claims.id.as_deref() == Some("") && claims.p.is_none() && !claims.admin {
+    if claims.id.as_deref() == Some("") && claims.p.is_none() && (!claims.admin || claims.perm.is_some()) {
         return Err(AuthError::Invalid(
             "its id is null or empty; set it to a database's name or id",
         ));
@@ -267,12 +295,6 @@ pub(super) fn verify<S>(
             "its audience (aud) is not listed in auth.audience",
         ));
     }
-    let now = now as f64;
-    if claims.exp.is_some_and(|exp| now >= exp) {
-        return Err(AuthError::Invalid("it has expired"));
-    }
-    if claims.nbf.is_some_and(|nbf| now + LEEWAY_SECONDS < nbf) {
-        return Err(AuthError::Invalid("it is not valid yet"));
-    }
+    claims.check_time(now)?;
     Ok((claims, signer))
 }

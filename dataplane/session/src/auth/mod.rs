@@ -16,11 +16,14 @@
 //! A server with a signing key issues tokens itself (`issue`). They count like those of the group's keys, but
 //! never for the admin API.
 //!
+//! A token that names a configured identity provider is verified with that provider's keys alone (`issuer`).
+//!
 //! The transports call this module. It does not parse headers or classify statements.
 
 mod grant;
 mod identity;
 mod issue;
+mod issuer;
 mod jwt;
 mod shared;
 mod signer;
@@ -28,6 +31,7 @@ mod signer;
 pub use grant::{Grant, Provisioner};
 pub(crate) use identity::{subject_of, token_id};
 pub use issue::Covers;
+pub use issuer::{Issuer, IssuerSettings};
 pub use jwt::{Audience, Claims, Right, Rights};
 pub use orion_api::PublicKey;
 pub use orion_core::signing_key::{KeyError, SigningKey};
@@ -58,6 +62,8 @@ pub struct Verifier {
     pub keys: Vec<PublicKey>,
     /// The key with which this server signs tokens.
     pub signing_key: Option<Arc<SigningKey>>,
+    /// The identity providers.
+    pub issuers: Vec<Arc<Issuer>>,
     /// The static tokens.
     pub tokens: Vec<StaticToken>,
     /// The accepted values of the claim `aud`. A JWT without that claim is accepted too.
@@ -156,7 +162,10 @@ impl Verifier {
         }
         let seconds = now.duration_since(UNIX_EPOCH).map_or(0, |age| age.as_secs());
         let signer = |message: &str, signature: &str| Signer::find(self, keys, hash, message, signature);
-        let (claims, signer) = jwt::verify(token, signer, &self.audience, seconds)?;
+        let (claims, signer) = match Issuer::of(&self.issuers, token) {
+            Some((issuer, said)) => (issuer.verify((token, hash), &said, seconds)?, Signer::Issuer),
+            None => jwt::verify(token, signer, &self.audience, seconds)?,
+        };
         let revoked = keys
             .and_then(|keys| keys.revoked.as_ref())
             .filter(|_| signer != Signer::LaterKey);
@@ -176,12 +185,6 @@ impl Verifier {
             false => Ok(grant),
         }
     }
-}
-
-/// Returns the name or id of the database that a JWT is for, if it is for exactly one. The token is not
-/// verified, so the result only selects the database to verify it against.
-pub(crate) fn only_database_of(token: &str) -> Option<String> {
-    jwt::unverified(token)?.grant().into_only_database()
 }
 
 #[cfg(test)]

@@ -1,9 +1,12 @@
 //! The current keys and tokens, shared by all request handlers and replaceable at run time.
 
-use super::{Auth, AuthError, Grant, PublicKey};
+use super::issuer::UNKNOWN_KEY;
+use super::{Auth, AuthError, Grant, Issuer, PublicKey, jwt};
 use arc_swap::ArcSwap;
+use futures::future::{BoxFuture, join_all};
 use orion_core::entry::TokenKeys;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// An [`Auth`] that can be replaced while requests are being verified.
 #[derive(Clone, Debug)]
@@ -28,6 +31,51 @@ impl SharedAuth {
     /// Verifies a token for a database. See [`Auth::verify_on`].
     pub fn verify_on(&self, token: Option<&str>, keys: Option<&TokenKeys>) -> Result<Grant, AuthError> {
         self.0.load().verify_on(token, keys)
+    }
+
+    /// Returns the name or id of the database that a JWT is for, if it is for exactly one. The token is not
+    /// verified, so the result only selects the database to verify it against.
+    pub(crate) fn only_database_of(&self, token: &str) -> Option<String> {
+        let Auth::Enabled(verifier) = &**self.0.load() else {
+            return None;
+        };
+        let claims = match Issuer::of(&verifier.issuers, token) {
+            Some((issuer, said)) => issuer.translate(&said).ok(),
+            None => jwt::unverified(token),
+        };
+        claims?.grant().into_only_database()
+    }
+
+    /// If an identity provider has signed the token with a key that this node lacks, waits for its keys.
+    pub async fn learn_key_of(&self, token: Option<&str>) {
+        let issuer = match (&**self.0.load(), token) {
+            (Auth::Enabled(verifier), Some(token)) => {
+                Issuer::of(&verifier.issuers, token).map(|(it, _)| Arc::clone(it))
+            }
+            _ => None,
+        };
+        if let Some(issuer) = issuer.filter(|_| self.verify(token) == Err(UNKNOWN_KEY)) {
+            Box::pin(issuer.refresh()).await;
+        }
+    }
+
+    /// Keeps the keys of the identity providers current. Never returns.
+    pub fn keep_issuers_current(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                if let Auth::Enabled(verifier) = &*self.0.load_full() {
+                    join_all(
+                        verifier
+                            .issuers
+                            .iter()
+                            .filter(|it| it.is_due())
+                            .map(|it| it.refresh()),
+                    )
+                    .await;
+                }
+                tokio::time::sleep(Duration::from_secs(10)).await;
+            }
+        })
     }
 
     /// Whether authentication is enabled.
@@ -63,12 +111,16 @@ impl SharedAuth {
     ///
     /// INVARIANT: a file that is briefly empty never disables authentication. Tested by
     /// `keys_change_but_authentication_stays`.
-    pub fn replace(&self, auth: Auth) -> Result<bool, NeedsRestart> {
+    pub fn replace(&self, mut auth: Auth) -> Result<bool, NeedsRestart> {
         let before = self.0.load();
-        match (&**before, &auth) {
-            (Auth::Enabled(old), Auth::Enabled(new)) if old == new => Ok(false),
+        match (&**before, &mut auth) {
+            (Auth::Enabled(old), Auth::Enabled(new)) if *old == *new => Ok(false),
             (Auth::Disabled, Auth::Disabled) => Ok(false),
-            (Auth::Enabled(_), Auth::Enabled(_)) => {
+            (Auth::Enabled(old), Auth::Enabled(new)) => {
+                // An unchanged issuer keeps the keys that it has fetched.
+                for issuer in &mut new.issuers {
+                    *issuer = Arc::clone(old.issuers.iter().find(|it| **it == *issuer).unwrap_or(issuer));
+                }
                 self.0.store(Arc::new(auth));
                 Ok(true)
             }

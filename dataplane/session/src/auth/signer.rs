@@ -28,6 +28,8 @@ pub(super) enum Signer {
     Group,
     /// The key with which the server signs tokens.
     Server,
+    /// A key of an identity provider. A database's own keys do not replace it.
+    Issuer,
     /// One of the database's own keys.
     Database,
     /// Such a key that was set after the database had revoked its tokens.
@@ -78,12 +80,12 @@ impl Signer {
     /// INVARIANT: neither a database's own key nor the server's key grants the admin API. Tested by
     /// `a_databases_own_key_is_good_for_it_alone` and `the_servers_key_makes_no_admin_and_no_provisioner`.
     pub(super) fn limit(self, grant: Grant, database: Option<&TokenKeys>) -> Result<Grant, AuthError> {
-        let grant = if self == Signer::Group {
+        let grant = if matches!(self, Signer::Group | Signer::Issuer) {
             grant
         } else {
             grant.without_admin()
         };
-        match matches!(self, Signer::Database | Signer::LaterKey)
+        match matches!(self, Signer::Database | Signer::LaterKey | Signer::Issuer)
             || database.is_none_or(|keys| keys.with_group)
         {
             true => Ok(grant),

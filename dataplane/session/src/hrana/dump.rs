@@ -92,6 +92,7 @@ impl Dump {
                     sql::Kind::Corrupt => Code::Corrupt,
                     // A retry would fail in the same way.
                     sql::Kind::Invalid => Code::InvalidRequest,
+                    sql::Kind::Denied => Code::AuthForbidden,
                     _ => Code::Unavailable,
                 };
                 Err((code, error.to_string()))

@@ -6,6 +6,7 @@ use super::span::Statements;
 use crate::auth::SharedAuth;
 use crate::hrana::Outcomes;
 use crate::{TraceContext, wire};
+use orion_engine::database::Audit;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -56,4 +57,9 @@ pub fn trace_context() -> TraceContext {
     let observation = observation();
     let span = observation.as_ref().and_then(|it| it.span.as_ref());
     span.map(wire::context_of).unwrap_or_default()
+}
+
+/// Where the request's writes to a database are reported, if they are audited. `token` must be verified.
+pub(crate) fn audit_of_writes(database: &str, token: Option<&str>) -> Option<Audit> {
+    super::writes::audit(&*observation()?, database, token)
 }

@@ -14,6 +14,7 @@ mod audit;
 pub mod current;
 mod observation;
 mod span;
+mod writes;
 
 pub use audit::BodyCopy;
 pub use observation::{Observation, Reply, Request, Source};

@@ -5,6 +5,7 @@
 //! use double-quoted strings.
 
 use super::arguments::{self, Args};
+use super::audit::Write;
 use super::budget::{Budget, Watch};
 use super::change_feed::Feed;
 use super::dialect::{self, Translation, tokens};
@@ -17,6 +18,7 @@ use super::policy::Policy;
 use super::prepare::For;
 use super::rebuild::Rebuild;
 use super::result::{Description, Effort, Parameter, StatementResult};
+use super::rights::Rights;
 use super::savepoints::Savepoints;
 use super::schema_change::SchemaChange;
 use super::statement::{Source, Wanted, column_bytes, columns, too_large};
@@ -73,6 +75,12 @@ pub struct Connection {
     /// Those of the last statement.
     pub(super) rows_read: Cell<u64>,
     pub(super) effort: Cell<Effort>,
+    /// The rights by table of the running unit, if its token has them.
+    pub(super) rights: Option<Arc<Rights>>,
+    /// The writes of the running unit, if they are audited.
+    pub(super) writes: RefCell<Option<Vec<Write>>>,
+    /// The number of the open transaction in the audit log, once it has a line there.
+    pub(super) audited_transaction: Cell<Option<u64>>,
     pub(super) fingerprints: Fingerprints,
     /// That of the schema, as of the last guarded statement.
     pub(super) fingerprint: Cell<Option<orion_pgtypes::Fingerprint>>,
@@ -136,6 +144,9 @@ impl Connection {
             counters,
             rows_read: Cell::new(0),
             effort: Cell::default(),
+            rights: None,
+            writes: RefCell::default(),
+            audited_transaction: Cell::new(None),
             fingerprints: Fingerprints::default(),
             fingerprint: Cell::new(None),
             link: Arc::clone(&link),
@@ -177,10 +188,9 @@ impl Connection {
         let watch = Arc::clone(&self.watch);
         self.link.watch_heap(move || watch.is_late());
         let policy = Arc::clone(&self.policy);
-        self.inner
-            .authorizer(Some(move |context: rusqlite::hooks::AuthContext<'_>| {
-                policy.authorize(&context)
-            }))
+        vfs::set_authorizer(&mut self.inner, move |context, is_nested| {
+            policy.authorize(context, is_nested)
+        })
     }
 
     /// Adds tables of the service's own.
@@ -240,7 +250,9 @@ impl Connection {
         began: Instant,
     ) -> Result<StatementResult, Error> {
         self.admit(sql, For::Running, budget, began)?;
-        let prepared = self.prepare(sql, For::Running);
+        let prepared = self
+            .prepare(sql, For::Running)
+            .inspect_err(|error| self.audit_refusal(sql, error));
         let mut prepared = prepared.map_err(|error| self.loss_or(error))?;
         let mut facts = prepared.facts;
         facts.compares_polygons |= more.compares_polygons;

@@ -68,6 +68,8 @@ pub(super) struct Facts {
     pub(super) analyzes: bool,
     /// The tables that it writes, a bit each; the last bit is for all that have none of their own.
     pub(super) written: u64,
+    /// The same for the tables and views whose definition it changes.
+    pub(super) defined: u64,
     /// It writes a virtual table, whose module runs statements of its own. `None` if that was not checked.
     pub(super) writes_by_module: Option<bool>,
     /// A PRAGMA. Many take effect when they are prepared, so they must never be cached.
@@ -314,6 +316,23 @@ pub(super) fn written_by<'a>(action: &AuthAction<'a>) -> Option<&'a str> {
         AuthAction::Insert { table_name }
         | AuthAction::Delete { table_name }
         | AuthAction::Update { table_name, .. } => Some(table_name),
+        _ => None,
+    }
+}
+
+/// The table or view whose definition, indexes or triggers an action changes.
+pub(super) fn defined_by<'a>(action: &AuthAction<'a>) -> Option<&'a str> {
+    match *action {
+        AuthAction::CreateTable { table_name }
+        | AuthAction::DropTable { table_name }
+        | AuthAction::AlterTable { table_name, .. }
+        | AuthAction::CreateIndex { table_name, .. }
+        | AuthAction::DropIndex { table_name, .. }
+        | AuthAction::CreateTrigger { table_name, .. }
+        | AuthAction::DropTrigger { table_name, .. }
+        | AuthAction::CreateVtable { table_name, .. }
+        | AuthAction::DropVtable { table_name, .. } => Some(table_name),
+        AuthAction::CreateView { view_name } | AuthAction::DropView { view_name } => Some(view_name),
         _ => None,
     }
 }

@@ -56,6 +56,7 @@ impl Options {
             directory: std::env::temp_dir(),
             quota: Quota::new(limits.temp_bytes, None),
             files: Quota::new(u64::MAX, None),
+            is_encrypted: false,
         };
         Options {
             role,

@@ -6,11 +6,13 @@
 //! reaches `Step`.
 
 use super::change_feed::changes_the_log;
-use super::facts::{Facts, Instead, note, written_by};
+use super::facts::{Facts, Instead, defined_by, note, written_by};
 use super::functions::polygons;
 use super::pragmas::{self, Rule};
+use super::rights::{MAY_READ, Rights};
 use super::targets::Targets;
 use crate::vfs::Link;
+use orion_libsqlite::{MAY_DELETE, USES_TABLE};
 use parking_lot::Mutex;
 use rusqlite::ffi;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
@@ -45,6 +47,9 @@ pub(super) struct Policy {
     /// The change feed was on at the last check.
     protects_change_log: AtomicBool,
     tables: Mutex<Tables>,
+    /// The same for [`Facts::defined`].
+    defined: Mutex<Tables>,
+    rights: Mutex<Option<Arc<Rights>>>,
 }
 
 /// Tables that were written, in the order of their bits in [`Facts::written`].
@@ -79,6 +84,8 @@ struct State {
     /// SQLite prepared it again after a schema change, and its facts no longer hold.
     is_outgrown: bool,
     denied: Option<String>,
+    /// The table that the statement creates or drops, if rights by table apply.
+    own_table: Option<String>,
     /// Set while [`Policy::recording`] runs.
     targets: Option<Box<Targets>>,
 }
@@ -99,6 +106,8 @@ impl Policy {
             modules_write: AtomicBool::new(false),
             protects_change_log: AtomicBool::new(false),
             tables: Mutex::default(),
+            defined: Mutex::default(),
+            rights: Mutex::default(),
             state: Mutex::new(State {
                 phase: Phase::Internal,
                 asked: false,
@@ -108,6 +117,7 @@ impl Policy {
                 wrote_more: false,
                 is_outgrown: false,
                 denied: None,
+                own_table: None,
                 targets: None,
             }),
         })
@@ -133,6 +143,7 @@ impl Policy {
             wrote_more: false,
             is_outgrown: false,
             denied: None,
+            own_table: None,
             targets: None,
         };
     }
@@ -192,13 +203,71 @@ impl Policy {
         self.state.lock().denied.take()
     }
 
+    /// Records why a statement is refused.
+    pub(super) fn deny(&self, reason: String) {
+        self.state.lock().denied.get_or_insert(reason);
+    }
+
+    pub(super) fn set_rights(&self, rights: Option<Arc<Rights>>) {
+        *self.rights.lock() = rights;
+    }
+
+    /// The names of the tables that a statement defines, or else of those that it writes, and whether it has others
+    /// too.
+    pub(super) fn names_of(&self, facts: Facts) -> (Vec<String>, bool) {
+        let (tables, bits) = match facts.defined {
+            0 => (self.tables.lock(), facts.written),
+            defined => (self.defined.lock(), defined),
+        };
+        let names = tables
+            .0
+            .iter()
+            .enumerate()
+            .filter(|(bit, _)| bits >> bit & 1 == 1);
+        (
+            names.map(|(_, name)| name.to_string()).collect(),
+            bits >> OTHERS != 0,
+        )
+    }
+
     /// The authorizer callback.
-    pub(super) fn authorize(&self, context: &AuthContext<'_>) -> Authorization {
+    pub(super) fn authorize(&self, context: &AuthContext<'_>, is_nested: bool) -> Authorization {
+        if let Some(rights) = &*self.rights.lock() {
+            let state = &mut *self.state.lock();
+            if state.phase != Phase::Internal
+                && let Err(reason) = rights.check(context, is_nested, &mut state.own_table)
+            {
+                state.denied.get_or_insert(reason);
+                return Authorization::Deny;
+            }
+        }
+        if matches!(
+            context.action,
+            AuthAction::Unknown {
+                code: USES_TABLE | MAY_DELETE,
+                ..
+            }
+        ) {
+            return Authorization::Allow;
+        }
+        if is_nested
+            && matches!(
+                context.action,
+                AuthAction::Pragma {
+                    pragma_name: MAY_READ,
+                    ..
+                }
+            )
+        {
+            return Authorization::Ignore;
+        }
+        let defined = defined_by(&context.action).map_or(0, |table| self.defined.lock().bit_of(table));
         let written = written_by(&context.action).map_or(0, |table| self.tables.lock().bit_of(table));
         let (phase, is_inline, is_known) = {
             let mut state = self.state.lock();
             state.asked = true;
             state.facts.written |= written;
+            state.facts.defined |= defined;
             if let Some(targets) = &mut state.targets {
                 targets.note(context);
             }

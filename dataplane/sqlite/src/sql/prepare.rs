@@ -92,6 +92,8 @@ impl Connection {
             None if is_begin_read_only(sql) => BEGIN_READ_ONLY,
             None => sql.trim(),
         };
+        let tagged = self.rights.as_ref().map(|rights| rights.tagged(text));
+        let text = tagged.as_deref().unwrap_or(text);
         let change = translation.and_then(Translation::into_change);
         let (prepared, seen) = self.with_system_views(text, || self.prepare_current(text, purpose));
         let is_long = text.len() > KEPT_SQL_BYTES || self.has_registered_views();

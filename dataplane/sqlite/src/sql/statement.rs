@@ -79,6 +79,7 @@ impl Connection {
         if result.as_ref().is_err_and(|error| self.will_retry(error)) {
             return result;
         }
+        self.audit(statement, source, &result);
         self.effort.update(|before| Effort {
             rows_read: before.rows_read + self.rows_read.get(),
             rows_written: before.rows_written + result.as_ref().map_or(0, |it| it.rows_written),
@@ -112,6 +113,8 @@ impl Connection {
             return Ok(StatementResult::default());
         }
         self.check_transaction()?;
+        let is_allowed = self.check_rights(facts, !statement.readonly(), change);
+        is_allowed.map_err(|error| self.failed(error))?;
         self.admit_write(statement, facts)?;
         let (is_inline, writes) = (self.watch.is_inline(), !statement.readonly());
         // INVARIANT: no module writes inline, where values must be small. FTS4 and FTS5 ignore the refusal of

@@ -5,11 +5,10 @@
 //!
 //! LIMIT: it compares the number of an index's entries with its table, but not their contents.
 
-use super::{dialect, functions};
+use super::{LocalFile, dialect, functions};
 use orion_core::page::{Extent, PageSize};
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags};
-use std::path::Path;
 use std::time::Duration;
 
 /// How SQLite begins its findings about b-trees and the free list, and about the size of an index. They come
@@ -46,11 +45,10 @@ impl From<rusqlite::Error> for FileError {
 
 /// Opens a file that may be damaged. Its statements end early once `is_cancelled`.
 pub(super) fn open_for_check(
-    path: &Path,
+    file: LocalFile<'_>,
     is_cancelled: impl FnMut() -> bool + Send + 'static,
 ) -> rusqlite::Result<Connection> {
-    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let mut file = Connection::open_with_flags(path, flags)?;
+    let mut file = file.open(OpenFlags::SQLITE_OPEN_READ_ONLY)?;
     file.busy_timeout(Duration::ZERO)?;
     file.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
     file.progress_handler(10_000, Some(is_cancelled))?;
@@ -106,39 +104,39 @@ fn refuse_findings(file: &Connection, beginnings: &[&str]) -> Result<(), FileErr
     Ok(())
 }
 
-/// Checks a file that nothing else uses, and returns its extent. The check ends early once `is_cancelled`.
-pub fn check_file(
-    path: &Path,
-    is_cancelled: impl FnMut() -> bool + Send + 'static,
-) -> Result<Extent, FileError> {
-    let file = open_for_check(path, is_cancelled)?;
-    refuse_findings(&file, &STRUCTURAL).map_err(|error| match unsupported_feature(&file) {
-        Some(feature) => FileError::Unreadable(feature.to_owned()),
-        None => error,
-    })?;
-    let encoding: String = file.pragma_query_value(None, "encoding", |row| row.get(0))?;
-    if encoding != "UTF-8" {
-        return Err(FileError::Encoding(encoding));
-    }
-    let number = |name| file.pragma_query_value(None, name, |row| row.get::<_, u32>(0));
-    let extent = Extent {
-        page_count: number("page_count")?,
-        page_size: PageSize::new(number("page_size")?),
-    };
-    let bytes = path
-        .metadata()
-        .map_err(|error| FileError::Unreadable(error.to_string()))?;
-    match bytes.len() < extent.bytes() {
-        true => Err(FileError::Damaged(
-            "it ends within a page, so it was cut short".to_owned(),
-        )),
-        false => Ok(extent),
+impl LocalFile<'_> {
+    /// Checks the structure of the file, and returns its extent. The check ends early once `is_cancelled`.
+    pub fn check(self, is_cancelled: impl FnMut() -> bool + Send + 'static) -> Result<Extent, FileError> {
+        let file = open_for_check(self, is_cancelled)?;
+        refuse_findings(&file, &STRUCTURAL).map_err(|error| match unsupported_feature(&file) {
+            Some(feature) => FileError::Unreadable(feature.to_owned()),
+            None => error,
+        })?;
+        let encoding: String = file.pragma_query_value(None, "encoding", |row| row.get(0))?;
+        if encoding != "UTF-8" {
+            return Err(FileError::Encoding(encoding));
+        }
+        let number = |name| file.pragma_query_value(None, name, |row| row.get::<_, u32>(0));
+        let extent = Extent {
+            page_count: number("page_count")?,
+            page_size: PageSize::new(number("page_size")?),
+        };
+        let bytes = self
+            .size()
+            .map_err(|error| FileError::Unreadable(error.to_string()))?;
+        match bytes < extent.bytes() {
+            true => Err(FileError::Damaged(
+                "it ends within a page, so it was cut short".to_owned(),
+            )),
+            false => Ok(extent),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sql::check_file;
 
     /// Checks a file that was made by `sql` and then changed by `damage`.
     fn check(sql: &str, damage: fn(&mut Vec<u8>)) -> Result<Extent, FileError> {

@@ -4,10 +4,9 @@
 use super::dialect::tokens::unquoted;
 use super::error::Circumstances;
 use super::statement::owned;
-use super::{Args, Budget, Connection, Error, Value, quoted, structure};
+use super::{Args, Budget, Connection, Error, LocalFile, Value, quoted, structure};
 use rusqlite::types::ValueRef;
 use rusqlite::{OpenFlags, OptionalExtension};
-use std::path::Path;
 
 /// The tables that refer to `?1` by a foreign key, and that table itself.
 const RELATED: &str = "SELECT name FROM main.sqlite_schema AS t WHERE type = 'table' AND (name = ?1 COLLATE NOCASE \
@@ -30,9 +29,8 @@ pub struct SavedTable {
 impl SavedTable {
     /// Opens a temporary file, which this may change. With a `new_name` the copy replaces no table and has no
     /// foreign keys, and that name becomes a prefix of the names of its indexes and triggers.
-    pub fn open(path: &Path, table: &str, new_name: Option<&str>) -> Result<SavedTable, Error> {
-        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-        let mut file = rusqlite::Connection::open_with_flags(path, flags).map_err(failed)?;
+    pub fn open(file: LocalFile<'_>, table: &str, new_name: Option<&str>) -> Result<SavedTable, Error> {
+        let mut file = file.open(OpenFlags::SQLITE_OPEN_READ_WRITE).map_err(failed)?;
         structure::add_definitions(&mut file).map_err(failed)?;
         let find =
             "SELECT name, type, wr FROM pragma_table_list WHERE schema = 'main' AND name = ? COLLATE NOCASE";

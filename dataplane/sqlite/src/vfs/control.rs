@@ -2,9 +2,11 @@
 
 #![allow(unsafe_code, reason = "raw calls of SQLite's C interface")]
 
+use rusqlite::hooks::{AuthContext, Authorization};
 use rusqlite::{Connection, ffi};
 use std::ffi::c_int;
 use std::ptr;
+use std::sync::atomic::{AtomicPtr, Ordering};
 
 /// Drops all pages that the connection's page cache holds. Has no effect inside of a transaction.
 pub fn reset_cache(connection: &Connection) -> rusqlite::Result<()> {
@@ -91,4 +93,18 @@ fn read_status(db: *mut ffi::sqlite3, status: c_int) -> u64 {
     } else {
         0
     }
+}
+
+/// Sets the authorizer. Its second argument says whether the statement is SQLite's or a module's own.
+pub fn set_authorizer(
+    connection: &mut Connection,
+    authorize: impl Fn(&AuthContext<'_>, bool) -> Authorization + Send + 'static,
+) -> rusqlite::Result<()> {
+    // SAFETY: the handle is open as long as `connection` is borrowed.
+    let handle = AtomicPtr::new(unsafe { connection.handle() });
+    connection.authorizer(Some(move |context: AuthContext<'_>| {
+        // SAFETY: only the open connection of this handle calls its authorizer.
+        let is_nested = unsafe { orion_libsqlite::orion_is_nested(handle.load(Ordering::Relaxed)) };
+        authorize(&context, is_nested != 0)
+    }))
 }

@@ -29,9 +29,9 @@ pub(super) const NAME: &CStr = c"orion";
 
 /// What SQLite allocates for a file: its own head and our state.
 #[repr(C)]
-struct File {
-    base: sqlite3_file,
-    state: *mut c_void,
+pub(super) struct File {
+    pub(super) base: sqlite3_file,
+    pub(super) state: *mut c_void,
 }
 
 /// Registers the VFS with SQLite, once per process. Returns whether the heap is limited.
@@ -77,8 +77,13 @@ fn register_once() -> c_int {
         xGetSystemCall: None,
         xNextSystemCall: None,
     }));
-    // SAFETY: the VFS was leaked, so that SQLite may keep it for ever; it is not the new default.
-    unsafe { ffi::sqlite3_vfs_register(vfs, 0) }
+    let private = Box::leak(Box::new(sqlite3_vfs {
+        zName: super::private_file::NAME.as_ptr(),
+        xOpen: Some(super::private_file::open),
+        ..*vfs
+    }));
+    // SAFETY: both were leaked, so that SQLite may keep them for ever; neither is the new default.
+    unsafe { ffi::sqlite3_vfs_register(vfs, 0).max(ffi::sqlite3_vfs_register(private, 0)) }
 }
 
 static MAIN: sqlite3_io_methods = sqlite3_io_methods {
@@ -103,7 +108,7 @@ static MAIN: sqlite3_io_methods = sqlite3_io_methods {
     xUnfetch: None,
 };
 
-static TEMP: sqlite3_io_methods = sqlite3_io_methods {
+pub(super) static TEMP: sqlite3_io_methods = sqlite3_io_methods {
     xClose: Some(temp_close),
     xRead: Some(temp_read),
     xWrite: Some(temp_write),
@@ -194,7 +199,7 @@ unsafe extern "C" fn full_pathname(
     ffi::SQLITE_OK
 }
 
-fn into_state<T>(state: T) -> *mut c_void {
+pub(super) fn into_state<T>(state: T) -> *mut c_void {
     Box::into_raw(Box::new(state)).cast()
 }
 

@@ -29,8 +29,8 @@
 //!
 //! `main_file`, `spill`, `temp_file`, `scratch`, `pragma`, `quota` and `link` are safe code and make the
 //! decisions. `ffi`, `allocator`, `control`, `counters`, `function`, `heap`, `matches`, `preupdate`,
-//! `private_statement`, `table` and `table_function` use the C interface, and are the only unsafe code of the
-//! product.
+//! `private_file`, `private_statement`, `table` and `table_function` use the C interface, and are the only
+//! unsafe code of the product.
 
 mod allocator;
 mod control;
@@ -46,6 +46,7 @@ mod matches;
 pub mod memory;
 mod pragma;
 mod preupdate;
+mod private_file;
 mod private_statement;
 mod quota;
 mod registry;
@@ -57,7 +58,9 @@ mod temp_file;
 #[cfg(test)]
 mod tests;
 
-pub use control::{is_keyword, memory_used, reset_cache, rows_visited, statement_bytes, watch};
+pub use control::{
+    is_keyword, memory_used, reset_cache, rows_visited, set_authorizer, statement_bytes, watch,
+};
 pub use counters::Counters;
 #[cfg(test)]
 pub(crate) use function::without_sqlites_chance;
@@ -69,6 +72,7 @@ pub(crate) use main_file::code_of_refusal;
 pub use matches::{Auxiliary, FoundRow, Match, add_auxiliaries};
 pub use orion_core::backend::{Backend, Batch, ReadError, Refusal, SpilledPages, View};
 pub(crate) use preupdate::{Operation, RowChange, Side, enable_row_reports, reporting_rows};
+pub(crate) use private_file::open_private;
 pub(crate) use private_statement::PrivateStatement;
 pub use quota::{Quota, TempSpace};
 pub use registry::open;

@@ -71,4 +71,6 @@ pub struct TempSpace {
     /// The quota for the number of files. Each takes a descriptor, and one statement can have thousands of
     /// sorters.
     pub files: Arc<Quota>,
+    /// Whether the files are encrypted.
+    pub is_encrypted: bool,
 }

@@ -9,9 +9,8 @@
 //! CRASH: the files have no name, so nothing is left behind.
 
 use super::{Fault, TempSpace};
-use std::fs::File;
+use orion_core::encryption::PrivateFile;
 use std::io;
-use std::os::unix::fs::FileExt;
 
 /// The buffer of a file that is mostly appended to.
 pub(crate) const BUFFER_BYTES: usize = 1 << 20;
@@ -27,7 +26,7 @@ const RESERVE_BYTES_MAX: u64 = 1 << 30;
 pub(crate) struct ScratchFile {
     space: TempSpace,
     /// Created when the first bytes leave the buffer.
-    file: Option<File>,
+    file: Option<PrivateFile>,
     size: u64,
     /// The last bytes of the file. They are not on the disk.
     buffer: Vec<u8>,
@@ -140,7 +139,7 @@ impl ScratchFile {
             Some(file) => file,
             None if !self.space.files.grow(1) => return Err(Fault::TempFull),
             None => {
-                let created = tempfile::tempfile_in(&self.space.directory);
+                let created = PrivateFile::new_in(&self.space.directory, self.space.is_encrypted);
                 let created = created.inspect_err(|_| self.space.files.shrink(1));
                 self.file.insert(created.map_err(failed)?)
             }
@@ -148,7 +147,7 @@ impl ScratchFile {
         self.unchecked_bytes += bytes.len() as u64;
         if self.unchecked_bytes >= CHECKED_EVERY_BYTES {
             self.unchecked_bytes = 0;
-            let disk = rustix::fs::fstatvfs(&*file).map_err(|error| failed(error.into()))?;
+            let disk = rustix::fs::fstatvfs(file.stored()).map_err(|error| failed(error.into()))?;
             if !leaves_reserve(disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize) {
                 return Err(Fault::DiskFull);
             }
@@ -190,10 +189,11 @@ mod tests {
         #[test]
         fn a_file_reads_as_it_was_written(
             buffer_bytes in 0..64_usize,
+            is_encrypted: bool,
             steps in proptest::collection::vec((0..200_usize, 0..40_usize, 1..=255_u8), 0..40),
         ) {
             let (quota, files) = (Quota::new(1000, None), Quota::new(1, None));
-            let space = TempSpace { directory: std::env::temp_dir(), quota, files };
+            let space = TempSpace { directory: std::env::temp_dir(), quota, files, is_encrypted };
             let (mut file, mut model) = (ScratchFile::new(&space, buffer_bytes), Vec::new());
             for (offset, length, byte) in steps {
                 let offset = if byte % 2 == 0 { model.len() } else { offset };

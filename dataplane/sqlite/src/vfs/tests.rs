@@ -20,6 +20,7 @@ fn settings(transaction_bytes: u64) -> Settings {
             directory: std::env::temp_dir(),
             quota: Quota::new(10_000, None),
             files: Quota::new(8, None),
+            is_encrypted: false,
         },
     }
 }

@@ -1,6 +1,7 @@
 //! `orion db`: the admin API from the command line.
 
 mod drain;
+mod drop;
 mod fleet;
 mod groups;
 mod history;
@@ -24,12 +25,12 @@ use super::remote::Remote;
 use super::{shell, transfer};
 use anyhow::Context;
 use limits::{LimitName, LimitOptions};
-use orion_api::admin::{ChangeDatabase, CreateDatabase, Database, DatabaseState, ListDatabases, TokenKeys};
+use orion_api::admin::{ChangeDatabase, CreateDatabase, DatabaseState, ListDatabases, TokenKeys};
 use orion_api::client::Client;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{DatabaseName, GroupName};
 use orion_session::auth::PublicKey;
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use tables::{Placement, databases, fields, metrics, nodes, placement};
 
 /// Options of `orion db`.
@@ -203,13 +204,7 @@ enum Command {
     },
     /// Drop a database. `orion db undrop` can bring it back until its retention period ends.
     #[command(visible_alias = "destroy")]
-    Drop {
-        /// The name of the database.
-        name: DatabaseName,
-        /// Do not ask. The command asks only in a terminal.
-        #[arg(long, short)]
-        yes: bool,
-    },
+    Drop(drop::Options),
     #[command(flatten)]
     History(history::Command),
     #[command(flatten)]
@@ -257,37 +252,6 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
     // An import that was interrupted may still be reading its file.
     runtime.shutdown_background();
     result
-}
-
-/// Drops a database by its id, because a proxy may repeat the request after another database has taken the
-/// name.
-async fn drop_database(client: &Client, name: &DatabaseName, asks: bool) -> anyhow::Result<Database> {
-    if let Some(of_url) = client.database().and_then(|name| name.parse().ok()) {
-        let why = "nothing was dropped, because the URL's path names neither a database nor a server";
-        client.get_database(&of_url).await.context(why)?;
-    }
-    // An empty change goes to the leader. Another member may lag and return an earlier database of this name.
-    let found = match client.change_database(name, &ChangeDatabase::default()).await {
-        Err(error) if error.code() == Some(orion_api::Code::DatabaseNotFound) => {
-            client.get_database(name).await
-        }
-        found => found,
-    };
-    let found = found?;
-    if asks && found.state != DatabaseState::Dropped && !found.controls.delete_protection {
-        eprint!(
-            "Drop the database {name} ({}) at {}? [y/N] ",
-            super::output::size(found.size_bytes),
-            client.root()
-        );
-        let mut answer = String::new();
-        std::io::stdin().read_line(&mut answer)?;
-        anyhow::ensure!(
-            matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"),
-            "nothing was dropped"
-        );
-    }
-    Ok(client.drop_database_by_id(name, found.id).await?)
 }
 
 /// Lists what there is to list, and then fails if groups of a fleet are missing.
@@ -434,10 +398,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             };
             format.print(&client.change_database(name, &change).await?, fields, out)
         }
-        Command::Drop { name, yes } => {
-            let asks = !yes && std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
-            format.print(&drop_database(client, name, asks).await?, fields, out)
-        }
+        Command::Drop(options) => drop::run(client, options, format, out).await,
         Command::Shell { .. } => anyhow::bail!("the shell needs the runtime for itself"),
         Command::Tenants(command) => tenants::ask(client, command, format, out).await,
         Command::History(command) => history::ask(client, command, format, out).await,

@@ -54,6 +54,7 @@ pub(in crate::cli) fn groups(all: &[Group]) -> Rows {
         "APPLIED",
         "COMMITTED",
         "DATABASES",
+        "ENCRYPTED",
     ]);
     for group in all {
         rows.add(vec![
@@ -67,6 +68,10 @@ pub(in crate::cli) fn groups(all: &[Group]) -> Rows {
             group.applied_index.to_string(),
             group.committed_index.to_string(),
             group.databases.to_string(),
+            match group.encrypted {
+                true => format!("yes, root key {}", group.root_keys.join(" or ")),
+                false => "-".to_owned(),
+            },
         ]);
     }
     rows

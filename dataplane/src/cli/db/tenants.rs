@@ -5,6 +5,7 @@ use crate::cli::output::{Format, Rows, quantity};
 use crate::cli::token::{Lifetime, parse_lifetime};
 use orion_api::admin::{Block, BlockScope, ChangeDatabase, CreateToken, GetUsage, QuotasChange, Usage};
 use orion_api::client::Client;
+use orion_api::permissions::{Permission, Permissions};
 use orion_api::{DatabaseId, DatabaseName, Moment};
 use std::io::Write;
 
@@ -90,6 +91,10 @@ pub(super) enum Tokens {
         /// The token may also read the database's past.
         #[arg(long)]
         history: bool,
+        /// Allow only these actions, as in notes:data_read,data_add or all:data_read. Repeat the option for several
+        /// tables.
+        #[arg(long, short, value_name = "TABLE:ACTIONS")]
+        permissions: Vec<Permission>,
         /// How long the token is valid, such as 15m or 30d, or "never".
         #[arg(long, short, alias = "expiration", default_value = "never", value_parser = parse_lifetime)]
         expires: Lifetime,
@@ -145,12 +150,14 @@ pub(super) async fn ask(
             name,
             read_only,
             history,
+            permissions,
             expires,
         }) => {
             let ttl_ms = expires.0.map(|time| time.as_millis() as u64);
             let request = CreateToken {
                 read_only: *read_only,
                 history: *history,
+                permissions: (!permissions.is_empty()).then(|| Permissions(permissions.clone())),
                 ttl_ms,
             };
             let token = client.create_token(Some(name), &request).await?;

@@ -2,6 +2,7 @@
 
 use super::groups::change_of_members;
 use super::*;
+use orion_api::admin::Database;
 use orion_api::admin::{DatabaseState, Limits, Role};
 use orion_api::{Epoch, NodeId, Version};
 use orion_session::auth::SigningKey;

@@ -5,6 +5,7 @@ use super::merge::Merging;
 use super::prefetch::Prefetcher;
 use super::reader::Reader;
 use super::{Checkpoint, Error, Header, Retention, StoredPage, Writer};
+use crate::keys::Keys;
 use crate::store::{Area, Operation, Store};
 use bytes::Bytes;
 use object_store::ObjectStore;
@@ -100,6 +101,7 @@ pub struct Bases(pub(super) Arc<Inner>);
 
 pub(super) struct Inner {
     pub(super) store: Store,
+    pub(super) keys: Keys,
     /// For everything except writers, which have their own handle.
     pub(super) objects: Arc<dyn ObjectStore>,
     pub(super) options: Options,
@@ -123,7 +125,17 @@ impl Bases {
         Bases::with_wall(store, options, orion_core::clock::now_ms)
     }
 
-    pub(super) fn with_wall(store: Store, mut options: Options, wall: fn() -> u64) -> Bases {
+    /// Like [`Bases::new`], for a node that may have a root key. The base of a database that has a key is
+    /// written encrypted.
+    pub fn with_keys(store: Store, options: Options, keys: Keys) -> Bases {
+        Bases::of(store, options, keys, orion_core::clock::now_ms)
+    }
+
+    pub(super) fn with_wall(store: Store, options: Options, wall: fn() -> u64) -> Bases {
+        Bases::of(store.clone(), options, Keys::new(store, Vec::new()), wall)
+    }
+
+    fn of(store: Store, mut options: Options, keys: Keys, wall: fn() -> u64) -> Bases {
         // A longer timeout that is configured for a slow store applies to writes too.
         options.write_timeout = options.write_timeout.max(2 * store.timeout());
         let cache = MokaCache::new_with_opts(MokaCacheOptions {
@@ -134,6 +146,7 @@ impl Bases {
             objects: super::sealed::Sealed::new(store.throttled_objects()),
             prefetcher: Prefetcher::new(options.waking_bytes),
             store,
+            keys,
             options,
             cache: Arc::new(cache),
             readers: Mutex::default(),
@@ -144,7 +157,17 @@ impl Bases {
 
     /// Returns a handle to the same bases that shares no cached block or manifest with this one.
     pub fn uncached(&self) -> Bases {
-        Bases::with_wall(self.0.store.clone(), self.0.options.clone(), self.0.wall)
+        Bases::of(
+            self.0.store.clone(),
+            self.0.options.clone(),
+            self.0.keys.clone(),
+            self.0.wall,
+        )
+    }
+
+    /// The keys of the databases in the same object store.
+    pub fn keys(&self) -> &Keys {
+        &self.0.keys
     }
 
     /// The object store that holds the bases.
@@ -398,7 +421,8 @@ impl Bases {
                 self.forget(at);
                 Err(Error::CheckpointGone(*at))
             }
-            Ok(true) | Err(_) => Err(error),
+            Ok(true) => Box::pin(self.check_key(at.database)).await.and(Err(error)),
+            Err(_) => Err(error),
         }
     }
 }

@@ -1,13 +1,24 @@
-//! Limits the compression ratio of table blocks, which bounds the memory of a merge.
+//! [`Blocks`] encrypts table blocks, and limits their compression ratio, which bounds the memory of a merge.
 //!
 //! SlateDB measures its read-ahead in compressed bytes and decompresses all of it at once. LZ4 shrinks pages
 //! of zeros about 200 times, so merging them would take gigabytes. [`Blocks`] is a `BlockTransformer`, which
 //! SlateDB calls between its compression and the object store. It re-encodes such a block with less
 //! compression. The result is still a four-byte length followed by plain LZ4
 //! (<https://github.com/lz4/lz4/blob/dev/doc/lz4_Block_format.md>), so reading needs no extra step.
+//!
+//! An encrypted block is four bytes 0xff, which no length is, the id of the database whose key it has, and the
+//! sealed block. A branch reads the blocks of its ancestors with their keys, and writes with its own.
 
+use super::{Bases, Error, garbage};
+use crate::keys::Keys;
 use bytes::Bytes;
-use slatedb::BlockTransformer;
+use orion_api::DatabaseId;
+use orion_core::encryption::Key;
+use slatedb::{BlockTransformer, VersionedManifest};
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
+
+const ENCRYPTED: [u8; 4] = [0xff; 4];
 
 /// LIMIT: the highest ratio of a block's content to its stored size. Tested by
 /// `pages_of_zeros_are_stored_at_an_eighth_of_their_size`.
@@ -16,17 +27,91 @@ const RATIO_MAX: usize = 8;
 /// In the upper half of an LZ4 token, this value means that the literal count continues in the next bytes.
 const LONG: usize = 15;
 
-/// Enforces [`RATIO_MAX`] on the blocks that are written.
-pub(super) struct Blocks;
+/// Transforms the blocks of one database's base.
+pub(super) struct Blocks {
+    keys: Keys,
+    database: DatabaseId,
+    /// The keys of the tables that the base had when it was opened.
+    held: OnceLock<Vec<(DatabaseId, Arc<Key>)>>,
+}
+
+impl Blocks {
+    pub(super) fn new(keys: &Keys, database: DatabaseId) -> Arc<Blocks> {
+        Arc::new(Blocks {
+            keys: keys.clone(),
+            database,
+            held: OnceLock::new(),
+        })
+    }
+
+    /// Fetches the keys of the databases whose tables `manifest` has.
+    ///
+    /// INVARIANT: no key is fetched while a block is read. SlateDB would report an outage there as damage.
+    /// Tested by `a_key_that_cannot_be_fetched_is_no_damage`.
+    pub(super) async fn load_keys(&self, manifest: Option<&VersionedManifest>) -> Result<(), Error> {
+        if !self.keys.has_root_key() {
+            return Ok(());
+        }
+        let sources = manifest.into_iter().flat_map(garbage::sources);
+        let all = BTreeSet::from_iter(sources.map(|((id, _), _)| id).chain([self.database]));
+        let find = |id| async move { Ok::<_, Error>(self.keys.find(id).await?.map(|key| (id, key))) };
+        let found = futures::future::try_join_all(all.into_iter().map(find)).await?;
+        self.held.get_or_init(|| found.into_iter().flatten().collect());
+        Ok(())
+    }
+
+    fn open(&self, block: &[u8]) -> Option<Vec<u8>> {
+        let (id, sealed) = block.split_first_chunk()?;
+        let id = DatabaseId::from_bytes(*id);
+        let held = self.held.get().into_iter().flatten().find(|(of, _)| *of == id);
+        let key = held
+            .map(|(_, key)| Arc::clone(key))
+            .or_else(|| self.keys.cached(id));
+        if key.is_none() {
+            self.keys.note_needed(id);
+        }
+        key?.open(&ENCRYPTED, sealed)
+    }
+}
 
 #[async_trait::async_trait]
 impl BlockTransformer for Blocks {
     async fn encode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
-        Ok(loosened(&block).map_or(block, Bytes::from))
+        let block = loosened(&block).map_or(block, Bytes::from);
+        let Some(key) = self.keys.for_sealing(self.database) else {
+            return Ok(block);
+        };
+        let mut sealed = [&ENCRYPTED[..], self.database.as_bytes()].concat();
+        key.seal_into(&ENCRYPTED, &block, &mut sealed);
+        Ok(sealed.into())
     }
 
     async fn decode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
-        Ok(block)
+        let Some(sealed) = block.strip_prefix(&ENCRYPTED) else {
+            return Ok(block);
+        };
+        let plain = self.open(sealed).map(Bytes::from);
+        plain.ok_or_else(|| slatedb::Error::data("an encrypted block does not open".to_owned()))
+    }
+}
+
+impl Bases {
+    /// Fails if the database has a key that this node cannot use, which explains why its blocks do not open.
+    pub(super) async fn check_key(&self, database: DatabaseId) -> Result<(), Error> {
+        match self.keys().load(database).await {
+            Err(error @ crate::keys::Error::Missing(_)) if self.keys().is_needed(database) => {
+                Err(error.into())
+            }
+            Err(error)
+                if !matches!(
+                    error,
+                    crate::keys::Error::Missing(_) | crate::keys::Error::Store(_)
+                ) =>
+            {
+                Err(error.into())
+            }
+            _ => Ok(()),
+        }
     }
 }
 

@@ -76,12 +76,17 @@ pub(super) async fn compact(
     if tables == Tables::All {
         progress.steps.lock().extend(OF_ALL);
     }
+    let blocks = Blocks::new(bases.keys(), database);
+    if bases.keys().has_root_key() {
+        let manifest = super::garbage::newest_manifest(bases, database, epoch).await?;
+        blocks.load_keys(manifest.as_ref()).await?;
+    }
     let clock = Clock::new(bases.0.wall);
     clock.follow_merges(super::garbage::merges(bases, database, epoch).await?.as_ref());
     let compactor = CompactorBuilder::new(Bases::path(database, epoch), bases.0.objects.clone())
         .with_options(options(&bases.0.options))
         .with_sst_block_size(BLOCK_SIZE)
-        .with_block_transformer(Arc::clone(&progress) as _)
+        .with_block_transformer(Arc::new(Watched(blocks, Arc::clone(&progress))))
         .with_system_clock(clock)
         .with_scheduler_supplier(Arc::new(UntilIdle(Arc::clone(&progress))))
         .build();
@@ -163,16 +168,19 @@ impl Progress {
     }
 }
 
+/// Notes each block as progress.
+struct Watched(Arc<Blocks>, Arc<Progress>);
+
 #[async_trait::async_trait]
-impl BlockTransformer for Progress {
+impl BlockTransformer for Watched {
     async fn encode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
-        *self.moved.lock() = Some(Instant::now());
-        Blocks.encode(block).await
+        *self.1.moved.lock() = Some(Instant::now());
+        self.0.encode(block).await
     }
 
     async fn decode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
-        *self.moved.lock() = Some(Instant::now());
-        Blocks.decode(block).await
+        *self.1.moved.lock() = Some(Instant::now());
+        self.0.decode(block).await
     }
 }
 
@@ -290,14 +298,16 @@ mod tests {
         // The columns, in timeouts: how long blocks move, when another merge replaces the first, and when the
         // wait ends.
         for (moves, lasts, expected) in [(0, 99, 1), (3, 99, 3), (99, 5, 5), (99, 99, TIMEOUTS_MAX)] {
-            let (progress, began) = (Progress::default(), Instant::now());
+            let (progress, began) = (Arc::new(Progress::default()), Instant::now());
+            let keys = crate::keys::Keys::new(crate::store::Store::memory(), Vec::new());
+            let watched = Watched(Blocks::new(&keys, DatabaseId::random()), Arc::clone(&progress));
             let merges = async {
                 let mut timeouts = tokio::time::interval(options.compaction_timeout);
                 for passed in 0.. {
                     timeouts.tick().await;
                     *progress.waits.lock() = HashMap::from([(u128::from(passed >= lasts), 0)]);
                     if passed < moves {
-                        progress.decode(Bytes::new()).await.expect("as it is");
+                        watched.decode(Bytes::new()).await.expect("as it is");
                     }
                 }
             };

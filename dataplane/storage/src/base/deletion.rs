@@ -9,6 +9,8 @@
 //! The deletion of a clone repeats step 3 for its closed sources. A daily [sweep](Bases::sweep_pinned) does
 //! that for all of `pinned/`, because a clone also releases a source when it has merged away its tables.
 //!
+//! The key of a purged database is destroyed with its last object.
+//!
 //! CRASH: every step may be repeated. The newest manifest is deleted last, so the base stays closed, and its
 //! sources stay known, until nothing else is left. The rules are tested by the model
 //! `no_needed_table_is_deleted_and_none_stays`.
@@ -103,6 +105,43 @@ impl Bases {
         Ok(())
     }
 
+    /// Destroys the key of a purged database, unless another database uses its tables. Returns false then.
+    ///
+    /// INVARIANT: a key outlives the tables that branches use. Tested by
+    /// `a_branch_keeps_the_key_of_its_purged_parent_until_it_goes`.
+    pub async fn destroy_key(&self, database: DatabaseId) -> Result<bool, Error> {
+        if self.is_shared(database).await? {
+            return Ok(false);
+        }
+        self.keys().destroy(database).await?;
+        Ok(true)
+    }
+
+    /// Destroys the key of a database that has no objects left, not even its owner chain.
+    async fn destroy_unused_key(&self, database: DatabaseId) -> Result<(), Error> {
+        let folder = Path::from(format!("db/{database}"));
+        if self.keys().has_root_key() && self.store().list_some(&folder).await?.0.is_empty() {
+            self.keys().destroy(database).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether another database uses tables of this one.
+    pub async fn is_shared(&self, database: DatabaseId) -> Result<bool, Error> {
+        let (mut pins, mut own) = (HashSet::new(), HashSet::new());
+        for base in self.numbers(database).await? {
+            let newest = match garbage::newest_manifest(self, database, base).await {
+                Err(error) if error.kind() == Kind::Corrupt => {
+                    return Ok(self.store().get(&sharing::branched(database)).await?.is_some());
+                }
+                newest => newest?,
+            };
+            pins.extend(newest.iter().flat_map(garbage::pins).map(|pin| pin.id));
+            own.extend(newest.iter().flat_map(garbage::sources).map(|(_, pin)| pin));
+        }
+        Ok(!pins.is_subset(&own))
+    }
+
     /// Step 1. Returns the newest manifest. A base without checkpoints cannot be cloned, and stays open.
     async fn close(&self, base: Base) -> Result<Option<VersionedManifest>, Error> {
         let newest = garbage::newest_manifest(self, base.0, base.1).await?;
@@ -128,6 +167,7 @@ impl Bases {
         let pinned = BTreeSet::from_iter(newest.iter().flat_map(garbage::pins).map(|pin| pin.manifest_id));
         if pinned.is_empty() {
             self.delete_objects(base, newest.as_ref()).await?;
+            self.destroy_unused_key(base.0).await?;
             self.store().delete_all(vec![marker(base)]).await?;
             return Ok(true);
         }

@@ -72,6 +72,9 @@ pub enum Error {
     /// The object store failed.
     #[error("object store")]
     Store(#[from] store::Error),
+    /// A key of the base is not available.
+    #[error(transparent)]
+    Key(#[from] crate::keys::Error),
     /// SlateDB failed otherwise.
     #[error("SlateDB")]
     SlateDb(#[source] Box<slatedb::Error>),
@@ -97,6 +100,7 @@ impl Error {
             Error::CheckpointGone(_) => Kind::NotFound,
             Error::Format { .. } => Kind::Invalid,
             Error::Store(error) => of_store(error.kind()),
+            Error::Key(error) => of_store(error.kind()),
             Error::SlateDb(error) => of_slatedb(error),
             Error::TimedOut { .. } | Error::Spent => Kind::Unavailable,
         }

@@ -1,6 +1,7 @@
 //! A [`Reader`] reads one checkpoint. It does not poll and has no task, and dropping it closes it.
 
 use super::bases::{Bases, Inner, bounded};
+use super::blocks::Blocks;
 use super::format::{self, Damage, Header, StoredPage};
 use super::opening::Opening;
 use super::{Checkpoint, Error};
@@ -39,14 +40,19 @@ impl Reader {
         };
         let path = Bases::path(at.database, at.epoch);
         let objects = Arc::new(Opening::new(bases.objects.clone()));
+        let blocks = Blocks::new(&bases.keys, at.database);
         let open = DbReader::builder(path, objects.clone())
+            .with_block_transformer(blocks.clone())
             .with_reader_mode(DbReaderMode::Checkpoint(at.id))
             .with_options(options)
             .with_db_cache(bases.cache.clone(), Bases::cache_scope(at.database, at.epoch))
             .build();
         let timeout = bases.options.read_timeout;
-        let slate = bounded((at.database, at.epoch), "opening a checkpoint", timeout, open).await?;
+        let open = bounded((at.database, at.epoch), "opening a checkpoint", timeout, open);
+        // The own key arrives meanwhile.
+        let (slate, _) = tokio::try_join!(open, async { Ok(bases.keys.find(at.database).await?) })?;
         objects.end();
+        blocks.load_keys(Some(&slate.manifest())).await?;
         Ok(Reader {
             slate: Arc::new(slate),
             objects,

@@ -77,10 +77,11 @@ impl Writer {
         let inner = &bases.0;
         let clock = Clock::new(inner.wall);
         let objects = Sealed::new(inner.store.objects());
+        let blocks = Blocks::new(&inner.keys, database);
         let open = Db::builder(Bases::path(database, epoch), objects.clone())
             .with_settings(settings(&inner.options))
             .with_sst_block_size(BLOCK_SIZE)
-            .with_block_transformer(Arc::new(Blocks))
+            .with_block_transformer(blocks.clone())
             .with_db_cache(inner.cache.clone(), Bases::cache_scope(database, epoch))
             .with_system_clock(clock.clone())
             .with_wal_writer(Box::new(NoWal))
@@ -95,7 +96,7 @@ impl Writer {
             .checkpoints()
             .iter()
             .find(|found| Some(found.id) == newest);
-        Ok(Writer {
+        let writer = Writer {
             anchor: anchor.map(|found| found.manifest_id),
             slate,
             objects,
@@ -104,7 +105,9 @@ impl Writer {
             database,
             epoch,
             spent: false,
-        })
+        };
+        blocks.load_keys(Some(&manifest)).await?;
+        Ok(writer)
     }
 
     /// The database that this base belongs to.

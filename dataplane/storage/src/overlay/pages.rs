@@ -15,8 +15,9 @@ use crate::base::{self, Bases, Checkpoint, StoredPage};
 use bytes::Bytes;
 use orion_api::{DatabaseId, Version};
 use orion_core::backend::{ReadError, View};
+use orion_core::encryption::Key;
 use orion_core::entry::NewBase;
-use orion_core::page::{self, Delta, Extent, Image, PageNo};
+use orion_core::page::{self, Extent, Image, PageNo};
 use orion_core::{durable, error_chain};
 use std::sync::Arc;
 use std::thread::ThreadId;
@@ -130,11 +131,11 @@ impl Pages {
         self.read(snapshot, no, ReadMode::NonBlocking).ok()
     }
 
-    /// Caches the `images` that the proposer of a commit has, for pages that `after` holds only as deltas.
+    /// Caches the `images` that the proposer of a commit has, for pages that `after` holds as deltas or sealed.
     pub fn keep_new(&self, after: &Snapshot, images: &[(PageNo, Image)]) {
         for (no, image) in images
             .iter()
-            .filter(|(no, _)| delta_version(after, *no).is_some())
+            .filter(|(no, _)| indirect_version(after, *no).is_some())
         {
             self.cache
                 .put((after.database, after.epoch), *no, after.version, image.clone());
@@ -148,7 +149,7 @@ impl Pages {
     /// need it, because the store may be unavailable. Tested by
     /// `a_faulty_object_store_stops_only_writes_and_only_at_the_limit`.
     pub fn forget(&self, before: &Snapshot, no: PageNo) {
-        if let Some(version) = delta_version(before, no) {
+        if let Some(version) = indirect_version(before, no) {
             self.cache.remove((before.database, before.epoch), no, version);
         }
     }
@@ -171,7 +172,7 @@ impl Pages {
                 Content::Image(image) => self.cache.put(of, no, slot.version, image.clone()),
                 _ if self.cache.has(of, no, slot.version) || self.is_cold(before, no) => {}
                 // Resolving the image caches it.
-                Content::Delta { .. } => drop(self.slot_image(before, no, slot, ReadMode::NonBlocking)),
+                _ => drop(self.slot_image(before, no, slot, ReadMode::NonBlocking)),
             }
         }
         for (no, slot) in after.slots() {
@@ -215,12 +216,12 @@ impl Pages {
             };
             let image = match &stored.content {
                 Content::Image(image) => Some(image.clone()),
-                Content::Delta { .. } => self
+                _ => self
                     .cache
                     .peek((before.database, before.epoch), no, stored.version),
             };
             if let Some(image) = image {
-                disk.put_with_checksum(to, no, stored.checksum, image);
+                disk.put_with_checksum(to, no, (!stored.is_sealed()).then_some(stored.checksum), image);
             }
         }
     }
@@ -285,27 +286,31 @@ impl Pages {
         read_mode: ReadMode,
     ) -> Result<Image, ReadError> {
         let of = (snapshot.database, snapshot.epoch);
-        let (mut at, mut deltas, mut outdated) = (slot, Vec::new(), None);
+        let (mut at, mut changes, mut outdated) = (slot, Vec::new(), None);
         let before = loop {
-            let (delta, prior) = match &at.content {
-                Content::Image(image) => break image.clone(),
-                Content::Delta { delta, prior } => (delta, prior),
-            };
+            if let Content::Image(image) = &at.content {
+                break image.clone();
+            }
             if let Some(image) = self.cache.get(of, no, at.version) {
                 outdated = Some(at.version);
                 break image;
             }
-            deltas.push(Delta(delta));
-            match prior {
-                Prior::Zeros => break zeros(snapshot),
-                Prior::Stored { version } => break self.stored(snapshot, no, *version, read_mode)?,
-                Prior::Slot(below) => at = below,
+            changes.push(at);
+            match at.prior() {
+                None | Some(Prior::Zeros) => break zeros(snapshot),
+                Some(Prior::Stored { version }) => break self.stored(snapshot, no, *version, read_mode)?,
+                Some(Prior::Slot(below)) => at = below,
             }
         };
-        if deltas.is_empty() {
+        if changes.is_empty() {
             return Ok(before);
         }
-        let Some(image) = slot.image_after((snapshot.database, no), &before, &deltas) else {
+        let is_sealed = changes.iter().any(|change| change.is_sealed());
+        let key = is_sealed
+            .then(|| self.key(snapshot.database, no, read_mode))
+            .transpose()?;
+        let Some(image) = Slot::image_after((snapshot.database, no), &before, &changes, key.as_deref())
+        else {
             let version = slot.version;
             let detail = format!("applying the change of version {version} gives the wrong checksum");
             return Err(corrupt(no, detail));
@@ -317,6 +322,16 @@ impl Pages {
             self.cache.remove(of, no, version);
         }
         Ok(image)
+    }
+
+    /// The key of a database, which the page `no` needs.
+    fn key(&self, database: DatabaseId, no: PageNo, read_mode: ReadMode) -> Result<Arc<Key>, ReadError> {
+        let keys = self.bases.keys();
+        match keys.cached(database) {
+            Some(key) => Ok(key),
+            None if read_mode != ReadMode::Blocking => Err(ReadError::WouldWait { page: no }),
+            None => self.block_on(database, no, async { Ok(keys.load(database).await?) }),
+        }
     }
 
     /// The page from the checkpoint of the snapshot, where it is as `version` left it.
@@ -389,7 +404,7 @@ impl Pages {
         if let Some((_, page)) = pages.into_iter().find(|(other, _)| *other == no) {
             return Ok(Some(page));
         }
-        self.block_on(checkpoint, no, self.bases.page(checkpoint, no))
+        self.block_on(checkpoint.database, no, self.bases.page(checkpoint, no))
     }
 
     /// Reads the span of a missed page. Returns no pages if that is not worthwhile.
@@ -405,7 +420,7 @@ impl Pages {
             return Ok(Vec::new());
         };
         if let Some(ahead) = self.scans.take(at, *span.start()) {
-            let (pages, window) = self.block_on(at, no, ahead.arrive())?;
+            let (pages, window) = self.block_on(at.database, no, ahead.arrive())?;
             self.scan_ahead((snapshot, *at), &span, window);
             return Ok(pages);
         }
@@ -419,7 +434,7 @@ impl Pages {
             let _guard = self.spans.acquire().await;
             self.bases.pages(at, span).await
         };
-        self.block_on(at, no, read)
+        self.block_on(at.database, no, read)
     }
 
     /// Caches pages of the snapshot's checkpoint.
@@ -452,7 +467,11 @@ impl Pages {
             return Ok((!record.value.is_empty()).then(|| record.value.clone()));
         }
         match &snapshot.checkpoint {
-            Some(checkpoint) => self.block_on(checkpoint, PageNo::FIRST, self.bases.record(checkpoint, key)),
+            Some(checkpoint) => self.block_on(
+                checkpoint.database,
+                PageNo::FIRST,
+                self.bases.record(checkpoint, key),
+            ),
             None => Ok(None),
         }
     }
@@ -481,15 +500,12 @@ impl Pages {
 
     fn block_on<T>(
         &self,
-        at: &Checkpoint,
+        database: DatabaseId,
         page: PageNo,
         read: impl Future<Output = Result<T, base::Error>>,
     ) -> Result<T, ReadError> {
         let received = || self.bases.store().metrics().received();
-        let read = of_base(
-            page,
-            self.waits.block_on(&self.runtime, at.database, read, received),
-        );
+        let read = of_base(page, self.waits.block_on(&self.runtime, database, read, received));
         let has_failed = matches!(read, Err(ReadError::Unavailable { .. }));
         self.waits.note_end(has_failed, received());
         read
@@ -507,10 +523,10 @@ impl Pages {
     }
 }
 
-/// The version that last changed a page, if the overlay holds that change as a delta.
-fn delta_version(snapshot: &Snapshot, no: PageNo) -> Option<Version> {
+/// The version that last changed a page, if the overlay holds that change as a delta or sealed.
+fn indirect_version(snapshot: &Snapshot, no: PageNo) -> Option<Version> {
     let slot = snapshot.slot(no)?;
-    slot.prior().map(|_| slot.version)
+    (!matches!(slot.content, Content::Image(_))).then_some(slot.version)
 }
 
 /// Converts the result of a base read, or the duration after which it timed out.

@@ -1,8 +1,12 @@
 //! A [`Slot`] holds the latest change of one page in the overlay: a full image, or a delta against the page's
 //! [`Prior`] state.
+//!
+//! INVARIANT: an encrypted change stays sealed until a page is read. So applying an entry needs no key, and
+//! a destroyed key does not stop a replay of the log. Tested by `an_erased_database_stays_gone`.
 
 use bytes::Bytes;
 use orion_api::{DatabaseId, Version};
+use orion_core::encryption::{ChangeAt, Key};
 use orion_core::entry::{PageChange, PageContent};
 use orion_core::page::{Checksum, Delta, Image, PageNo, PageSize, checksum, zeros};
 use std::sync::Arc;
@@ -15,7 +19,7 @@ const SLOT_BYTES: u64 = (size_of::<Slot>() + 2 * size_of::<usize>()) as u64;
 pub struct Slot {
     /// The version that changed it.
     pub version: Version,
-    /// Checksum of its image at that version.
+    /// Checksum of its image at that version, unless the content is sealed.
     pub checksum: Checksum,
     /// The image, or how to get it.
     pub content: Content,
@@ -36,6 +40,13 @@ pub enum Content {
         delta: Box<[u8]>,
         /// The content that they apply to.
         prior: Prior,
+    },
+    /// An encrypted image or delta.
+    Sealed {
+        /// The change as it is in the log.
+        change: Box<[u8]>,
+        /// The content that a delta applies to. `None` for an image.
+        prior: Option<Prior>,
     },
 }
 
@@ -62,8 +73,11 @@ impl Slot {
                 Slot::image(version, change.checksum(), Bytes::copy_from_slice(image), 0)
             }
             PageContent::Delta(delta) => {
-                Slot::delta(version, change.checksum(), Box::from(&delta[..]), prior)
+                let delta = Box::from(&delta[..]);
+                Slot::new(version, change.checksum(), Content::Delta { delta, prior })
             }
+            PageContent::SealedImage(sealed) => Slot::sealed(version, sealed, None),
+            PageContent::SealedDelta(sealed) => Slot::sealed(version, sealed, Some(prior)),
         })
     }
 
@@ -86,7 +100,7 @@ impl Slot {
             (PageContent::Delta(_), Prior::Slot(below)) if below.is_worth_an_image(size) => {
                 Some(below.depth.saturating_add(1))
             }
-            (PageContent::Delta(_), _) => None,
+            (PageContent::Delta(_) | PageContent::SealedImage(_) | PageContent::SealedDelta(_), _) => None,
         };
         let Some(depth) = depth else {
             return Slot::changed(change, version, prior);
@@ -111,17 +125,22 @@ impl Slot {
         }
     }
 
-    fn delta(version: Version, checksum: Checksum, delta: Box<[u8]>, prior: Prior) -> Slot {
+    fn sealed(version: Version, change: &[u8], prior: Option<Prior>) -> Slot {
+        let change = change.into();
+        Slot::new(version, Checksum(0), Content::Sealed { change, prior })
+    }
+
+    fn new(version: Version, checksum: Checksum, content: Content) -> Slot {
         Slot {
             version,
             checksum,
-            depth: prior.depth().saturating_add(1),
-            needs_base: match &prior {
-                Prior::Zeros => false,
-                Prior::Stored { .. } => true,
-                Prior::Slot(below) => below.needs_base,
+            depth: content.prior().map_or(0, |prior| prior.depth().saturating_add(1)),
+            needs_base: match content.prior() {
+                None | Some(Prior::Zeros) => false,
+                Some(Prior::Stored { .. }) => true,
+                Some(Prior::Slot(below)) => below.needs_base,
             },
-            content: Content::Delta { delta, prior },
+            content,
         }
     }
 
@@ -132,31 +151,44 @@ impl Slot {
     /// The image of a difference that needs no base.
     fn resolved(&self, page: (DatabaseId, PageNo), size: PageSize) -> Option<Image> {
         self.prior()?;
-        let (mut first, mut deltas) = (None, Vec::new());
-        for slot in self.chain() {
-            match &slot.content {
-                Content::Image(image) => first = Some(image.clone()),
-                Content::Delta { delta, .. } => deltas.push(Delta(delta)),
-            }
-        }
-        self.image_after(page, &first.unwrap_or_else(|| zeros(size.len())), &deltas)
+        let changes = Vec::from_iter(self.chain());
+        Slot::image_after(page, &zeros(size.len()), &changes, None)
     }
 
-    /// Applies `deltas`, which are ordered newest first, to `before`. Returns `None` if the result does not
-    /// match this slot's checksum.
+    /// Applies `changes`, which are ordered newest first, to `before`. Returns `None` if one does not open
+    /// with `key`, or the result does not match the checksum of the newest.
     pub(super) fn image_after(
-        &self,
         (database, no): (DatabaseId, PageNo),
         before: &[u8],
-        deltas: &[Delta<'_>],
+        changes: &[&Slot],
+        key: Option<&Key>,
     ) -> Option<Image> {
-        let mut image = before.to_vec();
-        deltas
-            .iter()
-            .rev()
-            .try_for_each(|delta| delta.apply(&mut image))
-            .ok()?;
-        (checksum(database, no, &image) == self.checksum).then(|| image.into())
+        let (mut image, mut expected) = (before.to_vec(), None);
+        for slot in changes.iter().rev() {
+            expected = Some(slot.checksum);
+            match &slot.content {
+                Content::Image(whole) => whole[..].clone_into(&mut image),
+                Content::Delta { delta, .. } => Delta(delta).apply(&mut image).ok()?,
+                Content::Sealed { change, prior } => {
+                    let (version, is_delta) = (slot.version, prior.is_some());
+                    expected = Some(key?.apply_change(
+                        ChangeAt {
+                            no,
+                            version,
+                            is_delta,
+                        },
+                        change,
+                        &mut image,
+                    )?);
+                }
+            }
+        }
+        (Some(checksum(database, no, &image)) == expected).then(|| image.into())
+    }
+
+    /// Whether this change is encrypted.
+    pub fn is_sealed(&self) -> bool {
+        matches!(self.content, Content::Sealed { .. })
     }
 
     /// This change and those that it needs, the newest first.
@@ -169,10 +201,7 @@ impl Slot {
 
     /// The content that this slot's delta applies to. `None` for an image.
     pub fn prior(&self) -> Option<&Prior> {
-        match &self.content {
-            Content::Image(_) => None,
-            Content::Delta { prior, .. } => Some(prior),
-        }
+        self.content.prior()
     }
 
     /// The version of the base page that the image depends on, if it depends on one.
@@ -190,7 +219,7 @@ impl Slot {
     pub fn bytes(&self) -> u64 {
         let content = match &self.content {
             Content::Image(image) => image.len(),
-            Content::Delta { delta, .. } => delta.len(),
+            Content::Delta { delta: bytes, .. } | Content::Sealed { change: bytes, .. } => bytes.len(),
         };
         SLOT_BYTES + content as u64
     }
@@ -207,15 +236,27 @@ impl Slot {
                 version: self.version,
             };
         }
-        let Content::Delta {
-            delta,
-            prior: Prior::Slot(below),
-        } = &self.content
-        else {
-            return Prior::Slot(Arc::clone(self));
+        let rebased = match (&self.content, self.prior()) {
+            (Content::Delta { delta, .. }, Some(Prior::Slot(below))) => {
+                let (delta, prior) = (delta.clone(), below.rebased(version));
+                Slot::new(self.version, self.checksum, Content::Delta { delta, prior })
+            }
+            (Content::Sealed { change, .. }, Some(Prior::Slot(below))) => {
+                Slot::sealed(self.version, change, Some(below.rebased(version)))
+            }
+            _ => return Prior::Slot(Arc::clone(self)),
         };
-        let rebased = Slot::delta(self.version, self.checksum, delta.clone(), below.rebased(version));
         Prior::Slot(Arc::new(rebased))
+    }
+}
+
+impl Content {
+    fn prior(&self) -> Option<&Prior> {
+        match self {
+            Content::Image(_) => None,
+            Content::Delta { prior, .. } => Some(prior),
+            Content::Sealed { prior, .. } => prior.as_ref(),
+        }
     }
 }
 

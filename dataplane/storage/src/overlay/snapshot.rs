@@ -3,7 +3,7 @@
 
 use super::Expiries;
 use super::cache::Key;
-use super::slot::{Content, Prior, Slot};
+use super::slot::{Prior, Slot};
 use crate::base::{Checkpoint, Header};
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -253,7 +253,7 @@ impl Snapshot {
             let slot = Slot::condensed(change, version, prior, of, at_hand.map(|at| &images[at].1))?;
             next.overlay_bytes += slot.bytes();
             // An image ends the chain of what was before.
-            let is_image = matches!(slot.content, Content::Image(_));
+            let is_image = slot.prior().is_none();
             let ended = next.slots.insert(no, Arc::new(slot)).filter(|_| is_image);
             let gone = ended.map_or(0, |before| before.chain_bytes());
             next.let_go(gone);

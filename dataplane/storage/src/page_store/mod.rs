@@ -17,6 +17,9 @@
 //! The store holds pages and not parts of SlateDB's tables, because pages outlast compactions and can be read
 //! without opening a checkpoint, even during an outage.
 //!
+//! The pages of a database that has a key are stored sealed with it. Their length, which is no power of two,
+//! tells them apart.
+//!
 //! INVARIANT: a page is served only for a checkpoint that contains it. Tested by
 //! `every_page_of_every_pinned_version_is_as_committed` and
 //! `a_store_of_another_history_serves_no_wrong_page`.
@@ -36,6 +39,7 @@ mod writer;
 pub use writer::Writer;
 
 use crate::base::Checkpoint;
+use crate::keys::Keys;
 use generation::Generation;
 use index::{Entry, Index};
 use orion_core::page::{Checksum, Image, PageNo, checksum};
@@ -73,6 +77,8 @@ pub struct Options {
     /// LIMIT: the bytes that may wait for the disk. Further pages are not stored. Tested by
     /// `pages_wait_for_the_disk_up_to_a_limit`.
     pub queue_bytes: u64,
+    /// The keys of the databases.
+    pub keys: Option<Keys>,
 }
 
 impl Options {
@@ -84,6 +90,7 @@ impl Options {
             // The log and the local snapshots need this much with the default limits.
             reserve_bytes: 3 << 30,
             queue_bytes: 32 << 20,
+            keys: None,
         }
     }
 }
@@ -174,11 +181,21 @@ impl PageStore {
 
     /// Stores a verified page of a checkpoint, unless the queue is full. This never waits for the disk.
     pub(crate) fn put(&self, at: &Checkpoint, no: PageNo, image: Image) {
-        self.put_with_checksum(at, no, checksum(at.database, no, &image), image);
+        self.put_with_checksum(at, no, None, image);
     }
 
-    /// Like [`PageStore::put`], for a caller that knows the page's checksum.
-    pub(crate) fn put_with_checksum(&self, at: &Checkpoint, no: PageNo, sum: Checksum, image: Image) {
+    /// Like [`PageStore::put`], for a caller that may know the page's checksum.
+    pub(crate) fn put_with_checksum(&self, at: &Checkpoint, no: PageNo, sum: Option<Checksum>, image: Image) {
+        let key = self
+            .options
+            .keys
+            .as_ref()
+            .and_then(|keys| keys.for_sealing(at.database));
+        let (sum, image) = match key {
+            Some(key) => (None, key.seal(&no.get().to_be_bytes(), &image).into()),
+            None => (sum, image),
+        };
+        let sum = sum.unwrap_or_else(|| checksum(at.database, no, &image));
         let page = Page {
             checkpoint: CheckpointId::of(at),
             no: no.get(),
@@ -247,7 +264,17 @@ impl PageStore {
         }
     }
 
+    /// A sealed page counts as missing until its key is in memory.
     fn read(&self, at: &Checkpoint, no: PageNo, source: Source) -> Option<Image> {
+        let stored = self.read_stored(at, no, source)?;
+        if stored.len().is_power_of_two() {
+            return Some(stored);
+        }
+        let key = self.options.keys.as_ref()?.cached(at.database)?;
+        key.open(&no.get().to_be_bytes(), &stored).map(Image::from)
+    }
+
+    fn read_stored(&self, at: &Checkpoint, no: PageNo, source: Source) -> Option<Image> {
         let (generation, entry) = match source {
             Source::Disk(generation, entry) => (generation, entry),
             Source::Queue(image) => {

@@ -41,6 +41,17 @@ pub struct Config {
     pub credentials: Credentials,
     /// How often and how long to try.
     pub retry: Retry,
+    /// S3: the server-side encryption to request for each object. Without it the bucket's default applies.
+    pub sse: Option<Sse>,
+}
+
+/// A kind of S3's server-side encryption.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Sse {
+    /// SSE-S3, with keys that S3 manages.
+    S3,
+    /// SSE-KMS, with this key or else the account's default key.
+    Kms(Option<String>),
 }
 
 /// The source of an object store's credentials.
@@ -164,6 +175,7 @@ impl Config {
             ca_bundle: None,
             credentials: Credentials::Environment,
             retry: Retry::default(),
+            sse: None,
         }
     }
 
@@ -324,6 +336,14 @@ pub(super) fn open_s3_over(
     if let Some(region) = &config.region {
         builder = builder.with_region(region);
     }
+    // `object_store` does not export the type of these keys.
+    let key = |name: &str| name.parse::<AmazonS3ConfigKey>();
+    builder = match &config.sse {
+        None => builder,
+        Some(Sse::S3) => builder.with_config(key("aws_server_side_encryption")?, "AES256"),
+        Some(Sse::Kms(None)) => builder.with_config(key("aws_server_side_encryption")?, "aws:kms"),
+        Some(Sse::Kms(Some(id))) => builder.with_sse_kms_encryption(id),
+    };
     // `AWS_ENDPOINT_URL_S3` goes before `AWS_ENDPOINT_URL`, also in the builder.
     let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
     let of_environment = keys.iter().find_map(|key| builder.get_config_value(key));

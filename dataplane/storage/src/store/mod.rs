@@ -30,7 +30,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use config::{Config, ConfigError, Credentials, Retry, Secret};
+pub use config::{Config, ConfigError, Credentials, Retry, Secret, Sse};
 pub use credentials::CredentialsError;
 pub use error::{Corruption, Error, Kind};
 pub use health::{Probe, SILENCE};

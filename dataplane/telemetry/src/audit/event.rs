@@ -14,6 +14,8 @@ pub enum Event {
     AdminAction(Request),
     /// A request had no token, an invalid one, or one without the necessary access.
     TokenRefused(Request),
+    /// A statement wrote or tried to, or ended a transaction that had written.
+    Write(Write),
     /// Events were left out since the last line of this kind.
     EventsOmitted {
         /// Refusals beyond the rate limit.
@@ -49,6 +51,40 @@ pub struct Request {
     pub status: Option<u16>,
     /// The error code of the reply.
     pub code: Option<&'static str>,
+}
+
+/// A statement that an event is about. It has no value and no SQL.
+#[derive(Debug, Serialize)]
+pub struct Write {
+    /// The id of the node that ran it.
+    pub node: String,
+    /// The client's address, if it was connected to that node.
+    pub client: Option<IpAddr>,
+    /// The beginning of the token's SHA-256 hash, in hexadecimal.
+    pub token_id: Option<String>,
+    /// The token's `sub` claim.
+    pub subject: Option<String>,
+    /// The name of the database.
+    pub database: String,
+    /// `write`, `commit`, `rollback`, `release` or `rollback_to`.
+    pub statement: &'static str,
+    /// A hash of the statement without its values.
+    pub fingerprint: String,
+    /// The tables that it writes.
+    pub tables: Vec<String>,
+    /// Whether the list is incomplete.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub more_tables: bool,
+    /// Whether its transaction is still open, and so may be rolled back.
+    pub in_transaction: bool,
+    /// A number that the lines of one explicit transaction share, on one node until it restarts.
+    pub transaction: Option<u64>,
+    /// The rows that it changed.
+    pub rows: Option<u64>,
+    /// How it ended.
+    pub outcome: Outcome,
+    /// The error code.
+    pub code: Option<String>,
 }
 
 /// How a request ended.

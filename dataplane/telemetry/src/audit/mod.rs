@@ -9,7 +9,7 @@ mod limiter;
 mod tests;
 mod writer;
 
-pub use event::{Event, Outcome, Request};
+pub use event::{Event, Outcome, Request, Write};
 
 use crate::{CLOSE_TIMEOUT, Error};
 use limiter::Limiter;

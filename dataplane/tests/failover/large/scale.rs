@@ -113,11 +113,17 @@ async fn five_statements_on_a_large_table_give_what_stock_sqlite_gives() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a measurement"]
 async fn a_cold_scan() {
+    for is_encrypted in [false, true] {
+        scan_cold_and_warm(is_encrypted).await;
+    }
+}
+
+async fn scan_cold_and_warm(is_encrypted: bool) {
     let (root, folder) = (Root::new().await, tempfile::tempdir().expect("a folder"));
     drop(stock_file(folder.path(), megabytes().unwrap_or(100)));
-    let mut site = root
-        .site_with("us", 1, "page_cache_bytes: 64MiB\nprefetch_bytes: 0\n", None)
-        .await;
+    let mut configuration = "page_cache_bytes: 64MiB\nprefetch_bytes: 0\n".to_owned();
+    configuration.extend(is_encrypted.then(|| root.set_root_keys("A")));
+    let mut site = root.site_with("us", 1, &configuration, None).await;
     import(&site, folder.path());
     site.archived().await;
     site.kill();
@@ -135,7 +141,10 @@ async fn a_cold_scan() {
                 .await
                 .expect("a sum"),
         );
-        println!("a {which} scan took {:.1?}", began.elapsed());
+        println!(
+            "encrypted: {is_encrypted}; a {which} scan took {:.1?}",
+            began.elapsed()
+        );
     }
     assert_eq!(sums[0], sums[1]);
 }

@@ -9,6 +9,8 @@
 //! With an odd seed the servers form a fleet. Each database is then written through the server that does not
 //! have it, and the commands for all databases cover both servers.
 //!
+//! Unless the seed is a multiple of three, the servers encrypt. No file may then have one of the [`MARKERS`].
+//!
 //! The seed decides the operations and their arguments, but not their timing. A race may need several runs.
 
 pub mod ledger;
@@ -28,6 +30,13 @@ use world::World;
 
 /// A round mostly waits, so several run side by side.
 const ROUNDS_AT_ONCE: usize = 3;
+
+/// Texts that are written over Hrana, PostgreSQL and Redis, and in large transactions.
+const MARKERS: [&str; 4] = [HRANA_MARKER, POSTGRES_MARKER, REDIS_MARKER, LARGE_MARKER];
+const HRANA_MARKER: &str = "Xk4pW9zQm2Vt";
+const POSTGRES_MARKER: &str = "Rb7nJ3yLc8Hd";
+const REDIS_MARKER: &str = "Gf5sT1wKe6Yu";
+const LARGE_MARKER: &str = "Mv2qD8xPa4Zj";
 
 /// How many databases a round starts with.
 const FIRST_DATABASES: usize = 4;

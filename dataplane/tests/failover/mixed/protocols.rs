@@ -6,6 +6,7 @@
 
 use super::model::Database;
 use super::world::{Server, World};
+use super::{POSTGRES_MARKER, REDIS_MARKER};
 use crate::postgres::Postgres;
 use crate::resp::{Redis, encode};
 use crate::site::eventually;
@@ -16,11 +17,12 @@ const FIRST_ROW: i64 = 1 << 30;
 
 /// The view divides as only PostgreSQL's dialect does.
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS sale (
-        id serial PRIMARY KEY, n bigint UNIQUE, price numeric(6, 2) DEFAULT 10, at timestamptz DEFAULT now());
+        id serial PRIMARY KEY, n bigint UNIQUE, note text,
+        price numeric(6, 2) DEFAULT 10, at timestamptz DEFAULT now());
     CREATE OR REPLACE VIEW share AS SELECT n, round(price / 4, 2) AS part, at FROM sale";
 
 const ADD_ONCE: &str = "if #redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1]) == 0 then
-    redis.call('XADD', KEYS[1], ARGV[1], 'n', ARGV[1]) end return 1";
+    redis.call('XADD', KEYS[1], ARGV[1], 'n', ARGV[2]) end return 1";
 
 #[derive(Clone, Copy)]
 pub struct Ports {
@@ -75,13 +77,13 @@ pub async fn write_to(world: &mut World, database: &Database) {
     let id = format!("{row}-0");
     eventually("the script runs", async || {
         let replies = ports
-            .redis(database, &["EVAL", ADD_ONCE, "1", "sales", &id])
+            .redis(database, &["EVAL", ADD_ONCE, "1", "sales", &id, REDIS_MARKER])
             .await;
         (replies == "+OK; :1").then_some(()).ok_or(replies)
     })
     .await;
     let sql = format!(
-        "BEGIN; {CREATE}; INSERT INTO sale (n) VALUES ({row}) ON CONFLICT DO NOTHING;
+        "BEGIN; {CREATE}; INSERT INTO sale (n, note) VALUES ({row}, '{POSTGRES_MARKER}') ON CONFLICT DO NOTHING;
          INSERT INTO ledger (n) SELECT {row} EXCEPT SELECT n FROM ledger; COMMIT"
     );
     database.ledger.begin(row);

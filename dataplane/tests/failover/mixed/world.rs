@@ -40,6 +40,9 @@ pub const PAIRED: usize = 0;
 pub struct World {
     pub rng: SmallRng,
     pub is_fleet: bool,
+    pub is_encrypted: bool,
+    /// The configuration of the fleet and of encryption.
+    features: String,
     pub model: Model,
     pub writers: Writers,
     pub servers: Vec<Server>,
@@ -71,9 +74,9 @@ pub struct Server {
 }
 
 impl Server {
-    async fn start(root: &Root, groups: Vec<GroupName>, fleet: &str) -> Server {
+    async fn start(root: &Root, groups: Vec<GroupName>, features: &str) -> Server {
         let ports = Ports::free();
-        let configuration = format!("{CONFIGURATION}{fleet}{}", ports.configuration());
+        let configuration = format!("{CONFIGURATION}{features}{}", ports.configuration());
         let site = root.site_with(groups[0].as_str(), 1, &configuration, None).await;
         // Slow requests widen the gaps between the steps of an operation.
         site.store.make(FaultRates {
@@ -135,9 +138,13 @@ impl World {
         let (root, mut rng) = (Root::new().await, SmallRng::seed_from_u64(seed));
         let groups = [vec![name("g1"), name("g2")], vec![name("g3")]];
         let is_fleet = seed % 2 == 1;
-        let fleet = if is_fleet { FLEET } else { "" };
+        let is_encrypted = !seed.is_multiple_of(3);
+        let mut features = String::from(if is_fleet { FLEET } else { "" });
+        features.extend(is_encrypted.then(|| root.set_root_keys("A")));
         let world = World {
-            servers: join_all(groups.map(|groups| Server::start(&root, groups, fleet))).await,
+            servers: join_all(groups.map(|groups| Server::start(&root, groups, &features))).await,
+            features,
+            is_encrypted,
             is_fleet,
             writers: Writers::start(&mut rng),
             model: Model::default(),
@@ -303,6 +310,11 @@ impl World {
                 .await;
             assert_eq!(checked, Value::Text("ok".into()), "{database}");
         }
+        for marker in super::MARKERS.into_iter().filter(|_| self.is_encrypted) {
+            let files = self.root.files_with(marker);
+            assert!(files.is_empty(), "{marker} is readable in {files:?}");
+        }
+        assert!(self.is_encrypted || !self.root.files_with(super::HRANA_MARKER).is_empty());
         assert!(self.wrong_listings.is_empty(), "{:?}", self.wrong_listings);
     }
 
@@ -376,8 +388,7 @@ impl World {
     pub async fn replace_server(&mut self, index: usize) {
         let count = self.servers[index].groups.len();
         let groups = Vec::from_iter((0..count).map(|_| self.new_group_name()));
-        let fleet = if self.is_fleet { FLEET } else { "" };
-        self.servers[index] = Server::start(&self.root, groups, fleet).await;
+        self.servers[index] = Server::start(&self.root, groups, &self.features).await;
         self.await_fleet().await;
     }
 }

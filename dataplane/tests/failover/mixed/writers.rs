@@ -1,5 +1,6 @@
 //! The [`Writers`]: clients that insert rows into all live databases, and record each reply.
 
+use super::HRANA_MARKER;
 use super::ledger::Ledger;
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
@@ -89,7 +90,8 @@ impl Shared {
     /// Returns whether the write was acknowledged.
     async fn write(&self, target: &Target, bytes: u32) -> bool {
         let row = self.last_row.fetch_add(1, Ordering::Relaxed) + 1;
-        let insert = Statement::new(format!("INSERT INTO ledger VALUES ({row}, randomblob({bytes}))"));
+        let filler = format!("CAST('{HRANA_MARKER}' || randomblob({bytes}) AS BLOB)");
+        let insert = Statement::new(format!("INSERT INTO ledger VALUES ({row}, {filler})"));
         target.ledger.begin(row);
         let Err(error) = target.client.execute(insert, &SqlOptions::default()).await else {
             target.ledger.acknowledge(row);

@@ -1,6 +1,7 @@
 //! A database for each tenant: templates, tokens that the server signs, usage and controls.
 
 mod rights;
+mod tables;
 mod templates;
 mod usage;
 

@@ -93,20 +93,8 @@ pub async fn an_application_keeps_its_secret_and_its_pod_in_a_fleet(stage: &Stag
 
 /// The nodes of both groups sign with the key that the operator has given them.
 async fn a_provisioner_creates_a_tenant(sample: &Sample<'_>, url: &str, trust: &Trust) -> Result<()> {
-    let key = std::env::temp_dir().join(format!("orion-e2e-{}.key", uuid::Uuid::new_v4()));
-    std::fs::write(&key, sample.secret_of("main-keys", "token.key").await?)?;
-    let orion = std::env::current_exe()?.with_file_name("orion");
-    let arguments = [
-        "token",
-        "create",
-        "--provisioner",
-        "tenant-",
-        "--key",
-        &key.to_string_lossy(),
-    ];
-    let token = sample.stage.run(&orion.to_string_lossy(), &arguments);
-    std::fs::remove_file(&key)?;
-    let provisioner = Client::trusting(url, Some(token?.trim()), trust)?;
+    let token = sample.sign("--provisioner=tenant-").await?;
+    let provisioner = Client::trusting(url, Some(&token), trust)?;
     for group in ["main", "eu"] {
         let request = CreateDatabase {
             template: Some("appdb".parse()?),

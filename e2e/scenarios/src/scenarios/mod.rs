@@ -2,6 +2,7 @@
 
 pub mod clean_install;
 pub mod deletion;
+pub mod encryption;
 pub mod failover;
 pub mod failures;
 pub mod fleet;

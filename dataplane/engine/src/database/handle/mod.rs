@@ -267,7 +267,7 @@ impl Database {
             Allowance::Unlimited => Some(asked),
         });
         let meter = (options.is_metered() && !work.is_idle()).then(|| Arc::clone(self.present().meter()));
-        self.views.scoped(work, options.view_scope, allowance, meter)
+        self.views.scoped(work, options, allowance, meter)
     }
 
     /// The longest time that a request can ask for.

@@ -9,12 +9,11 @@ use crate::database::{Error, IdempotencyKey, Recorded, RequestOptions, idempoten
 use bytes::Bytes;
 use orion_api::{Code, Version};
 use orion_core::backend::ReadError;
+use orion_core::encryption::PrivateFile;
 use orion_core::page::{Extent, Image, PageNo, PageSize};
 use orion_core::{durable, error_chain};
 use orion_group::materialize::{self, large_commit};
 use orion_storage::overlay::{Pages, Snapshot};
-use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -34,7 +33,7 @@ const HEADER_BYTES: usize = 100;
 #[derive(Clone)]
 pub enum Content {
     /// A checked SQLite file, whose pages are copied.
-    File(Arc<File>, Extent),
+    File(Arc<PrivateFile>, Extent),
     /// A version of a database in the same root, whose tables are shared.
     Shared(Arc<Snapshot>),
 }
@@ -152,7 +151,8 @@ impl Database {
             first,
         };
         let reply = Bytes::copy_from_slice(&present.version.0.to_be_bytes());
-        let (record, _) = idempotency::remember(key, Some(reply), KEY_KEPT_FOR);
+        let cipher = self.group.sealing_key(self.entry.id);
+        let (record, _) = idempotency::remember(key, Some(reply), KEY_KEPT_FOR, cipher.as_deref());
         let commit = large_commit::LargeCommit {
             group: &self.group,
             database: &self.entry,

@@ -17,10 +17,12 @@ use tokio::sync::oneshot;
 impl Database {
     /// Waits while this database's overlay or the sum of all overlays is at its limit. Fails immediately if
     /// the disk is full, because the write would only time out behind entries that wait for free space.
+    /// Also fetches the database's encryption key.
     pub(in crate::database) async fn wait_for_capacity(&self) -> Result<(), Error> {
         if self.group.refuses_for_full_disk() {
             return Err(disk_full());
         }
+        self.queue.prepare_key().await?;
         let is_corrupt = || self.entry.is_corrupt.load(Ordering::Relaxed);
         let is_full = || self.queue.is_overlay_full();
         if !is_full() {

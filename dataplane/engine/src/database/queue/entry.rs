@@ -26,15 +26,20 @@ impl Queue {
         let mut pages = Vec::with_capacity(layer.images.len());
         let mut images = Vec::with_capacity(layer.images.len());
         let mut depths = BTreeMap::new();
+        let key = self.group.sealing_key(self.database.id);
         for (&no, image) in &layer.images {
             let (content, depth) = self.content(below, no, image);
             depths.insert(no.get(), depth);
             let checksum = checksum(self.database.id, no, image).0;
-            pages.push(PageChange {
+            let mut change = PageChange {
                 number: no.get(),
                 checksum,
                 content: Some(content),
-            });
+            };
+            if let Some(key) = &key {
+                key.seal_change(&mut change, below.version().next());
+            }
+            pages.push(change);
             images.push((no, image.clone()));
         }
         let mut body = CommitBody {

@@ -10,11 +10,12 @@ use orion_api::Code;
 use orion_core::clock::now_ms;
 use orion_core::memory_pool::GRAIN;
 use orion_sqlite::vfs::Batch;
-use orion_storage::base::Checkpoint;
+use orion_storage::base::{self, Checkpoint};
 use orion_storage::overlay::Snapshot;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
+use tokio_util::context::TokioContext;
 
 /// The idempotency key of a queued request.
 pub(in crate::database) struct Key {
@@ -56,6 +57,7 @@ impl Queue {
     /// `on_a_full_disk_the_outcome_of_an_in_flight_key_is_unknown`.
     /// LIMIT: an original request that is still queued or running has no record yet.
     pub(in crate::database) async fn replay(&self, key: &IdempotencyKey) -> Result<Option<Recorded>, Error> {
+        self.prepare_key().await?;
         let record = idempotency::record_key(key);
         let (in_memory, snapshot) = self.in_memory(&record);
         if in_memory.as_ref() != snapshot.record(&record).map(|applied| &applied.value) {
@@ -70,6 +72,24 @@ impl Queue {
                 .and_then(|(_, value)| value),
         };
         self.recall(key, stored)
+    }
+
+    /// Fetches the encryption key that the database's entries and records need, if it is not in memory.
+    pub(in crate::database) async fn prepare_key(&self) -> Result<(), Error> {
+        if !self.group.lacks_key(self.database.id) {
+            return Ok(());
+        }
+        // A connection to the object store must not belong to an event loop that serves clients.
+        let prepare = Box::pin(self.group.prepare_key(&self.database));
+        let prepared = TokioContext::new(prepare, self.group.pages.runtime().clone()).await;
+        prepared.map_err(|error| {
+            let code = match error.kind() {
+                _ if self.database.is_dropped() => Code::DatabaseNotFound,
+                base::Kind::Corrupt => Code::Corrupt,
+                _ => Code::Unavailable,
+            };
+            Error::new(code, orion_core::error_chain::text(&error))
+        })
     }
 
     /// Reads a record from the snapshot's base, and returns it with the checkpoint. Returns `None` if there
@@ -136,7 +156,8 @@ impl Queue {
         let Some(value) = stored.filter(|value| !value.is_empty()) else {
             return Ok(None);
         };
-        let recalled = idempotency::recall(key, &value);
+        let recalled =
+            idempotency::recall(key, &value, self.group.keys().cached(self.database.id).as_deref());
         let counter = match &recalled {
             Ok(Some(_)) => &self.counters.keys_reused,
             Err(error) if error.code == Code::IdempotencyConflict => &self.counters.keys_conflicts,
@@ -186,8 +207,12 @@ impl Queue {
             return Recorded::Nothing;
         }
         // Encode the reply outside the lock: it may be large, and Raft waits for the lock.
+        let (kept_for, cipher) = (
+            self.options.keys_kept_for,
+            self.group.sealing_key(self.database.id),
+        );
         let (record, recorded) =
-            idempotency::remember(&key.asked, request.record(), self.options.keys_kept_for);
+            idempotency::remember(&key.asked, request.record(), kept_for, cipher.as_deref());
         self.state.lock().head.remember(record);
         recorded
     }

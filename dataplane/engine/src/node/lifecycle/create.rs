@@ -4,7 +4,7 @@
 //! create of that name completes it.
 
 use super::{DatabaseInfo, LifecycleError};
-use crate::node::Hosted;
+use crate::node::{Hosted, first_entries};
 use bytes::Bytes;
 use futures::future;
 use orion_api::admin::{Controls, OperationStatus, Takeover};
@@ -15,6 +15,7 @@ use orion_core::error_chain;
 use orion_core::page::Chain;
 use orion_group::group;
 use orion_group::group::standby::TakeoverRecord;
+use orion_storage::keys::Coverage;
 use orion_storage::owner::{Cause, Claim, NameClaim, Owner};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -320,6 +321,16 @@ impl Hosted {
         }
     }
 
+    /// Gives a new database its key, if the group is encrypted or is just about to be.
+    pub(super) async fn create_key(&self, id: DatabaseId) -> Result<(), LifecycleError> {
+        let group = &self.group;
+        if group.keys().has_root_key() && !group.catalog.is_encrypted() {
+            let begun = first_entries::keep(group, self.raises_format).await;
+            begun.map_err(|error| LifecycleError::Encryption(error_chain::text(&error)))?;
+        }
+        Ok(group.create_key(id, Coverage::All).await?)
+    }
+
     async fn commit_create(
         &self,
         id: DatabaseId,
@@ -328,6 +339,9 @@ impl Hosted {
         token_keys: Option<TokenKeys>,
         imported: Option<&entry::Import>,
     ) -> Result<(), LifecycleError> {
+        if imported.is_none() {
+            self.create_key(id).await?;
+        }
         let create = entry::Create {
             database: Bytes::copy_from_slice(id.as_bytes()),
             name: name.to_string(),

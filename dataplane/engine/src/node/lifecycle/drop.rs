@@ -35,6 +35,9 @@ const FINISHED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 const PASSES_A_DAY: u64 = 24 * 60;
 const FIRST_THINNING: u64 = 60;
 
+/// The passes between two looks at the erasures.
+const ERASURES_EVERY: u64 = 15;
+
 /// How long a drop waits for the last changes to reach the base.
 const FLUSH_MAX: Duration = Duration::from_secs(20);
 
@@ -174,6 +177,11 @@ impl Hosted {
             if let Some(Err(error)) = stop.run_until_cancelled(self.tidy_copies(now_ms())).await {
                 tracing::warn!(group = %self.group.name, error = error_chain::text(&*error), "cannot clean up after a move to another root; retrying later");
             }
+            if passes % ERASURES_EVERY == 0
+                && let Some(Err(error)) = stop.run_until_cancelled(self.tidy_erasures()).await
+            {
+                tracing::warn!(group = %self.group.name, error = error_chain::text(&error), "cannot clean up after an erasure; retrying later");
+            }
             passes += 1;
             if passes % PASSES_A_DAY == FIRST_THINNING {
                 stop.run_until_cancelled(self.thin_earlier_bases()).await;
@@ -191,7 +199,7 @@ impl Hosted {
         let (mut due, mut unfinished, mut still_finished) = (Vec::new(), Vec::new(), HashSet::new());
         for (database, at_ms) in self.dropped() {
             let age = Duration::from_millis(now_ms().saturating_sub(at_ms));
-            if age >= self.retention_of(&database) {
+            if age >= self.retention_of(&database) || self.group.catalog.erasure(database.id).is_some() {
                 due.push((database, true));
             } else if age < FINISHED_WITHIN && finished.contains(&database.id) {
                 still_finished.insert(database.id);
@@ -232,7 +240,7 @@ impl Hosted {
             .collect()
     }
 
-    /// Deletes the objects of a dropped database from the object store.
+    /// Deletes the objects of a dropped database from the object store, and destroys its key.
     pub async fn purge(&self, database: &group::Database) -> Result<(), Box<dyn Error + Send + Sync>> {
         // INVARIANT: only this group's objects are deleted. A recovered incarnation uses the same paths.
         self.finish_drop(database).await?;
@@ -245,6 +253,9 @@ impl Hosted {
                 .await,
         );
         bases.purge(database.id).await?;
+        if bases.keys().has_root_key() {
+            bases.destroy_key(database.id).await?;
+        }
         let purged = entry::Purged {
             database: Bytes::copy_from_slice(database.id.as_bytes()),
             purged_at_ms: now_ms(),

@@ -69,6 +69,9 @@ pub enum LifecycleError {
     /// What an ended group has in the object store is not deleted yet.
     #[error("the group is not fully deleted yet; repeat the request: {0}")]
     NotDeleted(String),
+    /// An erasure is recorded, and has not ended.
+    #[error("the database is dropped, but not erased yet; repeat the request: {0}")]
+    NotErased(String),
     /// The group's format level is too low for the feature.
     #[error(
         "the group writes format level {level}, but {what} needs {needs}; the level is raised when all members support it, or by `orion db groups set-format-level`"
@@ -84,6 +87,17 @@ pub enum LifecycleError {
     /// An owner or name chain in the object store could not be read or written.
     #[error("the object store request failed")]
     Owner(#[from] orion_storage::owner::Error),
+    /// A base or a key could not be read or written.
+    #[error(transparent)]
+    Base(#[from] orion_storage::base::Error),
+    /// The group is to be encrypted, and is not yet.
+    #[error("encryption cannot be turned on yet: {0}")]
+    Encryption(String),
+    /// Other databases use the tables of a database that is to be erased.
+    #[error(
+        "database \"{0}\" cannot be erased while a branch or a restored copy shares its objects{1}; erase those first, or detach them and wait until their restore points have expired"
+    )]
+    Shared(DatabaseName, String),
     /// The group's log did not accept the change.
     #[error("the group could not complete the request")]
     Group(#[from] group::Error),
@@ -111,16 +125,18 @@ impl LifecycleError {
             }
             LifecycleError::Moved(..) => Code::Moved,
             LifecycleError::Full(_) => Code::Quota,
-            LifecycleError::Protected(_) => Code::ObjectConflict,
+            LifecycleError::Protected(_) | LifecycleError::Shared(..) => Code::ObjectConflict,
             LifecycleError::Holds(_)
             | LifecycleError::Draining(_)
             | LifecycleError::GroupRefused(..)
             | LifecycleError::Ended(_)
             | LifecycleError::Over(_)
             | LifecycleError::OtherStore(_) => Code::MembershipConflict,
-            LifecycleError::NotDeleted(_) => Code::Unavailable,
+            LifecycleError::NotDeleted(_) | LifecycleError::NotErased(_) => Code::Unavailable,
             LifecycleError::Format { .. } => Code::FormatPending,
-            LifecycleError::Owner(_) => Code::Unavailable,
+            LifecycleError::Owner(_) | LifecycleError::Base(_) | LifecycleError::Encryption(_) => {
+                Code::Unavailable
+            }
             LifecycleError::Group(group::Error::NotLeader) => Code::NotLeader,
             LifecycleError::Group(group::Error::Unknown) => Code::CommitUnknown,
             LifecycleError::Group(_) => Code::Unavailable,

@@ -20,6 +20,7 @@ use bytes::Bytes;
 use orion_api::admin::{Controls, IMPORT_FORMAT};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_core::background_io::Urgent;
+use orion_core::encryption::PrivateFile;
 use orion_core::entry::{self, Limits, Policy, TokenKeys};
 use orion_core::page::{Extent, PageNo, PageSize};
 use orion_core::{durable, error_chain};
@@ -27,7 +28,6 @@ use orion_group::group::{ImportMarker, imported_header};
 use orion_group::materialize;
 use orion_storage::base::{self, Checkpoint, Header, Writer};
 use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -132,6 +132,7 @@ impl Node {
         import: &FileImport,
         progress: impl Fn(u64),
     ) -> Result<(), ImportError> {
+        let file = PrivateFile::from(import.file.try_clone()?);
         let new = NewDatabase {
             id: import.id,
             name: import.name.clone(),
@@ -139,7 +140,7 @@ impl Node {
             policy: import.policy,
             controls: Controls::default(),
             token_keys: import.token_keys.clone(),
-            content: Content::File(Arc::clone(&import.file), import.extent),
+            content: Content::File(Arc::new(file), import.extent),
             cancel: import.cancel.clone(),
         };
         self.import_content(hosted, &new, progress).await
@@ -177,6 +178,7 @@ impl Node {
         let operation = Uuid::from_bytes(*import.id.as_bytes());
         let first = hosted.first_owner(import.id, operation);
         hosted.chains.claim(&first).await.map_err(LifecycleError::from)?;
+        hosted.create_key(import.id).await?;
         let (pages, extent) = (&hosted.group.pages, import.content.extent());
         let header = imported_header(import.id, extent);
         let mut checkpoint = Bytes::new();
@@ -227,7 +229,7 @@ impl Node {
 /// Writes the pages of `file` and the header, and makes a checkpoint.
 pub(super) async fn store(
     writer: &mut Writer,
-    (file, header): (&Arc<File>, &Header),
+    (file, header): (&Arc<PrivateFile>, &Header),
     cancel: &CancellationToken,
     progress: impl Fn(u64),
 ) -> Result<Checkpoint, ImportError> {
@@ -284,6 +286,9 @@ impl Hosted {
                 let released = self.chains.release_name(&marker.name, id, Uuid::new_v4()).await;
                 released.map_err(LifecycleError::from)?;
                 group.pages.bases.purge(id).await?;
+                if group.keys().has_root_key() {
+                    group.pages.bases.destroy_key(id).await?;
+                }
             }
             Ok::<_, ImportError>(group.unmark_base(marker).await.map_err(LifecycleError::from)?)
         };

@@ -44,6 +44,10 @@ impl Hosted {
         };
         let file = reconstruct(version).await?;
         let _urgent = Urgent::new();
+        // Any encrypted page of the file has cached the key, and the base may be unreadable.
+        group
+            .create_key(database.id, orion_storage::keys::Coverage::Later)
+            .await?;
         if let Some(earlier) = group.catalog.import_marker(database.id) {
             self.abandon_import(&earlier).await;
         }

@@ -529,6 +529,8 @@ async fn the_base_from_before_a_recovery_goes_when_nothing_needs_it() {
         // A cleanup fences the scheduler's writer, so the request must be repeated.
         assert!(node.home.flush(&database).await);
         tidy(group, &database).await.expect("tidied");
+        // Nothing is thinned while the archive lacks the newest checkpoint.
+        assert!(node.home.try_to_archive().await);
         thin().await.expect("thinned");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }

@@ -6,20 +6,19 @@ use super::state::Accepted;
 use bytes::Bytes;
 use orion_api::{DatabaseId, Version};
 use orion_core::durable;
+use orion_core::encryption::{ChangeAt, Key, PrivateFile};
 use orion_core::entry::{PageChange, PageContent, Record};
 use orion_core::page::{Chain, Delta, Extent, PageSize, checksum};
 use orion_storage::overlay::{self, Snapshot, Walk};
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 /// A version of a database in a local file.
 #[derive(Debug)]
 pub struct DatabaseFile {
     /// The file, which has exactly the pages of the version.
-    pub file: Arc<File>,
+    pub file: Arc<PrivateFile>,
     /// The database.
     pub database: DatabaseId,
     /// The version.
@@ -30,6 +29,8 @@ pub struct DatabaseFile {
     pub extent: Extent,
     /// The idempotency records by key, if they were asked for.
     pub records: Option<BTreeMap<Bytes, Record>>,
+    /// The database's key, if it has one.
+    key: Option<Arc<Key>>,
 }
 
 impl DatabaseFile {
@@ -37,9 +38,11 @@ impl DatabaseFile {
     pub async fn read(
         pages: &Arc<overlay::Pages>,
         snapshot: &Arc<Snapshot>,
-        file: &Arc<File>,
+        file: &Arc<PrivateFile>,
         progress: impl Fn(u64),
     ) -> Result<DatabaseFile, Error> {
+        let key = pages.bases.keys().find(snapshot.database).await;
+        let key = key.map_err(|error| overlay::WalkError::Base(error.into()))?;
         file.set_len(snapshot.extent.bytes())?;
         let (mut walk, mut done) = (Walk::new(pages, snapshot), 0);
         while done < snapshot.extent.bytes() {
@@ -58,6 +61,7 @@ impl DatabaseFile {
             chain: snapshot.chain,
             extent: snapshot.extent,
             records: None,
+            key,
         })
     }
 
@@ -112,7 +116,25 @@ impl DatabaseFile {
         };
         let no = change.number().ok_or_else(mismatch)?;
         let offset = u64::from(no.get() - 1) * image.len() as u64;
+        let (mut expected, version) = (change.checksum(), self.version.next());
         match &change.content {
+            Some(content @ (PageContent::SealedImage(sealed) | PageContent::SealedDelta(sealed))) => {
+                let is_delta = matches!(content, PageContent::SealedDelta(_));
+                if is_delta {
+                    self.file.read_exact_at(image, offset)?;
+                }
+                let lacks_key =
+                    || io::Error::new(io::ErrorKind::InvalidData, "the database's key is not available");
+                let (key, at) = (
+                    self.key.as_ref().ok_or_else(lacks_key)?,
+                    ChangeAt {
+                        no,
+                        version,
+                        is_delta,
+                    },
+                );
+                expected = key.apply_change(at, sealed, image).ok_or_else(mismatch)?;
+            }
             Some(PageContent::Image(whole)) if whole.len() == image.len() => image.copy_from_slice(whole),
             Some(PageContent::Delta(delta)) => {
                 self.file.read_exact_at(image, offset)?;
@@ -120,7 +142,7 @@ impl DatabaseFile {
             }
             Some(PageContent::Image(_)) | None => return Err(mismatch()),
         }
-        if checksum(self.database, no, image) != change.checksum() {
+        if checksum(self.database, no, image) != expected {
             return Err(mismatch());
         }
         self.file.write_all_at(image, offset)

@@ -11,13 +11,13 @@ use futures::{StreamExt, stream};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use orion_api::{Epoch, Version};
+use orion_core::encryption::PrivateFile;
 use orion_core::entry::{Kind, Record};
 use orion_core::{durable, error_chain};
 use orion_raft::raft::{Applied, Entry};
 use orion_storage::base::Checkpoint;
 use orion_storage::overlay::{Expiries, Snapshot, WalkError};
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ pub struct Reconstruction<'a> {
     /// The state to reconstruct.
     pub goal: Goal,
     /// Receives the pages of a [`DatabaseFile`]. Its earlier content is discarded.
-    pub file: Arc<File>,
+    pub file: Arc<PrivateFile>,
     /// A directory for temporary files.
     pub dir: &'a Path,
     /// Whether the result includes the idempotency records.

@@ -283,6 +283,10 @@ fn slot_message((page, newest): (PageNo, &Arc<Slot>)) -> SlotMessage {
             content: Some(match &slot.content {
                 Content::Image(image) => entry::PageContent::Image(image.clone()),
                 Content::Delta { delta, .. } => entry::PageContent::Delta(Bytes::copy_from_slice(delta)),
+                Content::Sealed { change, prior } => match prior {
+                    Some(_) => entry::PageContent::SealedDelta(Bytes::copy_from_slice(change)),
+                    None => entry::PageContent::SealedImage(Bytes::copy_from_slice(change)),
+                },
             }),
         }),
     };

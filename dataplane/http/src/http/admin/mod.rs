@@ -31,8 +31,8 @@ use futures::stream::BoxStream;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 use orion_api::admin::{
     AppliedObject, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, CreateDatabase, Database,
-    DatabaseChecksum, DatabaseList, Group, GroupList, IDEMPOTENCY_KEY_BYTES_MAX, ListDatabases, Metrics,
-    NodeList, ObjectList, Outcome, Precondition, ROOT, WriteActivity,
+    DatabaseChecksum, DatabaseList, Erasure, Group, GroupList, IDEMPOTENCY_KEY_BYTES_MAX, ListDatabases,
+    Metrics, NodeList, ObjectList, Outcome, Precondition, ROOT, WriteActivity,
 };
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
@@ -115,6 +115,13 @@ pub trait Admin: Send + Sync + 'static {
     async fn running_write(&self, _name: DatabaseName, _cancels: bool) -> Result<WriteActivity, Error> {
         Ok(WriteActivity::default())
     }
+    /// Erases the database with this name and id, also if it was dropped or erased before.
+    async fn erase_database(&self, _name: DatabaseName, _id: DatabaseId) -> Result<Erasure, Error> {
+        Err(Error::new(
+            Code::NotFound,
+            "this server does not support erasures",
+        ))
+    }
     /// The import operations. Without them, the import routes return 404.
     fn imports(&self) -> Option<&dyn ImportAdmin> {
         None
@@ -175,6 +182,7 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
             get(get_database).patch(change_database).delete(drop_database),
         )
         .route("/databases/{name}/checksum", get(checksum))
+        .route("/databases/{name}/erase", axum::routing::post(erase_database))
         .route("/databases/{name}/file", get(copy_database))
         .route(
             "/databases/{name}/running-write",
@@ -343,6 +351,28 @@ async fn drop_database(
 ) -> Result<Json<Database>, Error> {
     let Precondition { id } = query(&uri)?;
     Ok(Json(admin.drop_database(parse_name(&name)?, id).await?))
+}
+
+/// Erase a database: drop it, delete its objects at once, and destroy its encryption key. This cannot be undone.
+/// The parameter `id` is required.
+#[utoipa::path(post, path = "/_orion/v1/databases/{name}/erase", tag = "databases", params(("name" = String, Path), Precondition), responses(
+    (status = 200, body = Erasure, description = "what remains of the database"),
+    (status = 409, body = ErrorBody, description = "the database is protected, or other databases share its objects"),
+    (status = 404, body = ErrorBody, description = "no such database")
+))]
+async fn erase_database(
+    State(admin): Server,
+    NamePath(name): NamePath,
+    uri: Uri,
+) -> Result<Json<Erasure>, Error> {
+    let Precondition { id } = query(&uri)?;
+    let id = id.ok_or_else(|| {
+        Error::new(
+            Code::InvalidRequest,
+            "an erasure needs the database's id, as ?id=<id>",
+        )
+    })?;
+    Ok(Json(admin.erase_database(parse_name(&name)?, id).await?))
 }
 
 /// Whether a request deletes by name rather than by id. Repeating such a request could delete an object that

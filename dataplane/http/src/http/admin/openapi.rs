@@ -23,6 +23,7 @@ use utoipa::{Modify, OpenApi};
         super::copy_database,
         super::change_database,
         super::drop_database,
+        super::erase_database,
         super::tenants::create_by_rule,
         super::tenants::usage,
         super::tenants::create_token,

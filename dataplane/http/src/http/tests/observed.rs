@@ -17,7 +17,11 @@ use std::sync::Arc;
 async fn inner_and_dropped_requests_are_audited_once_with_the_address_of_the_client() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     let audit = AuditLog::open(&Output::File(file.path().into())).ok();
-    let telemetry = Arc::new(Telemetry { audit, tracer: None });
+    let telemetry = Arc::new(Telemetry {
+        audit,
+        audits_writes: false,
+        tracer: None,
+    });
     let observer = Observer::new(&telemetry, "node".to_owned()).expect("enabled");
     let (server, loopback) = (
         serve(HttpSettings::default(), only("good")).await,

@@ -122,6 +122,9 @@ pub struct Join {
     /// Its zone.
     #[prost(string, optional, tag = "9")]
     pub zone: Option<String>,
+    /// Whether it has a root key for encryption.
+    #[prost(bool, tag = "10")]
+    pub has_root_key: bool,
 }
 
 impl Join {

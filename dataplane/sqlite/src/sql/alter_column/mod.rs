@@ -43,6 +43,10 @@ pub(super) struct AlterColumn {
 }
 
 impl AlterColumn {
+    pub(super) fn table(&self) -> &str {
+        &self.table
+    }
+
     /// Reads the first statement of `sql`, which must be an ALTER. `None` if it is one of SQLite's own forms.
     pub(super) fn parse(sql: &str) -> Result<Option<AlterColumn>, Error> {
         // Both keywords are reserved, and SQLite's own ALTER COLUMN has no TO.

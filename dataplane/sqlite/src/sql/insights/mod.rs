@@ -156,6 +156,14 @@ impl Sample {
     }
 }
 
+/// The fingerprint of a statement, in which every text in double quotes counts as a value.
+pub(super) fn fingerprint_of(sql: &str) -> u64 {
+    fingerprint(&normalize::normalize(
+        &sql[..sql.floor_char_boundary(SQL_BYTES_MAX)],
+        |_, _| false,
+    ))
+}
+
 fn fingerprint(normalized: &str) -> u64 {
     xxh3_64(normalized.as_bytes())
 }

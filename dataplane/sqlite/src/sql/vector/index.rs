@@ -45,6 +45,10 @@ pub(in crate::sql) struct VectorIndex {
 }
 
 impl VectorIndex {
+    pub(in crate::sql) fn table(&self) -> &str {
+        &self.table
+    }
+
     /// Reads the first statement of `sql`, which must be a CREATE INDEX. `None` if the index is an ordinary
     /// one.
     pub(in crate::sql) fn parse(sql: &str) -> Result<Option<VectorIndex>, Error> {

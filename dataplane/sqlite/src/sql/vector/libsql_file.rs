@@ -7,45 +7,47 @@
 
 use super::VectorIndex;
 use crate::sql::structure::{add_definitions, check_pages, open_for_check};
-use crate::sql::{FileError, quoted};
+use crate::sql::{FileError, LocalFile, quoted};
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
-use std::path::Path;
 
 /// libSQL's table with one row for each vector index.
 pub(in crate::sql) const GRAPHS: &str = "libsql_vector_meta_shadow";
 
-/// Converts libSQL's vector indexes in place, and leaves any other file as it is. Call it before
-/// [`check_file`](crate::sql::check_file), and only on a disposable copy: a failure can leave the file
-/// damaged. The work ends early once `is_cancelled`.
-pub fn convert_vector_indexes(
-    path: &Path,
-    is_cancelled: impl FnMut() -> bool + Clone + Send + 'static,
-) -> Result<(), FileError> {
-    let found = open_for_check(path, is_cancelled.clone())
-        .and_then(|file| Ok((VectorIndex::all(&file, "main")?, file)));
-    // The check that follows says what is wrong with a file whose schema cannot be read.
-    let Ok((mut indexes, file)) = found else {
-        return Ok(());
-    };
-    indexes.retain(|index| index.column_type.is_none());
-    if indexes.is_empty() {
-        return Ok(());
+impl LocalFile<'_> {
+    /// Converts libSQL's vector indexes in place, and leaves any other file as it is. Call it before
+    /// [`LocalFile::check`], and only on a disposable copy: a failure can leave the file
+    /// damaged. The work ends early once `is_cancelled`.
+    pub fn convert_vector_indexes(
+        self,
+        is_cancelled: impl FnMut() -> bool + Clone + Send + 'static,
+    ) -> Result<(), FileError> {
+        let found = open_for_check(self, is_cancelled.clone())
+            .and_then(|file| Ok((VectorIndex::all(&file, "main")?, file)));
+        // The check that follows says what is wrong with a file whose schema cannot be read.
+        let Ok((mut indexes, file)) = found else {
+            return Ok(());
+        };
+        indexes.retain(|index| index.column_type.is_none());
+        if indexes.is_empty() {
+            return Ok(());
+        }
+        // A write to a damaged file could hide the damage from the later check.
+        check_pages(&file)?;
+        drop(file);
+        let mut file = self.open(OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+        file.progress_handler(10_000, Some(is_cancelled))?;
+        file.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, false)?;
+        add_definitions(&mut file)?;
+        file.execute_batch(
+            "PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF; PRAGMA foreign_keys=OFF; BEGIN",
+        )?;
+        for index in indexes {
+            index.drop_from(&file)?;
+            index.create(&file)?;
+        }
+        Ok(file.execute_batch("COMMIT")?)
     }
-    // A write to a damaged file could hide the damage from the later check.
-    check_pages(&file)?;
-    drop(file);
-    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let mut file = Connection::open_with_flags(path, flags)?;
-    file.progress_handler(10_000, Some(is_cancelled))?;
-    file.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, false)?;
-    add_definitions(&mut file)?;
-    file.execute_batch("PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF; PRAGMA foreign_keys=OFF; BEGIN")?;
-    for index in indexes {
-        index.drop_from(&file)?;
-        index.create(&file)?;
-    }
-    Ok(file.execute_batch("COMMIT")?)
 }
 
 /// Drops libSQL's graph for the index `name`, if there is one. A dump from libSQL restores the graph before

@@ -44,6 +44,7 @@ fn top_k(sqlite: &Connection, arguments: &[Option<Value>]) -> rusqlite::Result<V
         }
     };
     let (schema, index) = find_index(sqlite, name)?;
+    sqlite.pragma_update(None, crate::sql::rights::MAY_READ, index.table())?;
     if let Some(column_type) = index.column_type {
         column_type.check(&vector).map_err(refusal)?;
     }

@@ -3,6 +3,7 @@
 mod checkpoints;
 mod cost;
 mod damage;
+mod encryption;
 mod model;
 mod sharing;
 

@@ -22,7 +22,7 @@ async fn branch(bases: &Bases, from: &Checkpoint, page: u32) -> Checkpoint {
     at
 }
 
-async fn assert_inherited(bases: &Bases, at: &Checkpoint, number: u32, version: u64) {
+pub(super) async fn assert_inherited(bases: &Bases, at: &Checkpoint, number: u32, version: u64) {
     let found = bases
         .uncached()
         .page(at, no(number))

@@ -2,8 +2,8 @@
 
 use crate::mixed::ledger::{self, Ledger};
 use crate::mixed::model::{Database, Place, State};
-use crate::mixed::protocols;
 use crate::mixed::world::World;
+use crate::mixed::{LARGE_MARKER, protocols};
 use crate::site::{eventually, until};
 use orion_api::admin::{
     self, ChangeDatabase, CreateDatabase, DatabaseState, JobPhase, OperationId, RestoreInPlace,
@@ -81,9 +81,11 @@ pub async fn commit_large(world: &mut World) {
     };
     world.note(format_args!("commit large transactions to {database}"));
     let (server, name) = (world.server_of(&database), &database.name);
-    let fill = "CREATE TABLE ballast AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 300) \
-                SELECT i, randomblob(1000) AS filler FROM n";
-    server.value(name, fill).await;
+    let fill = format!(
+        "CREATE TABLE ballast AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 300) \
+                SELECT i, CAST('{LARGE_MARKER}' || randomblob(1000) AS BLOB) AS filler FROM n"
+    );
+    server.value(name, &fill).await;
     server.value(name, "UPDATE ballast SET i = i + 1").await;
     let sum = server.value(name, "SELECT sum(i) FROM ballast").await;
     assert_eq!(sum, orion_api::Value::Integer(45_450), "{database}");
@@ -330,10 +332,7 @@ pub async fn cleanup(world: &mut World) {
         .change_database(&database.name, &change)
         .await
         .expect("a policy");
-    let has_branches = world
-        .root
-        .object(&format!("db/{}/branched", database.id))
-        .exists();
+    let has_branches = has_branches(world, &database);
     drop_this(world, &database).await;
     sleep(Duration::from_millis(2)).await;
     // A leader purges when it starts, and then only once a minute.
@@ -341,9 +340,53 @@ pub async fn cleanup(world: &mut World) {
     let is_purged = |it: &admin::Database| it.id == database.id && it.purged_at_ms.is_some();
     let list = async || client.all_databases(true).await;
     until("the purge", list, |all| all.iter().any(is_purged)).await;
+    check_purged(world, &database, has_branches).await;
+}
+
+fn has_branches(world: &World, database: &Database) -> bool {
+    world
+        .root
+        .object(&format!("db/{}/branched", database.id))
+        .exists()
+}
+
+/// Erases a live or dropped database, unless a branch shares its objects.
+pub async fn erase(world: &mut World) {
+    let Some(database) = world.pick(|it| it.state != State::Purged) else {
+        return;
+    };
+    world.note(format_args!("erase {database} ({:?})", database.state));
+    let had_branches = has_branches(world, &database);
+    world.writers.set_busy(Some(database.id));
+    let erased = world
+        .server_of(&database)
+        .client
+        .erase_database(&database.name, database.id)
+        .await;
+    world.writers.set_busy(None);
+    match erased {
+        Ok(erasure) => assert_eq!(erasure.key_destroyed, world.is_encrypted, "{database}"),
+        Err(error) => {
+            return assert!(
+                had_branches && error.code() == Some(Code::ObjectConflict),
+                "{error}"
+            );
+        }
+    }
+    check_purged(world, &database, false).await;
+}
+
+async fn check_purged(world: &mut World, database: &Database, has_branches: bool) {
+    let client = world.server_of(database).client.clone();
     world.model.get_mut(database.id).state = State::Purged;
+    let key = world.root.object(&format!("keys/{}", database.id));
+    assert!(
+        has_branches || !std::fs::read(&key).is_ok_and(|it| it.len() > 32),
+        "the key of {database}"
+    );
 
     let mut left = world.root.files("");
+    left.retain(|file| *file != key);
     left.retain(|file| file.to_string_lossy().contains(&database.id.to_string()));
     // Its branches keep the bases that they use.
     let is_of_base = |part: &std::ffi::OsStr| {
@@ -361,8 +404,11 @@ pub async fn cleanup(world: &mut World) {
     left.retain(|file| !(has_branches && file.iter().any(is_of_base)));
     assert!(left.is_empty(), "the purge of {database} has left {left:?}");
     let request = StartRestore {
-        database: creation(database.name.clone(), &database.place),
-        source: RestoreSource::Dropped(database.name.clone()),
+        database: creation(world.model.free_name(), &database.place),
+        source: match database.is_live() {
+            true => RestoreSource::Dropped(database.name.clone()),
+            false => RestoreSource::Id(database.id),
+        },
         time_ms: None,
         version: None,
         copy: false,

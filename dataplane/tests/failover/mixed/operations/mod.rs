@@ -52,6 +52,7 @@ pub static ALL: &[Operation] = &[
     operation!("control", 2, WithMoves, databases::control),
     operation!("rewind", 2, WithMoves, databases::rewind),
     operation!("cleanup", 1, Never, databases::cleanup),
+    operation!("erase", 1, Never, databases::erase),
     operation!("protocols", 2, WithMoves, super::protocols::write),
     operation!("migrate", 1, WithMoves, fleet::migrate),
     operation!("export", 1, WithMoves, fleet::export),

@@ -104,6 +104,7 @@ impl Database {
         }
         self.wait_for_policy(&options).await?;
         self.check_reads(&options)?;
+        options.check_all_tables(&[orion_api::permissions::Action::DataRead])?;
         let snapshot = self.entry.published.load_full();
         self.check_served()?;
         if self.group.catalog.format_level() < replica::FORMAT {
