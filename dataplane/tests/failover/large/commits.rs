@@ -216,6 +216,12 @@ async fn a_large_commit_fails_cleanly_without_the_store_and_can_be_cancelled() {
     site.create("app", 2000).await;
     site.create("neighbour", 1).await;
     assert_eq!(growth(&site, "app").await, 0);
+    // Whichever member leads must be able to run the statement without the store.
+    for node in &site.nodes {
+        let (app, options) = (client_of(node).with_database("app"), SqlOptions::default());
+        eventually("a warm cache", async || value(&app, DIGEST, &options).await).await;
+    }
+    until_members_agree(&site, "app").await;
     let (database, follower) = (site.database("app").await, leader_and_follower(&site).await.1);
     let (before, follower) = (bases(&root, &database), client_of(&site.nodes[follower]));
     let (app, options) = (follower.with_database("app"), SqlOptions::default());
