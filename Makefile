@@ -18,7 +18,7 @@ TEST_BINARY = ORION_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/debug/orion
 CLIENT_TESTS = $(TEST_BINARY) tests/clients/run
 # Tests that are ignored for a reason other than "long": measurements, a child process of another test, and
 # the tests that tests/stores/run starts with their emulators.
-NOT_LONG := sql::tests::speed:: many::a_takeover many::a_group_of_three large::scale::a_cold_scan branches::scale:: templates::from_a_create cost_of_statement_statistics fifty_groups_and_5000 heap_limit_in_a_child_process clouds::
+NOT_LONG := sql::tests::speed:: many::a_takeover many::a_group_of_three large::scale::a_cold_scan branches::scale:: pairs::scale:: templates::from_a_create cost_of_statement_statistics fifty_groups_and_5000 heap_limit_in_a_child_process clouds::
 
 .PHONY: run tools test-build test test-long e2e-short e2e check fix generate manifests lint deny images push package chart bench clean-data
 

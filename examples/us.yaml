@@ -6,3 +6,6 @@ group: us
 default_database: default
 object_store:
   url: file:///tmp/orion-placement/objects
+# Decides a failover between us.yaml and dr.yaml; see docs/operate/two-clouds.md.
+witness:
+  url: file:///tmp/orion-placement/witness

@@ -312,6 +312,13 @@ spec:
                   Moves all databases to `failover.standbyGroups`, or else to the rest of its fleet, and keeps new
                   databases out.
                 type: boolean
+              durability:
+                description: Where a write must be before it is acknowledged.
+                enum:
+                - Quorum
+                - Archive
+                - Standby
+                type: string
               encryption:
                 description: Encryption at rest. It cannot be removed again.
                 properties:
@@ -345,7 +352,7 @@ spec:
                     default: false
                     description: |-
                       Whether the first healthy standby group takes over by itself. Writes and strong reads then fail during
-                      an object store outage.
+                      an object store outage. With a `witness`, the standby in another root takes over instead.
                     type: boolean
                   maxStaleness:
                     default: "10s"
@@ -363,6 +370,19 @@ spec:
                     x-kubernetes-validations:
                     - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
+                  remoteStandby:
+                    description: |-
+                      A group of this namespace in another object-store root that keeps a copy of every database. Removing
+                      this field deletes the copies.
+                    properties:
+                      name:
+                        description: The name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
                   standbyGroups:
                     description: |-
                       The groups that keep a standby of every database, and that a drain moves databases to, in order of
@@ -385,6 +405,101 @@ spec:
                     maxItems: 4
                     type: array
                     x-kubernetes-list-type: atomic
+                  witness:
+                    description: |-
+                      A third object store, which decides an automatic failover between roots. Give the source and its
+                      standby the same one. A change restarts the pods one by one.
+                    properties:
+                      caBundleSecret:
+                        description: "A Secret with `ca.crt`: CA certificates to trust in addition to the system's."
+                        properties:
+                          name:
+                            description: The name of the object.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      credentialsSecret:
+                        description: |-
+                          A Secret whose keys are the store's credential variables, such as AWS_ACCESS_KEY_ID. Changes need no
+                          restart.
+                        properties:
+                          name:
+                            description: The name of the object.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      endpoint:
+                        description: "The URL of a custom endpoint, without the bucket. With http:// the traffic is not encrypted."
+                        maxLength: 1024
+                        type: string
+                        x-kubernetes-validations:
+                        - message: "write https://host or http://host:port"
+                          rule: "self.matches('^https?://([^/ ?#@:]+|.[0-9a-fA-F:.]+])(:([1-5]?[0-9]{1,4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))?(/[^ ?#]*)?$')"
+                      pathStyle:
+                        default: false
+                        description: Whether to use path-style addressing, as MinIO requires, instead of a bucket subdomain.
+                        type: boolean
+                      region:
+                        description: Region of the bucket.
+                        maxLength: 63
+                        type: string
+                      sse:
+                        description: A kind of server-side encryption.
+                        enum:
+                        - S3
+                        - KMS
+                        type: string
+                      sseKmsKeyId:
+                        description: "The key for `sse: KMS`. The default is the account's key for S3."
+                        maxLength: 2048
+                        minLength: 1
+                        type: string
+                      url:
+                        description: |-
+                          The bucket and prefix: s3://, gs:// or az://. Outside Kubernetes, file:// names a directory that all
+                          nodes share.
+                        maxLength: 1024
+                        type: string
+                        x-kubernetes-validations:
+                        - message: "write s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or file:///folder; the server's address goes into endpoint"
+                          rule: "self.matches('^((s3|gs|az)://[^/]+(/.*)?|file:///.+)$')"
+                        - message: no part of the prefix may be empty, . or ..
+                          rule: "!self.matches('^[a-z0-9]+://[^/]+.*(//|/[.][.]?(/|$))')"
+                        - message: "must not contain a password, ? or #; put credentials into credentialsSecret"
+                          rule: "!self.matches('[?#]|^[a-z0-9]+://[^/]*[@ ]')"
+                      workloadIdentity:
+                        description: |-
+                          Authenticates with a ServiceAccount's cloud identity instead of a Secret. On Azure the pods also need
+                          the label `azure.workload.identity/use: "true"`.
+                        properties:
+                          serviceAccountName:
+                            description: The name of a ServiceAccount that you have created in the group's namespace.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - serviceAccountName
+                        type: object
+                    required:
+                    - url
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "objectStore.sse: needs an s3:// URL"
+                      rule: "!has(self.sse) || self.url.startsWith('s3:')"
+                    - message: "objectStore.sseKmsKeyId: needs sse: KMS"
+                      rule: "!has(self.sseKmsKeyId) || (has(self.sse) && self.sse == 'KMS')"
+                    - message: "objectStore.url: cannot change; create a group at the new URL and move the databases"
+                      rule: "self.url == oldSelf.url"
+                    - message: "objectStore: set exactly one of credentialsSecret and workloadIdentity (neither for file://)"
+                      rule: "[has(self.credentialsSecret), has(self.workloadIdentity), self.url.startsWith('file:')].filter(x, x).size() == 1"
+                    - message: "objectStore.endpoint: is required with workloadIdentity on Azure, to name the account; write https://<account>.blob.core.windows.net"
+                      rule: "!self.url.startsWith('az:') || !has(self.workloadIdentity) || has(self.endpoint)"
                 type: object
               fleet:
                 description: The fleet that the group joins. Its groups serve each other's databases behind one Service.
@@ -1015,6 +1130,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - prefix
                 x-kubernetes-list-type: map
+              timings:
+                description: A preset of the heartbeat, the lease and the election timeout.
+                enum:
+                - Region
+                - Continent
+                - World
+                type: string
               tls:
                 default:
                   issuer: Operator
@@ -1151,6 +1273,10 @@ spec:
             - objectStore
             type: object
             x-kubernetes-validations:
+            - message: "failover.witness: shares a bucket with objectStore, so both would be lost together; use a third place"
+              rule: "!has(self.failover.witness) || self.objectStore.url.startsWith('file:') || self.failover.witness.url.find('^[a-z0-9]+://[^/]*') != self.objectStore.url.find('^[a-z0-9]+://[^/]*') || (has(self.failover.witness.endpoint) ? self.failover.witness.endpoint.find('.*[^/]') : '') != (has(self.objectStore.endpoint) ? self.objectStore.endpoint.find('.*[^/]') : '')"
+            - message: "failover.witness.workloadIdentity: must name the ServiceAccount of objectStore, because a pod has only one"
+              rule: "!has(self.failover.witness) || !has(self.failover.witness.workloadIdentity) || !has(self.objectStore.workloadIdentity) || self.failover.witness.workloadIdentity.serviceAccountName == self.objectStore.workloadIdentity.serviceAccountName"
             - message: "encryption: cannot be removed, because the group's data needs the key"
               rule: "has(self.encryption) || !has(oldSelf.encryption)"
             - message: "memberSets: replicas of all Voter sets together must be 1, 3, 5 or 7"
@@ -1373,6 +1499,10 @@ spec:
               ready:
                 description: "The number of ready and desired members, such as `3/3`."
                 maxLength: 16
+                type: string
+              remoteStandby:
+                description: "The group that `failover.remoteStandby` has paired this one with, until that pairing is removed."
+                maxLength: 253
                 type: string
               stopsAfter:
                 description: When a hibernated or deleted group stops its pods, after it has turned automatic failover off.

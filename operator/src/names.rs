@@ -71,6 +71,8 @@ pub const FENCE: &str = "orion-db.dev/fence";
 pub const LEAD: &str = "orion-db.dev/leader";
 /// Annotation that people set on a group: pods whose disks are given up, by commas.
 pub const REPLACE: &str = "orion-db.dev/replace";
+/// Annotation that people set on a replaced group: the id of its pair, which lets it give up its databases.
+pub const DISCARD: &str = "orion-db.dev/discard";
 
 /// The Service of a fleet. The names of its Secrets begin with this too.
 pub fn fleet_service(fleet: &str) -> String {

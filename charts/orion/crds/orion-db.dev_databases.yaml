@@ -110,6 +110,13 @@ spec:
                 - Retain
                 - Delete
                 type: string
+              durability:
+                description: Where a write must be before it is acknowledged.
+                enum:
+                - Quorum
+                - Archive
+                - Standby
+                type: string
               failover:
                 description: Overrides of the group's failover settings.
                 properties:

@@ -12,7 +12,7 @@ pub use status::{
     DatabaseStatus, Phase, PlacementStatus, StandbyState, StandbyStatus, reason, type_ as condition,
 };
 
-use crate::group::DeletionPolicy;
+use crate::group::{DeletionPolicy, Durability};
 use crate::reference::{FleetRef, GroupRef};
 use crate::schema::{Rule, rule};
 use crate::{Duration, Quantity};
@@ -136,6 +136,10 @@ pub struct DatabaseSpec {
     /// Local. BoundedStaleness returns data at most 10 s old.
     #[serde(default)]
     pub read_policy: ReadPolicy,
+    /// Where a write must be before it is acknowledged. Omit it to leave the setting as it is, which is the
+    /// group's at first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub durability: Option<Durability>,
     /// Limits that override the group's defaults.
     #[serde(default)]
     pub limits: Limits,

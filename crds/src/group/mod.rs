@@ -1,5 +1,6 @@
 //! The ReplicationGroup resource: a Raft group of nodes and the databases that it hosts.
 
+mod distance;
 mod features;
 mod fleet;
 mod members;
@@ -7,6 +8,7 @@ mod settings;
 mod status;
 mod store;
 
+pub use distance::{Durability, Timings};
 pub use features::{
     Audit, Buckets, Dialect, Encryption, IdentityProvider, Insights, Mcp, Protocols, TemplateRule, Traces,
 };
@@ -50,7 +52,15 @@ pub(crate) const ROOT_RULES: [Rule; 4] = [
     ),
 ];
 
-const RULES: [Rule; 6] = [
+const RULES: [Rule; 8] = [
+    rule(
+        "!has(self.failover.witness) || self.objectStore.url.startsWith('file:') || self.failover.witness.url.find('^[a-z0-9]+://[^/]*') != self.objectStore.url.find('^[a-z0-9]+://[^/]*') || (has(self.failover.witness.endpoint) ? self.failover.witness.endpoint.find('.*[^/]') : '') != (has(self.objectStore.endpoint) ? self.objectStore.endpoint.find('.*[^/]') : '')",
+        "failover.witness: shares a bucket with objectStore, so both would be lost together; use a third place",
+    ),
+    rule(
+        "!has(self.failover.witness) || !has(self.failover.witness.workloadIdentity) || !has(self.objectStore.workloadIdentity) || self.failover.witness.workloadIdentity.serviceAccountName == self.objectStore.workloadIdentity.serviceAccountName",
+        "failover.witness.workloadIdentity: must name the ServiceAccount of objectStore, because a pod has only one",
+    ),
     rule(
         "has(self.encryption) || !has(oldSelf.encryption)",
         "encryption: cannot be removed, because the group's data needs the key",
@@ -141,6 +151,14 @@ pub struct ReplicationGroupSpec {
     /// Standby groups, and what happens when the whole group is lost.
     #[serde(default)]
     pub failover: Failover,
+    /// Where a write must be before it is acknowledged, for databases without a durability of their own.
+    /// Omit it to leave the setting as it is, which is Quorum at first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub durability: Option<Durability>,
+    /// Raft's timings, by the distance between the voters. Omit it to leave them as they are, which is Region
+    /// at first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timings: Option<Timings>,
     /// Whether Databases may be created here, and whether databases may move here.
     #[serde(default = "yes")]
     pub schedulable: bool,

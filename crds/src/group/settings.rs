@@ -256,7 +256,7 @@ pub enum AuthMode {
 #[serde(rename_all = "camelCase")]
 pub struct Failover {
     /// Whether the first healthy standby group takes over by itself. Writes and strong reads then fail during
-    /// an object store outage.
+    /// an object store outage. With a `witness`, the standby in another root takes over instead.
     #[serde(default)]
     pub automatic: bool,
     /// How long the group must be silent before an automatic failover: at least 1s.
@@ -270,6 +270,14 @@ pub struct Failover {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     pub standby_groups: Vec<StandbyGroup>,
+    /// A group of this namespace in another object-store root that keeps a copy of every database. Removing
+    /// this field deletes the copies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote_standby: Option<LocalRef>,
+    /// A third object store, which decides an automatic failover between roots. Give the source and its
+    /// standby the same one. A change restarts the pods one by one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub witness: Option<super::ObjectStore>,
 }
 
 impl Default for Failover {
@@ -279,6 +287,8 @@ impl Default for Failover {
             promote_after: promote_after(),
             max_staleness: staleness(),
             standby_groups: Vec::new(),
+            remote_standby: None,
+            witness: None,
         }
     }
 }

@@ -85,6 +85,10 @@ pub struct ReplicationGroupStatus {
     /// The last time that another group took over this group's databases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub takeover: Option<Takeover>,
+    /// The group that `failover.remoteStandby` has paired this one with, until that pairing is removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub remote_standby: Option<String>,
 }
 
 /// The takeover of all databases of a group by one of its standby groups.
@@ -255,7 +259,7 @@ pub mod type_ {
     pub const UPDATE_FINALIZED: &str = "UpdateFinalized";
     /// All databases have left the group. Present only while the group is set to drain.
     pub const DRAINED: &str = "Drained";
-    /// A standby group could take over now. Present only if `failover.standbyGroups` names a group.
+    /// A standby group could take over now. Present only if the group has one.
     pub const FAILOVER_READY: &str = "FailoverReady";
     /// Another group has taken the databases, and this one has not restarted. Present only after a takeover.
     pub const TAKEN_OVER: &str = "TakenOver";
@@ -322,6 +326,8 @@ pub mod reason {
     pub const LEASE_EXPIRED: &str = "LeaseExpired";
     /// Another group has taken over this group's databases.
     pub const TAKEN_OVER: &str = "TakenOver";
+    /// The standby in another root has taken over, and this group still has its outdated databases.
+    pub const REPLACED: &str = "Replaced";
     /// The group has started again, without the databases that another group took over.
     pub const RESTARTED: &str = "Restarted";
     /// The actual locations of the members violate `spec.mode`.

@@ -48,8 +48,24 @@ async fn groups_are_accepted_or_refused_with_a_message() {
     let cache = |cache: Value| spec(json!({ "cache": cache }));
     let peers = |timeout: &str| spec(json!({"peers": {"timeout": timeout}}));
     let reader = json!({"name": "r", "role": "ReadReplica", "replicas": 2, "storage": {"size": 1073741824}});
+    let witness = |mut store: Value| {
+        store["credentialsSecret"] = json!({"name": "witness"});
+        spec(
+            json!({"durability": "Standby", "timings": "World", "failover": {"remoteStandby": {"name": "dr"}, "witness": store}}),
+        )
+    };
     let cases: Vec<Case> = vec![
         (json!({}), None),
+        (witness(json!({"url": "s3://third"})), None),
+        (witness(json!({"url": "gs://bucket/prefix"})), None),
+        (
+            witness(json!({"url": "s3://bucket/prefix", "endpoint": "https://other.example"})),
+            None,
+        ),
+        (
+            witness(json!({"url": "s3://bucket/other"})),
+            Some("shares a bucket"),
+        ),
         (
             spec(json!({"insights": {"sampleRate": 0.25}, "mcp": {"allowWrites": true}})),
             None,

@@ -47,6 +47,7 @@ from_json!(
     admin::DatabaseChecksum,
     admin::DatabaseList,
     admin::Erasure,
+    admin::Pairing,
     admin::Explanation,
     admin::WriteActivity,
     admin::Fleet,

@@ -16,6 +16,7 @@ pub mod entry;
 pub mod error_chain;
 #[cfg(feature = "testing")]
 pub mod failpoints;
+pub mod follow;
 pub mod incarnation;
 pub mod injected_bug;
 pub mod listener;

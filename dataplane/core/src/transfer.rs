@@ -78,20 +78,30 @@ pub enum MoveState {
     Aborted(String),
 }
 
+/// Encodes a message with its checksum.
+pub fn to_reply(message: &impl Message) -> Bytes {
+    let mut reply = Vec::with_capacity(message.encoded_len() + 8);
+    message.encode(&mut reply).expect("a vector grows as needed");
+    let sum = xxh3_64(&reply);
+    reply.extend(sum.to_le_bytes());
+    reply.into()
+}
+
+/// Decodes a reply. Returns `None` if it is damaged or cut short.
+pub fn from_reply<M: Message + Default>(reply: &Bytes) -> Option<M> {
+    let (content, sum) = reply.split_last_chunk::<8>()?;
+    (xxh3_64(content).to_le_bytes() == *sum).then(|| M::decode(reply.slice_ref(content)).ok())?
+}
+
 impl Batch {
-    /// Encodes the batch with its checksum.
+    /// See [`to_reply`].
     pub fn to_reply(&self) -> Bytes {
-        let mut reply = Vec::with_capacity(self.encoded_len() + 8);
-        self.encode(&mut reply).expect("a vector grows as needed");
-        let sum = xxh3_64(&reply);
-        reply.extend(sum.to_le_bytes());
-        reply.into()
+        to_reply(self)
     }
 
-    /// Decodes a reply. Returns `None` if it is damaged or cut short.
+    /// See [`from_reply`].
     pub fn from_reply(reply: &Bytes) -> Option<Batch> {
-        let (content, sum) = reply.split_last_chunk::<8>()?;
-        (xxh3_64(content).to_le_bytes() == *sum).then(|| Batch::decode(reply.slice_ref(content)).ok())?
+        from_reply(reply)
     }
 
     /// The size of its pages and records.

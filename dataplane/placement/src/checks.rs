@@ -119,6 +119,7 @@ impl Placement {
             refusals,
             notes,
             format_level: group.catalog.format_level(),
+            durability: group.needed_durability(database),
         };
         if let Some(check) = check {
             if check.format_level < TENANT_FORMAT && database.controls.load().is_some() {
@@ -179,6 +180,7 @@ impl Placement {
             refusals,
             copies,
             format_level: target.group.catalog.format_level(),
+            durability: target.group.offered_durability(),
         })
     }
 
@@ -235,7 +237,7 @@ pub(super) fn check_capacity(target: &Hosted) -> Vec<Refusal> {
     if group.catalog.has_ended() {
         return vec![Refusal::new(NoSuchGroup, format!("group \"{name}\" has ended"))];
     }
-    let mut refusals = Vec::from_iter(check_format(group));
+    let mut refusals = Vec::from_iter(check_format(group).into_iter().chain(check_replaced(group)));
     if placement.drain {
         refusals.push(Refusal::new(
             NotSchedulable,
@@ -257,7 +259,7 @@ pub(super) fn check_capacity(target: &Hosted) -> Vec<Refusal> {
 }
 
 fn check_source(group: &Group, database: &Database, target: &GroupName) -> Vec<Refusal> {
-    let mut refusals = Vec::from_iter(check_format(group));
+    let mut refusals = Vec::from_iter(check_format(group).into_iter().chain(check_replaced(group)));
     if let Some(running) = group.catalog.moves.departure_of(database.id) {
         let message = format!(
             "its move {} to group \"{}\" is still running",
@@ -275,6 +277,14 @@ fn check_source(group: &Group, database: &Database, target: &GroupName) -> Vec<R
         refusals.push(Refusal::new(Corrupt, message));
     }
     refusals
+}
+
+fn check_replaced(group: &Group) -> Option<Refusal> {
+    let (name, successor) = (&group.name, group.catalog.replaced_by()?.group);
+    Some(Refusal::new(
+        OtherRoot,
+        format!("group \"{name}\" was replaced by group \"{successor}\""),
+    ))
 }
 
 fn check_format(group: &Group) -> Option<Refusal> {

@@ -58,7 +58,7 @@ pub(super) fn patience(archive: &Archive, target: &GroupName) -> Option<Duration
     let rank = settings.standby_targets.iter().position(|name| name == target)?;
     let after =
         Duration::from_millis(settings.failover.promote_after_ms).saturating_add(STAGGER * rank as u32);
-    settings.failover.automatic.then_some(after)
+    (settings.failover.automatic && !settings.failover.between_roots).then_some(after)
 }
 
 /// The archive of a source that is due to be taken over by `target`.

@@ -20,19 +20,28 @@ impl Placement {
     pub(super) fn needs_heartbeats(&self, hosted: &Hosted) -> bool {
         let (settings, catalog) = (hosted.placement(), &hosted.group.catalog);
         let has_standbys = settings.heartbeats
+            || catalog.witnessed().is_some()
             || !settings.standby_targets.is_empty()
             || self.node.databases.standbys.get(&hosted.group.name).is_some();
         has_standbys && hosted.is_archived && catalog.format_level() >= MOVE_FORMAT && !catalog.has_ended()
     }
 
-    fn profile(&self, hosted: &Hosted) -> Profile {
-        let heartbeats = self.needs_heartbeats(hosted);
+    /// The part of the profile that says how this server treats its clients.
+    pub(super) fn client_profile(&self) -> Profile {
         Profile {
             requires_tokens: self.auth.needs_tokens(),
             uses_tls: self.clients == ClientTransport::Tls,
             token_keys: self.auth.public_keys().unwrap_or_default(),
+            ..Profile::default()
+        }
+    }
+
+    fn profile(&self, hosted: &Hosted) -> Profile {
+        let heartbeats = self.needs_heartbeats(hosted);
+        Profile {
             heartbeats,
             url: (!heartbeats).then(|| self.url.clone()),
+            ..self.client_profile()
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Moves databases between groups, drains groups, and takes over from lost ones. This page describes a move
-//! within one object-store root. `copy` describes a move between roots, and `takeover.rs` a takeover.
+//! within one object-store root. `copy` describes a move between roots, `takeover.rs` a takeover, and `pair` the
+//! failover of a whole group between roots.
 //!
 //! A move copies no pages. The source flushes the database into its base and stops, and the target goes on
 //! with the same base under the next epoch. The two leaders do this by themselves, each from the record in
@@ -37,6 +38,7 @@ mod driver;
 mod failover;
 mod fleet;
 mod heartbeat;
+mod pair;
 mod probe;
 mod promotion;
 mod settings;
@@ -111,6 +113,7 @@ pub struct Placement {
     /// Held while a copy from another root is written or deleted.
     copying: NameLocks,
     refreshing: Semaphore,
+    pairs: pair::Pairs,
     fleet: std::sync::OnceLock<Arc<Fleet>>,
 }
 
@@ -140,6 +143,7 @@ impl Placement {
             sessions: copy::Sessions::default(),
             copying: NameLocks::default(),
             refreshing: Semaphore::new(REFRESHES_AT_ONCE),
+            pairs: pair::Pairs::default(),
             fleet: std::sync::OnceLock::new(),
         })
     }

@@ -12,12 +12,13 @@ use orion_api::admin::{
     StartMove, StartPromotion,
 };
 use orion_api::client::Client;
-use orion_api::{Code, DatabaseName, GroupName};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
 use orion_engine::database::Databases;
 use orion_engine::node::Hosted;
 use orion_engine::standby::{Archive, Follower};
 use orion_group::archive::End;
-use orion_group::group::standby::TakeoverRecord;
+use orion_group::group::Catalog;
+use orion_group::group::standby::{Check, Profile, TakeoverRecord};
 use orion_storage::owner::{Handover, Owner};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -41,17 +42,53 @@ pub(super) struct Obstacle {
 }
 
 impl Obstacle {
-    fn forcible(message: String) -> Obstacle {
+    pub(super) fn forcible(message: String) -> Obstacle {
         Obstacle {
             message,
             is_forcible: true,
         }
     }
 
+    /// Fails if any of the obstacles to the promotion of a database remains.
+    pub(super) fn refuse(
+        mut obstacles: Vec<Obstacle>,
+        name: &DatabaseName,
+        force: bool,
+    ) -> Result<(), Error> {
+        obstacles.retain(|obstacle| !(force && obstacle.is_forcible));
+        let advice = match obstacles.iter().all(|obstacle| obstacle.is_forcible) {
+            _ if obstacles.is_empty() => return Ok(()),
+            true => "; force the promotion to accept this",
+            false => "",
+        };
+        Err(refused(name, &format!("{}{advice}", Obstacle::join(&obstacles))))
+    }
+
     pub(super) fn join(all: &[Obstacle]) -> String {
         let messages: Vec<&str> = all.iter().map(|obstacle| obstacle.message.as_str()).collect();
         messages.join("; ")
     }
+}
+
+/// The damage that the daily check has recorded in the standby's `catalog`, of the databases that `name_of`
+/// knows.
+///
+/// INVARIANT: only a forced promotion takes a copy that is known to be damaged. Tested by
+/// `a_standby_that_failed_its_check_is_promoted_only_by_force`.
+pub(super) fn damage(
+    catalog: &Catalog,
+    name_of: impl Fn(DatabaseId) -> Option<DatabaseName>,
+) -> Option<Obstacle> {
+    let checks = catalog.settings::<Check>().into_iter();
+    let mut damaged = checks.filter_map(|check| Some((check.damage?, name_of(check.database)?)));
+    let (what, name) = damaged.next()?;
+    let more = match damaged.count() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    Some(Obstacle::forcible(format!(
+        "the standby of database \"{name}\"{more} is damaged: {what}"
+    )))
 }
 
 /// What the archive says about its writer.
@@ -74,6 +111,10 @@ impl Placement {
                 return Ok(started);
             }
             let target = self.hosted(&request.target_group)?;
+            let copy = target.group.catalog.followed_named(name.as_str());
+            if let Some(copy) = copy.filter(|it| request.database_id.is_none_or(|id| id == it.id)) {
+                return self.promote_followed(&target, (&copy, id), request).await;
+            }
             if let Some(mirror) = mirror_named(&target, name, request.database_id) {
                 return self.promote_mirror(&target, (mirror, id), request).await;
             }
@@ -252,25 +293,43 @@ impl Placement {
                 names.join(", ")
             )));
         }
-        obstacles.retain(|obstacle| !(request.force && obstacle.is_forcible));
-        let advice = match obstacles.iter().all(|obstacle| obstacle.is_forcible) {
-            _ if obstacles.is_empty() => return Ok(()),
-            true => "; force the promotion to accept this",
-            false => "",
-        };
-        Err(refused(name, &format!("{}{advice}", Obstacle::join(&obstacles))))
+        Obstacle::refuse(obstacles, name, request.force)
     }
 
     /// Why `target` should not take the databases of `source`, in a manual or an automatic promotion.
     pub(super) fn obstacles(&self, target: &Hosted, source: &GroupName, archive: &Archive) -> Vec<Obstacle> {
-        let (name, arriving) = (
-            &target.group.name,
-            archive.catalog.served() + archive.catalog.moves.arrivals(),
-        );
         if !archive.catalog.has_data() {
             return Vec::new();
         }
         let mut obstacles = Vec::from_iter(archive.end.defect().map(Obstacle::forcible));
+        let served = |id| Some(archive.catalog.get(id).filter(|it| it.holds_name())?.name.clone());
+        obstacles.extend(damage(&target.group.catalog, served));
+        let catalog = &archive.catalog;
+        if let Some(standby) = catalog
+            .remote_standby()
+            .filter(|_| catalog.witnessed().is_some() || catalog.replaced_by().is_some())
+        {
+            obstacles.push(Obstacle {
+                message: format!(
+                    "group \"{source}\" fails over to group \"{}\" in another root",
+                    standby.group
+                ),
+                is_forcible: false,
+            });
+        }
+        obstacles.extend(self.lack_of_room(target, catalog.served() + catalog.moves.arrivals()));
+        obstacles.extend(self.differences(
+            target,
+            source,
+            catalog.is_encrypted(),
+            catalog.profile().as_ref(),
+        ));
+        obstacles
+    }
+
+    /// Why `target` should not take this many more databases.
+    pub(super) fn lack_of_room(&self, target: &Hosted, arriving: usize) -> Vec<Obstacle> {
+        let (name, mut obstacles) = (&target.group.name, Vec::new());
         for refusal in check_capacity(target)
             .into_iter()
             .filter(|it| it.reason != RefusalReason::NoRoom)
@@ -287,14 +346,26 @@ impl Placement {
             );
             obstacles.push(Obstacle::forcible(message));
         }
-        if archive.catalog.is_encrypted() && !target.group.catalog.is_encrypted() {
+        obstacles
+    }
+
+    /// How `target` would protect the databases of `source` differently.
+    pub(super) fn differences(
+        &self,
+        target: &Hosted,
+        source: &GroupName,
+        is_encrypted: bool,
+        profile: Option<&Profile>,
+    ) -> Vec<Obstacle> {
+        let (name, mut obstacles) = (&target.group.name, Vec::new());
+        if is_encrypted && !target.group.catalog.is_encrypted() {
             obstacles.push(Obstacle {
                 message: format!("group \"{source}\" encrypts its data and group \"{name}\" does not"),
                 is_forcible: false,
             });
         }
-        let exposes = self.node.databases.standbys.would_expose(&archive.catalog);
-        let Some(profile) = archive.catalog.profile() else {
+        let exposes = profile.is_none_or(|it| it.requires_tokens) && !self.auth.needs_tokens();
+        let Some(profile) = profile else {
             let consequence = match exposes {
                 true => format!("group \"{name}\" requires no tokens (use `orion recover` instead)"),
                 false => format!("only the tokens of group \"{name}\" will be valid"),
@@ -332,7 +403,10 @@ impl Placement {
         self.node.hosted().into_iter().find_map(|target| {
             let mut records = target.group.catalog.settings::<TakeoverRecord>().into_iter();
             let TakeoverRecord {
-                takeover, requested, ..
+                takeover,
+                requested,
+                remote,
+                ..
             } = records.find(|record| record.takeover.id == id)?;
             let (database, database_id, source_epoch) = requested.filter(|(named, ..)| named == name)?;
             let is_here = target
@@ -373,7 +447,7 @@ impl Placement {
                 promotion: Some(Promotion {
                     automatic: takeover.automatic,
                     complete_until_ms: takeover.complete_until_ms,
-                    separate: false,
+                    separate: remote.is_some_and(|it| it.is_separate),
                 }),
                 progress: None,
             })
@@ -414,7 +488,7 @@ async fn ready_at(archive: &Archive) -> Option<String> {
 }
 
 /// Whether a URL names a listening address that stands for all interfaces.
-fn is_wildcard(url: &str) -> bool {
+pub(super) fn is_wildcard(url: &str) -> bool {
     url.contains("://0.0.0.0:") || url.contains("://[::]:")
 }
 

@@ -2,8 +2,8 @@
 
 use super::{Error, Placement, failed};
 use orion_api::admin::{
-    CONCURRENT_MOVES_MAX, ChangePlacement, FAILOVER_MS_MIN, GroupPlacement, REGION_BYTES_MAX,
-    STANDBY_SOURCES_MAX,
+    CONCURRENT_MOVES_MAX, ChangePlacement, DISTANCE_FORMAT, FAILOVER_MS_MIN, GroupPlacement,
+    REGION_BYTES_MAX, STANDBY_SOURCES_MAX,
 };
 use orion_api::{Code, GroupName};
 use orion_engine::node::Hosted;
@@ -19,6 +19,15 @@ impl Placement {
         let mut after = hosted.placement();
         apply(change, &mut after);
         check(&hosted, &after).map_err(|message| Error::new(Code::InvalidRequest, message))?;
+        let before = hosted.placement();
+        if (after.timings, after.durability) != (before.timings, before.durability) {
+            (hosted.check_format("a change of the timings or the durability", DISTANCE_FORMAT))
+                .map_err(|why| failed(&hosted, why))?;
+        }
+        if after.durability != before.durability && !change.force_durability {
+            (hosted.check_durability(after.durability)).map_err(|why| failed(&hosted, why))?;
+        }
+        self.check_witness(&hosted, &after).await?;
         let changed = hosted.change_placement(|placement| apply(change, placement));
         changed.await.map_err(|why| failed(&hosted, why))
     }
@@ -38,6 +47,8 @@ fn apply(change: &ChangePlacement, placement: &mut GroupPlacement) {
     set(&mut placement.failover, change.failover.as_ref());
     set(&mut placement.heartbeats, change.heartbeats.as_ref());
     set(&mut placement.mode, change.mode.as_ref());
+    set(&mut placement.timings, change.timings.as_ref());
+    set(&mut placement.durability, change.durability.as_ref());
     set(&mut placement.tenant_window_ms, change.tenant_window_ms.as_ref());
     if let Some(region) = &change.home_region {
         placement.home_region = Some(region.clone()).filter(|region| !region.is_empty());
@@ -71,11 +82,21 @@ fn check(hosted: &Hosted, settings: &GroupPlacement) -> Result<(), String> {
     if !(FAILOVER_MS_MIN..=TIME_MS_MAX).contains(&settings.tenant_window_ms) {
         return Err("tenant_window_ms must be between one second and one year".to_owned());
     }
+    settings.timings.check()?;
     if !failover.automatic {
         return Ok(());
     }
-    if settings.standby_targets.is_empty() {
-        return Err("automatic failover needs at least one group in standby_targets".to_owned());
+    let election_ms = settings.timings.election_timeout_ms;
+    if !settings.timings.is_default() && failover.promote_after_ms < 2 * election_ms {
+        return Err(format!(
+            "promote_after_ms must be at least twice the election timeout of {election_ms} ms, or an ordinary election would cause a takeover"
+        ));
+    }
+    if settings.standby_targets.is_empty() && !failover.between_roots {
+        return Err(
+            "automatic failover needs at least one group in standby_targets, or a standby in another root"
+                .to_owned(),
+        );
     }
     if !hosted.is_archived {
         return Err("automatic failover needs the log archive, which this server has turned off".to_owned());

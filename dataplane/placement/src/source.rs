@@ -42,7 +42,7 @@ impl Driver {
             }
         }
         if record.copies {
-            self.note_departure(&database).await?;
+            super::copy::note_departure(&self.hosted, &database).await?;
             self.await_copy(record, &database).await;
         }
         let fence = entry::Fence {
@@ -70,6 +70,8 @@ impl Driver {
         if !self.hosted.flush(&database).await {
             return self.abort(record, Database::CORRUPT.to_owned()).await;
         }
+        let feed = self.placement.pairs.feed(&self.group().name);
+        feed.await_leaving(&self.hosted, &database).await;
         fail::fail_point!("move::before_release");
         self.log(record, MoveStep::Release(())).await
     }

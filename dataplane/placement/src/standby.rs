@@ -104,13 +104,15 @@ impl Placement {
             FollowedGroup {
                 source_group: source,
                 state,
+                pair: None,
                 databases: archive.map_or(0, |archive| archive.catalog.served() as u64),
                 complete_until_ms: archive.and_then(|archive| archive.complete_until_ms),
                 lag_ms: archive.and_then(|archive| archive.lag_ms()),
                 error,
             }
         };
-        self.node.sources_of(target).into_iter().map(describe).collect()
+        let in_root = self.node.sources_of(target).into_iter().map(describe);
+        in_root.chain(self.followed_remote(target)).collect()
     }
 
     /// Makes each declaration follow its database to its present owner, and removes it after a drop.

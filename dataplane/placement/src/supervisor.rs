@@ -1,7 +1,7 @@
 //! Keeps one task running for each move, drain, takeover and other duty of the groups that this node leads.
 
 use super::driver::Driver;
-use super::{Placement, copy, drain, failover, fleet, heartbeat, takeover, target, tenants};
+use super::{Placement, copy, drain, failover, fleet, heartbeat, pair, takeover, target, tenants};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use orion_api::DatabaseId;
@@ -30,6 +30,8 @@ enum Job {
     Failover,
     Takeover(OperationId),
     Tenants,
+    Follow,
+    Lease,
     Copy(DatabaseId),
 }
 
@@ -120,7 +122,16 @@ impl Placement {
     /// Starts the tasks that the group's settings call for. Each ends by itself when they no longer do.
     fn ensure_duties(self: &Arc<Placement>, tasks: &mut Tasks, hosted: &Arc<Hosted>) {
         type Duty = fn(Arc<Placement>, Arc<Hosted>) -> BoxFuture<'static, ()>;
-        let duties: [(Job, bool, Duty); 7] = [
+        let catalog = &hosted.group.catalog;
+        let duties: [(Job, bool, Duty); 9] = [
+            (Job::Follow, catalog.following().is_some(), |it, of| {
+                pair::follow(it, of).boxed()
+            }),
+            (
+                Job::Lease,
+                catalog.has_remote_standby() && catalog.replaced_by().is_none(),
+                |it, of| pair::keep_lease(it, of).boxed(),
+            ),
             (Job::Report, self.fleet().is_some(), |it, of| {
                 fleet::report(it, of).boxed()
             }),
@@ -148,7 +159,10 @@ impl Placement {
             let run = || copy::run(Arc::clone(self), Arc::clone(hosted), id).boxed();
             tasks.ensure(Job::Copy(id), run);
         }
-        for record in takeover::running(hosted) {
+        for record in takeover::running(hosted)
+            .into_iter()
+            .filter(|it| it.remote.is_none())
+        {
             let job = Job::Takeover(record.takeover.id);
             tasks.ensure(job, || {
                 takeover::run(Arc::clone(self), Arc::clone(hosted), record).boxed()

@@ -80,6 +80,7 @@ pub(super) fn new_record(id: OperationId, source: &GroupName, archive: &Archive)
         },
         force: false,
         requested: None,
+        remote: None,
     }
 }
 
@@ -495,6 +496,7 @@ impl Job {
             let id = OperationId::from_u128(id.as_u128() ^ self.record.takeover.id.as_u128());
             let own = group.catalog.setting::<TakeoverRecord>(first.as_str());
             if status != OperationStatus::Running
+                || record.remote.is_some()
                 || first == group.name
                 || own.is_some_and(|it| it.takeover.id == id)
             {

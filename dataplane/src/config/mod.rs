@@ -18,6 +18,7 @@ mod http;
 mod memory;
 mod raw;
 mod size;
+mod stores;
 mod telemetry;
 mod template;
 #[cfg(test)]
@@ -77,6 +78,8 @@ pub struct Config {
     pub bucket_peer_urls: Vec<Url>,
     /// The object store that holds the data durably.
     pub object_store: store::Config,
+    /// The store that decides a failover between roots.
+    pub witness: Option<store::Config>,
     /// The size of the in-memory page cache, which all databases share.
     pub page_cache_bytes: u64,
     /// The size of the local disk cache for pages of the object store.
@@ -271,6 +274,7 @@ impl Config {
         let (data_dir, store) = (self.data_dir.clone(), self.object_store.clone());
         let mut options = orion_engine::node::Options::new(data_dir, self.group.clone(), store);
         options.more_groups = self.more_groups.clone();
+        options.witness = self.witness.clone();
         options.topology = self.topology.clone();
         options.page_cache_bytes = self.page_cache_bytes;
         options.disk_cache_bytes = self.disk_cache_bytes;

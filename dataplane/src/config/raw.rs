@@ -12,7 +12,6 @@ use url::Url;
 
 use super::http::NodeWide;
 use super::{Error, Limits, Log, LogFormat, Materialize, Transactions, defaults};
-use orion_storage::store;
 
 const GROUPS_MAX: usize = orion_engine::node::Options::GROUPS_MAX;
 
@@ -39,7 +38,8 @@ pub(super) struct Config {
     fleet: super::fleet::RawFleet,
     source_urls: Vec<String>,
     templates: Vec<TemplateRule>,
-    object_store: ObjectStore,
+    object_store: super::stores::ObjectStore,
+    witness: Option<super::stores::ObjectStore>,
     #[serde(deserialize_with = "super::size::size")]
     page_cache_bytes: Option<u64>,
     #[serde(deserialize_with = "super::size::size")]
@@ -79,32 +79,6 @@ fn templates(rules: Vec<TemplateRule>) -> Result<Vec<TemplateRule>, Error> {
         }
     }
     Ok(rules)
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct ObjectStore {
-    url: Option<String>,
-    endpoint: Option<String>,
-    region: Option<String>,
-    path_style: Option<bool>,
-    allow_http: Option<bool>,
-    ca_bundle: Option<PathBuf>,
-    credentials_dir: Option<PathBuf>,
-    attempts: Option<usize>,
-    attempt_timeout_ms: Option<u64>,
-    total_timeout_ms: Option<u64>,
-    sse: Option<RawSse>,
-    sse_kms_key_id: Option<String>,
-}
-
-#[derive(Clone, Copy, Debug, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum RawSse {
-    #[serde(alias = "AES256")]
-    S3,
-    #[serde(alias = "aws:kms")]
-    Kms,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -311,6 +285,10 @@ impl Config {
         let sources = self.source_urls.iter().map(|text| http_url("source_urls", text));
         let source_urls = sources.collect::<Result<_, _>>()?;
         let object_store = self.object_store.check(&data_dir)?;
+        let witness = self
+            .witness
+            .map(|it| it.check_witness(&object_store))
+            .transpose()?;
         let node_wide = self.limits.node_wide();
         let limits = self.limits.check()?;
         let certificate = self.http.certificate()?;
@@ -336,6 +314,7 @@ impl Config {
             templates: templates(self.templates)?,
             bucket_peer_urls: self.buckets.check()?,
             object_store,
+            witness,
             page_cache_bytes: at_least(
                 "page_cache_bytes",
                 self.page_cache_bytes
@@ -367,7 +346,7 @@ impl Config {
 
 /// Rejects a password, which would be printed, and a query or fragment: of `bucket/a#b` only `bucket/a` would
 /// be used.
-fn plain_url(key: &'static str, url: Url) -> Result<Url, Error> {
+pub(super) fn plain_url(key: &'static str, url: Url) -> Result<Url, Error> {
     match url.password().or(url.query()).or(url.fragment()) {
         Some(_) => Err(Error::value(
             key,
@@ -375,65 +354,6 @@ fn plain_url(key: &'static str, url: Url) -> Result<Url, Error> {
              environment",
         )),
         None => Ok(url),
-    }
-}
-
-impl ObjectStore {
-    fn check(self, data_dir: &std::path::Path) -> Result<store::Config, Error> {
-        let url = match &self.url {
-            Some(text) => Url::parse(text).map_err(|error| Error::value("object_store.url", error))?,
-            None => {
-                let path = std::path::absolute(data_dir.join("objects"))
-                    .map_err(|error| Error::value("data_dir", error))?;
-                Url::from_directory_path(path)
-                    .map_err(|()| Error::value("data_dir", "cannot be converted to a file:// URL"))?
-            }
-        };
-        let mut config = store::Config::new(plain_url("object_store.url", url)?);
-        if let Some(endpoint) = &self.endpoint {
-            let endpoint = http_url("object_store.endpoint", endpoint)?;
-            let is_plain = plain_url("object_store.endpoint", endpoint)?.scheme() == "http";
-            if is_plain && config.is_remote() && self.allow_http != Some(true) {
-                let reason = "must be true for an endpoint that begins with http://, which has no TLS";
-                return Err(Error::value("object_store.allow_http", reason));
-            }
-        }
-        config.endpoint = self.endpoint;
-        config.region = self.region;
-        config.path_style = self.path_style.unwrap_or(config.path_style);
-        config.allow_http = self.allow_http.unwrap_or(config.allow_http);
-        config.ca_bundle = self.ca_bundle;
-        if let Some(directory) = self.credentials_dir {
-            config.credentials = store::Credentials::Directory(directory);
-        }
-        config.sse = match (self.sse, self.sse_kms_key_id) {
-            (None, None) => None,
-            _ if config.url.scheme() != "s3" => {
-                return Err(Error::value("object_store.sse", "needs an s3:// URL"));
-            }
-            (Some(RawSse::S3), None) => Some(store::Sse::S3),
-            (Some(RawSse::Kms), key) => Some(store::Sse::Kms(key)),
-            (_, Some(_)) => return Err(Error::value("object_store.sse_kms_key_id", "needs `sse: kms`")),
-        };
-        let retry = &mut config.retry;
-        retry.attempts = self.attempts.unwrap_or(retry.attempts);
-        retry.attempt = time(
-            "object_store.attempt_timeout_ms",
-            self.attempt_timeout_ms,
-            retry.attempt,
-        )?;
-        retry.total = time(
-            "object_store.total_timeout_ms",
-            self.total_timeout_ms,
-            retry.total,
-        )?;
-        if retry.total < retry.attempt {
-            return Err(Error::value(
-                "object_store.total_timeout_ms",
-                "must be at least `object_store.attempt_timeout_ms`",
-            ));
-        }
-        Ok(config)
     }
 }
 

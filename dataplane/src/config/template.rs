@@ -97,6 +97,10 @@ object_store:
   # The timeout of a request with all of its retries. At least attempt_timeout_ms.
   total_timeout_ms: {total_ms}
 
+# A third object store, which decides an automatic failover between two roots. It has the keys of
+# object_store. Give the source and its standby the same witness, in a bucket that neither of them uses.
+# witness: {{url: 'gs://orion-witness/prod'}}
+
 # The size of the in-memory page cache, which all databases share. At least 1MiB.
 # The default is an eighth of the memory of the machine or container, between 32MiB and 8GiB.
 # page_cache_bytes: 1GiB

@@ -410,3 +410,38 @@ fn invalid_settings_of_traces_and_the_audit_log_name_their_key() {
         );
     }
 }
+
+#[test]
+fn a_witness_in_the_groups_own_bucket_is_refused() {
+    let parse = |own: &str, witness: &str| {
+        let parsed = Config::parse(&format!("object_store: {own}\nwitness: {witness}"));
+        parsed
+            .map(|config| config.witness.is_some())
+            .map_err(|error| error.to_string())
+    };
+    let other_server = "{url: 's3://data/b', endpoint: 'https://other.example'}";
+    for witness in ["{url: 's3://third/a'}", "{url: 'gs://data/a'}", other_server] {
+        assert_eq!(parse("{url: 's3://data/a'}", witness), Ok(true), "{witness}");
+    }
+    for (own, witness, named) in [
+        ("{url: 's3://data/a'}", "{url: 's3://data/b'}", "shares a bucket"),
+        (
+            "{url: 'file:///srv/a'}",
+            "{url: 'file:///srv/a/witness'}",
+            "shares a bucket",
+        ),
+        ("{}", "{url: 'memory://'}", "witness.url"),
+        ("{}", "{region: eu}", "witness.url"),
+        (
+            "{}",
+            "{url: 's3://third', endpoint: 'http://127.0.0.1:1'}",
+            "witness.allow_http",
+        ),
+    ] {
+        let refused = parse(own, witness);
+        assert!(
+            refused.as_ref().is_err_and(|why| why.contains(named)),
+            "{refused:?}"
+        );
+    }
+}

@@ -39,9 +39,12 @@ pub(super) async fn ensure(
     Ok(())
 }
 
-/// Whether the default database must not be created: it has moved to another group, or the home is drained.
+/// Whether the default database must not be created: it has moved to another group, or the home is drained
+/// or a standby.
 fn is_default_settled(node: &Node, name: &str) -> bool {
-    node.home.placement().drain || node.named(name).iter().any(|info| info.moved_at_ms.is_some())
+    node.home.placement().drain
+        || node.home.group.catalog.following().is_some()
+        || node.named(name).iter().any(|info| info.moved_at_ms.is_some())
 }
 
 /// Creates the default database, if it does not exist, when this node first leads. A fleet has only one.

@@ -107,7 +107,8 @@ fn readiness(node: Arc<Node>, default: Option<String>) -> Readiness {
             );
         }
         // Readiness does not wait for a default database that was dropped.
-        let was_made = |name: &str| node.databases.exists(name) || !node.named(name).is_empty();
+        let is_standby = node.home.group.catalog.following().is_some();
+        let was_made = |name: &str| is_standby || node.databases.exists(name) || !node.named(name).is_empty();
         match default.as_ref().filter(|name| !was_made(name)) {
             Some(name) => Err(format!("the default database {name} has not been created yet")),
             None => Ok(()),

@@ -11,8 +11,9 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 /// How many nodes there are at most.
 pub const NODES: usize = 5;
@@ -24,8 +25,10 @@ pub struct Rule {
     pub cut: bool,
     /// The same on connections that the sender opened: what it answers arrives.
     pub calls_cut: bool,
-    /// They arrive so much later.
+    /// They arrive so much later, and hold up the bytes behind them, as on a congested link.
     pub delay: Duration,
+    /// They travel for so long, together with the bytes behind them.
+    pub latency: Duration,
     /// Packets lost per 1,000. With TCP, a loss is a pause until the retransmission, and repeated losses
     /// break the connection.
     pub lost: u32,
@@ -144,8 +147,29 @@ async fn connection(
 
 /// Relays bytes according to the rule for their direction.
 async fn pass(
-    mut from: OwnedReadHalf,
+    from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
+    rules: watch::Receiver<Rules>,
+    direction: (usize, usize),
+    is_call: bool,
+) {
+    let (wire, mut travelling) = mpsc::channel::<(Instant, Vec<u8>)>(256);
+    let deliver = async move {
+        while let Some((arrives, bytes)) = travelling.recv().await {
+            if arrives > Instant::now() {
+                tokio::time::sleep_until(arrives).await;
+            }
+            if to.write_all(&bytes).await.is_err() {
+                return;
+            }
+        }
+    };
+    tokio::join!(send(from, wire, rules, direction, is_call), deliver);
+}
+
+async fn send(
+    mut from: OwnedReadHalf,
+    wire: mpsc::Sender<(Instant, Vec<u8>)>,
     mut rules: watch::Receiver<Rules>,
     (sender, receiver): (usize, usize),
     is_call: bool,
@@ -157,7 +181,9 @@ async fn pass(
         let Ok(read @ 1..) = from.read(&mut buffer).await else {
             return;
         };
-        let Rule { delay, lost, .. } = rules.borrow()[sender][receiver];
+        let Rule {
+            delay, latency, lost, ..
+        } = rules.borrow()[sender][receiver];
         if dice.random_range(0..1000) < lost {
             if dice.random_range(0..BREAKS) == 0 {
                 return;
@@ -174,7 +200,11 @@ async fn pass(
         if open.is_err() {
             return;
         }
-        if to.write_all(&buffer[..read]).await.is_err() {
+        if wire
+            .send((Instant::now() + latency, buffer[..read].to_vec()))
+            .await
+            .is_err()
+        {
             return;
         }
     }

@@ -19,6 +19,7 @@ mod chaos;
 mod checkers;
 mod commands;
 mod disks;
+mod distance;
 mod environment;
 mod groups;
 mod imports;

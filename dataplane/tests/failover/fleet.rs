@@ -56,6 +56,7 @@ pub async fn fail_over(site: &Site, lost: &str, taker: &str) {
     let source = ChangePlacement {
         standby_targets: Some(vec![name(taker)]),
         failover: Some(FailoverSettings {
+            between_roots: false,
             automatic: true,
             promote_after_ms: 4000,
             ..FailoverSettings::default()

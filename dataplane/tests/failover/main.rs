@@ -14,6 +14,7 @@ mod fleet;
 mod large;
 mod many;
 mod mixed;
+mod pairs;
 mod partition;
 #[path = "../support/postgres.rs"]
 #[allow(dead_code, reason = "shared with the tests of the protocol")]

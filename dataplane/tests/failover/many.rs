@@ -12,12 +12,12 @@ use std::time::{Duration, Instant};
 
 const WRITE: &str = "INSERT INTO ledger (n) VALUES (random())";
 
-fn count() -> usize {
+pub fn count() -> usize {
     std::env::var("ORION_DATABASES").map_or(10_000, |text| text.parse().expect("a number"))
 }
 
 /// Creates the databases, each with a table. Returns how many a second.
-async fn fill(site: &Site) -> f64 {
+pub async fn fill(site: &Site) -> f64 {
     let (client, began) = (&site.admin(), Instant::now());
     let one = async |number: usize| {
         let database = format!("db{number}");
@@ -35,7 +35,7 @@ async fn fill(site: &Site) -> f64 {
     count() as f64 / began.elapsed().as_secs_f64()
 }
 
-async fn until_a_write(client: &Client, database: &str) {
+pub async fn until_a_write(client: &Client, database: &str) {
     let (client, options) = (client.with_database(database), SqlOptions::default());
     eventually("a write", async || value(&client, WRITE, &options).await).await;
 }

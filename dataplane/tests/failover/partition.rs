@@ -28,11 +28,11 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-const PROMOTE_AFTER_MS: u64 = 3000;
+pub const PROMOTE_AFTER_MS: u64 = 3000;
 const LEASE: Duration = Duration::from_millis(PROMOTE_AFTER_MS / 4 * 3);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Side {
+pub enum Side {
     Source,
     Successor,
 }
@@ -71,11 +71,11 @@ impl Fault {
 }
 
 #[derive(Default)]
-struct Recorder {
+pub struct Recorder {
     next: AtomicI64,
     /// The group that was asked, the list, and what happened. Times count from 1970, as in a takeover.
     records: Mutex<Vec<(Side, i64, Operation)>>,
-    stop: CancellationToken,
+    pub stop: CancellationToken,
 }
 
 fn now() -> Duration {
@@ -83,10 +83,13 @@ fn now() -> Duration {
 }
 
 impl Recorder {
-    async fn client(&self, side: Side, url: &str, mut rng: SmallRng) {
+    pub async fn client(&self, side: Side, url: &str, mut rng: SmallRng) {
         let (client, options) = (
             Client::new(url, None).expect("a client").with_database("app"),
-            SqlOptions::default(),
+            SqlOptions {
+                read_policy: Some(orion_api::hrana::ReadPolicy::Strong),
+                ..SqlOptions::default()
+            },
         );
         while !self.stop.is_cancelled() {
             let element = self.next.fetch_add(1, Ordering::Relaxed);
@@ -114,7 +117,7 @@ impl Recorder {
         }
     }
 
-    fn has_answer_of(&self, side: Side) -> Result<(), ()> {
+    pub fn has_answer_of(&self, side: Side) -> Result<(), ()> {
         let records = self.records.lock();
         let mut answered = records
             .iter()
@@ -122,8 +125,26 @@ impl Recorder {
         answered.nth(10).map(drop).ok_or(())
     }
 
+    /// How many requests were answered.
+    pub fn answers(&self) -> usize {
+        self.records
+            .lock()
+            .iter()
+            .filter(|(_, _, it)| it.ended.is_some())
+            .count()
+    }
+
+    /// Checks that the answers of both groups are those of one database that has lost nothing.
+    pub fn check_as_one(&self, rows: &[Vec<Value>]) {
+        let mut history = History::new();
+        for (_, list, operation) in self.records.lock().iter().cloned() {
+            history.entry(list).or_default().push(operation);
+        }
+        check_lists(&history, rows);
+    }
+
     /// Returns how many acknowledged appends were lost.
-    fn check(&self, complete_until: Duration, rows: &[Vec<Value>]) -> usize {
+    pub fn check(&self, complete_until: Duration, rows: &[Vec<Value>]) -> usize {
         let records = self.records.lock();
         let answered = |side| {
             records
@@ -157,14 +178,18 @@ impl Recorder {
             }
             history.entry(list).or_default().push(operation);
         }
-        for (list, operations) in &history {
-            let last = rows.iter().filter(|row| integer(&row[0]) == *list);
-            let last = Vec::from_iter(last.map(|row| integer(&row[1])));
-            if let Err(why) = lists::check(operations, &last) {
-                panic!("list {list}: {why}\n{operations:#?}\nin the end {last:?}");
-            }
-        }
+        check_lists(&history, rows);
         lost
+    }
+}
+
+fn check_lists(history: &History, rows: &[Vec<Value>]) {
+    for (list, operations) in history {
+        let last = rows.iter().filter(|row| integer(&row[0]) == *list);
+        let last = Vec::from_iter(last.map(|row| integer(&row[1])));
+        if let Err(why) = lists::check(operations, &last) {
+            panic!("list {list}: {why}\n{operations:#?}\nin the end {last:?}");
+        }
     }
 }
 

@@ -57,7 +57,7 @@ pub async fn value(database: &Client, sql: &str, options: &SqlOptions) -> Result
 
 pub struct Root {
     dir: TempDir,
-    store: S3Server,
+    pub store: S3Server,
 }
 
 async fn listener() -> TcpListener {

@@ -187,9 +187,9 @@ async fn a_standby_without_tokens_neither_serves_nor_takes_a_protected_database(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_check_of_a_standby_finds_a_damaged_base() {
+async fn a_standby_that_failed_its_check_is_promoted_only_by_force() {
     let root = Root::new().await;
-    let (us, eu) = tokio::join!(
+    let (mut us, eu) = tokio::join!(
         root.site_with("us", 1, "materialize: {age_seconds: 1}\n", None),
         root.site("eu")
     );
@@ -213,6 +213,22 @@ async fn the_check_of_a_standby_finds_a_damaged_base() {
     let shown = standby(&eu, "it is checked", |it| it.checked_at_ms.is_some()).await;
     assert_eq!(shown.state, StandbyState::Failed, "{shown:?}");
     assert!(shown.error.expect("a reason").contains("damage"));
+    let automatic = "groups set-failover us --standby-targets eu --automatic --promote-after-ms 1000";
+    us.db(automatic).await.expect("set");
+    us.archived().await;
+    us.kill();
+    let refused = eu
+        .db("promote app --target-group eu")
+        .await
+        .expect_err("it is damaged");
+    assert!(
+        refused.contains("\"app\" is damaged") && refused.contains("force"),
+        "{refused}"
+    );
+    let group = eu
+        .until("automatic failover waits", |it| it.following[0].error.is_some())
+        .await;
+    assert_eq!(group.takeovers, []);
 }
 
 /// The size and the path of each file below a folder.

@@ -39,6 +39,7 @@ const SCENARIOS: &[Scenario] = scenarios![
     encryption::the_root_key_is_rotated_under_load,
     restores::a_database_is_restored_and_branched,
     failover::an_application_outlasts_the_loss_of_its_group,
+    two_clouds::an_application_outlasts_the_loss_of_its_cloud_and_fails_back,
     fleet::an_application_keeps_its_secret_and_its_pod_in_a_fleet,
     group::a_group_is_ready_in_time,
     group::columns_tell_what_there_is,

@@ -7,7 +7,7 @@ use orion_crds::condition::Status;
 use orion_crds::group::{condition, reason};
 use orion_crds::{Condition, ReplicationGroup};
 
-/// One of a group's `failover.standbyGroups`.
+/// One of a group's standby groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Follower {
     /// The name of the standby group.
@@ -75,7 +75,7 @@ pub fn failover_finding(
     let before = group.status.as_ref().map_or(&[][..], |status| &status.conditions);
     if let Some(expired) = problems.iter().find(|it| it.kind == ProblemKind::LeaseExpired) {
         let message = format!(
-            "the group refuses writes and strong reads until it reaches the object store: {}",
+            "the group refuses writes and strong reads until it has renewed its lease: {}",
             expired.message
         );
         return Some(finding(Status::False, reason::LEASE_EXPIRED, message).steady(before));
@@ -86,6 +86,10 @@ pub fn failover_finding(
     };
     let (name, failover) = (&fresh.name, &group.spec.failover);
     let message = match settings.map_or(failover.automatic, |settings| settings.failover.automatic) {
+        true if settings.is_some_and(|it| it.failover.between_roots) => format!(
+            "the standby in {name} is fresh, and takes over after {} of silence",
+            failover.promote_after.0
+        ),
         true => format!(
             "the standby in {name} is fresh, and takes over after {} of silence; in return, this group refuses writes and strong reads during an outage of the object store",
             failover.promote_after.0

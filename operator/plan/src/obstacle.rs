@@ -44,7 +44,7 @@ impl Obstacle {
     /// A standby group whose `objectStore.url` differs from that of its source.
     pub fn other_root(group: &str) -> Obstacle {
         let message = format!(
-            "{group} has another objectStore.url, so it cannot follow a whole group; name a group with the same URL, or name {group} in spec.standbys of each Database"
+            "{group} has another objectStore.url, so it cannot follow the log archive; name a group with the same URL, or name {group} in failover.remoteStandby"
         );
         Obstacle::lasting(reason::OTHER_ROOT, message)
     }

@@ -6,7 +6,7 @@ use crate::controls::controls_change;
 use crate::finding::Finding;
 use crate::limits::{limits_change, spec_limits};
 use crate::place::name_in_group;
-use crate::policies::policy_change;
+use crate::policies::{durability_change, policy_change};
 use crate::restore::is_copy;
 use crate::secrets::shared_secret;
 use crate::seen::Seen;
@@ -222,6 +222,7 @@ impl<'a> Planner<'a> {
         let (controls, _) = controls_change(&self.observed.database, &actual.controls);
         for change in [
             keys,
+            durability_change(&self.observed.database, actual),
             limits,
             policy_change(&self.observed.database, actual),
             controls,

@@ -1,5 +1,6 @@
-//! Compares the read policy and the tombstone retention in a Database's spec with those in force.
+//! Compares the read policy, the durability and the tombstone retention in a Database's spec with those in force.
 
+use crate::settings::wire_durability;
 use orion_api::admin::{ChangeDatabase, Database as DatabaseInfo};
 use orion_api::hrana::ReadPolicy as Reads;
 use orion_crds::Database;
@@ -21,6 +22,18 @@ pub(super) fn policy_change(database: &Database, actual: &DatabaseInfo) -> Chang
     ChangeDatabase {
         read_policy: (reads != actual.read_policy).then_some(reads),
         dropped_retention_ms: (differs && retention.is_some()).then_some(retention),
+        ..ChangeDatabase::default()
+    }
+}
+
+/// The change of the durability, which is empty if it matches. The level applies even if the group cannot
+/// provide it yet, because writes would otherwise be acknowledged at a lower one.
+pub(super) fn durability_change(database: &Database, actual: &DatabaseInfo) -> ChangeDatabase {
+    let wanted = database.spec.durability.map(wire_durability);
+    let durability = wanted.filter(|_| wanted != actual.durability).map(Some);
+    ChangeDatabase {
+        durability,
+        force_durability: durability.is_some(),
         ..ChangeDatabase::default()
     }
 }

@@ -49,11 +49,14 @@ impl Reconciler<'_> {
     /// Determines the standby groups from the objects alone.
     pub(super) async fn locate_standbys(&mut self) -> Result<(), Error> {
         let (shared, database) = (self.shared, self.database);
-        let inherited = self.group.as_deref().map(standbys_of).unwrap_or_default();
+        let remote = self.group.as_deref().and_then(super::pair::remote_standby);
+        let mut inherited = self.group.as_deref().map(standbys_of).unwrap_or_default();
+        inherited.extend(remote.clone());
         let (present, declared) = (present_group(database), standby_groups(database, &[]));
         for group in standby_groups(database, &inherited) {
             let is_other_root = !shares_store(shared, &present, &group);
-            let checked = match is_other_root && !declared.contains(&group) {
+            let checked = match is_other_root && !declared.contains(&group) && remote.as_ref() != Some(&group)
+            {
                 true => Err(Obstacle::other_root(&group.name)),
                 false => check_for(shared, &present, &group, database.namespace()).await?,
             };

@@ -11,14 +11,18 @@ use crate::plan::{
     standby_groups, target_of, text_of,
 };
 use orion_api::GroupName;
-use orion_api::admin::{FollowedGroup, OperationStatus, STANDBY_SOURCES_MAX};
+use orion_api::admin::{FollowedGroup, Group, OperationStatus, STANDBY_SOURCES_MAX};
 use orion_crds::ReplicationGroup;
 use orion_crds::group::Takeover;
 use orion_crds::placement_move::reason;
 use orion_crds::reference::GroupRef;
 use std::collections::BTreeSet;
 
-pub(super) async fn observe(shared: &Shared, group: &ReplicationGroup) -> Result<FailoverSeen, Error> {
+pub(super) async fn observe(
+    shared: &Shared,
+    group: &ReplicationGroup,
+    answer: Option<&Group>,
+) -> Result<FailoverSeen, Error> {
     let key = ObjectKey::of(&group.metadata);
     let own = group_ref(&key);
     let (mut followers, mut other_roots) = (Vec::new(), Vec::new());
@@ -35,6 +39,13 @@ pub(super) async fn observe(shared: &Shared, group: &ReplicationGroup) -> Result
         }
         followers.push(Follower { name, seen });
     }
+    let pair = super::pair::observe(shared, group, answer).await?;
+    let has_witness = group.spec.failover.witness.is_some();
+    // Only the standby in another root can then take over.
+    if pair.has_standby && has_witness && group.spec.failover.automatic {
+        followers.clear();
+    }
+    followers.extend(pair.follower.clone());
     let mut declared = BTreeSet::new();
     for (_, database) in shared.caches.databases_of(&key) {
         if recorded_id(&database).is_some() {
@@ -48,13 +59,16 @@ pub(super) async fn observe(shared: &Shared, group: &ReplicationGroup) -> Result
             standby_for: Some(sources_of(shared, &own).await?),
             heartbeats: Some(!declared.is_empty()),
             other_roots,
-            fleet_problems: Vec::from_iter(crate::plan::fleet_problem(
+            has_remote_standby: pair.has_standby,
+            has_witness,
+            problems: Vec::from_iter(crate::plan::fleet_problem(
                 group,
                 &super::fleet::naming(shared, group),
             )),
             ..Surroundings::default()
         },
         followers,
+        pair,
         takeover: takeover_of(shared, group, declared.into_iter().chain(standbys).collect()),
     })
 }
@@ -96,11 +110,26 @@ pub(super) async fn check_for(
     })
 }
 
-/// Whether `standby` may take over `source`.
+/// Whether `standby` may take over `source` within their root.
+pub(super) async fn check_standby(
+    shared: &Shared,
+    source: &GroupRef,
+    standby: &GroupRef,
+) -> Result<Result<(), Obstacle>, Error> {
+    let checked = check_admitted(shared, source, standby).await?;
+    Ok(
+        checked.and_then(|()| match shares_store(shared, source, standby) {
+            true => Ok(()),
+            false => Err(Obstacle::other_root(&standby.name)),
+        }),
+    )
+}
+
+/// Whether `standby` may have all databases of `source`.
 ///
 /// INVARIANT: a takeover takes all databases, so the standby must admit the namespace of the source and those
 /// of all its Databases. Tested by `a_standby_group_follows_only_namespaces_that_it_admits`.
-pub(super) async fn check_standby(
+pub(super) async fn check_admitted(
     shared: &Shared,
     source: &GroupRef,
     standby: &GroupRef,
@@ -112,13 +141,7 @@ pub(super) async fn check_standby(
         .map(|(key, _)| key.namespace)
         .chain([key.namespace])
         .collect();
-    let checked = check_for(shared, source, standby, namespaces).await?;
-    Ok(
-        checked.and_then(|()| match shares_store(shared, source, standby) {
-            true => Ok(()),
-            false => Err(Obstacle::other_root(&standby.name)),
-        }),
-    )
+    check_for(shared, source, standby, namespaces).await
 }
 
 /// The groups that `standby` must follow. Their state does not matter, because a dead group needs it most.
@@ -196,7 +219,9 @@ fn takeover_of(shared: &Shared, group: &ReplicationGroup, mut named: Vec<GroupRe
         let takeover = report
             .takeovers()
             .find(|it| it.source_group.as_str() == own.name)?;
+        // A takeover between roots ends no incarnation.
         let counts = is_trusted
+            && takeover.source_incarnation > 0
             && takeover.status == OperationStatus::Completed
             && takeover.created_at_ms >= created_ms;
         counts.then(|| Takeover {

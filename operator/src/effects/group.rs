@@ -91,6 +91,9 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         true => reconciler.carry_out_drain(&plan.drain).await?,
         false => Some(drain::AGAIN_WAITING),
     };
+    let pairs = reconciler
+        .keep_pair(plan.drain.settings.start_witnessed.as_ref())
+        .await?;
     reconciler.rebalance().await?;
     let ready = plan.status.conditions.first();
     let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
@@ -100,7 +103,7 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
         (false, _) if reconciler.has_only_refused(&plan) => AGAIN_REFUSED,
         (false, _) if shared.kept.refusals.waits(&key) => AGAIN_BUDGET,
         (false, _) => Duration::from_millis(500),
-        (true, _) if let Some(again) = drains => again,
+        (true, _) if let Some(again) = drains.or(pairs) => again,
         (true, _) if rotates => Duration::from_secs(1),
         (true, _) if is_count_due => COUNTED_FOR,
         (true, false) if is_only_refused => AGAIN_REFUSED,
@@ -229,7 +232,7 @@ impl<'a> Reconciler<'a> {
             recovery: found.recovery,
             databases: databases.map_or(Seen::Unknown, Seen::Known),
             drain,
-            failover: failover::observe(shared, group).await?,
+            failover: failover::observe(shared, group, reported.of_leader.as_ref()).await?,
             last_departure: match reported.leader.as_ref().filter(|_| is_deleting && has_moves) {
                 Some(leader) => forwarding::last_departure(shared, group, leader).await,
                 None => Seen::Known(None),

@@ -15,6 +15,7 @@
 use super::database::found;
 use super::home::admits_namespace;
 use super::moves::client_of;
+use super::pair::remote_standby;
 use super::{Error, Shared};
 use crate::cache::{ObjectKey, Target, group_ref, key_of_group};
 use crate::plan::{
@@ -192,6 +193,7 @@ fn candidates(shared: &Shared, database: &Database, present: &GroupRef, id: Data
     if let Some(source) = shared.caches.groups.get(&key_of_group(present)) {
         let standbys = source.spec.failover.standby_groups.iter();
         groups.extend(standbys.map(|standby| qualified(standby, present.namespace.as_deref())));
+        groups.extend(remote_standby(&source));
         let takeover = source.status.as_ref().and_then(|status| status.takeover.as_ref());
         groups.extend(takeover.map(|takeover| takeover.group.clone()));
     }
@@ -206,6 +208,8 @@ fn may_have_taken(shared: &Shared, database: &Database, group: &GroupRef) -> boo
         return false;
     };
     let mut is_target = status.moving_to.as_ref() == Some(group);
+    let source = shared.caches.groups.get(&key_of_group(&present));
+    is_target |= source.and_then(|source| remote_standby(&source)).as_ref() == Some(group);
     shared.caches.moves.for_each(|_, object| {
         let namespace = &object.metadata.namespace;
         let is_trusted = *namespace == database.metadata.namespace || *namespace == present.namespace;

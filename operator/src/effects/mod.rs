@@ -33,6 +33,7 @@ mod moves;
 mod nodes;
 mod objects;
 mod observe;
+mod pair;
 mod placement_move;
 mod problem;
 mod promotion;
@@ -125,6 +126,7 @@ impl Shared {
             self.kept.drains.forget(key);
             self.kept.departures.forget(key);
             self.kept.following.forget(key);
+            self.kept.pairs.forget(key);
         }
     }
 }
@@ -182,6 +184,7 @@ pub(crate) struct Kept {
     drains: drain::Refusals,
     departures: forwarding::Departures,
     following: following::Reports,
+    pairs: pair::Attempts,
     arrivals: locate::Arrivals,
     fleets: fleet::Fleets,
 }

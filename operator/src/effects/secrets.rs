@@ -228,20 +228,23 @@ fn store_keys(url: &str) -> &'static [&'static str] {
 /// store says.
 pub(super) async fn credentials(shared: &Shared, group: &ReplicationGroup) -> Credentials {
     let namespace = group.namespace().unwrap_or_default();
-    let store = &group.spec.object_store;
+    let stores = [&group.spec.object_store]
+        .into_iter()
+        .chain(&group.spec.failover.witness);
     let root_key = group.spec.encryption.as_ref().map(|it| &it.key_secret);
     let entry = Vec::from_iter(root_key.map(|it| it.key.as_str()));
-    let needed = [
-        (
+    let mut needed = Vec::new();
+    for store in stores {
+        needed.push((
             store.credentials_secret.as_ref().map(|it| &it.name),
             store_keys(&store.url),
-        ),
-        (
+        ));
+        needed.push((
             store.ca_bundle_secret.as_ref().map(|it| &it.name),
             &["ca.crt"][..],
-        ),
-        (root_key.map(|it| &it.name), &entry[..]),
-    ];
+        ));
+    }
+    needed.push((root_key.map(|it| &it.name), &entry[..]));
     for (name, keys) in needed {
         let Some(name) = name else { continue };
         match holding(shared, &ObjectKey::new(&namespace, name), keys).await {

@@ -26,6 +26,8 @@ pub struct FailoverSeen {
     pub followers: Vec<Follower>,
     /// The latest completed takeover of it that another group reports.
     pub takeover: Option<Takeover>,
+    /// The plan for its standby in another root.
+    pub pair: super::PairPlan,
 }
 
 /// When the pods of a hibernated or deleted group may stop.
@@ -73,7 +75,10 @@ impl Stop {
 /// The condition FailoverReady. A group that is hibernated or was taken over has nothing to fail over.
 pub(super) fn finding(report: &Report<'_>) -> Option<Finding> {
     let observed = report.observed;
-    if observed.group.spec.hibernated || takeover::has_ended(observed) {
+    if observed.group.spec.hibernated
+        || takeover::has_ended(observed)
+        || observed.failover.pair.replaced.is_some()
+    {
         return None;
     }
     let problems: Vec<Problem> = observed.answers.values().flatten().cloned().collect();

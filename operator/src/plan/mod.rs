@@ -30,6 +30,7 @@ mod membership;
 mod move_notices;
 mod notices;
 mod observed;
+mod pair;
 mod recovery;
 mod roll;
 mod roster;
@@ -66,6 +67,7 @@ pub use orion_plan::{
     plan_database, plan_move, possible_names, present_group, promotion_id, qualified, recorded_id, relocated,
     seeding, shared_secret, shown_size, standby_groups, target_of, text_of, wants_move,
 };
+pub use pair::{PairPlan, PairSeen, PairStep, plan_pair, remote_standby_of};
 pub use recovery::RecoverySeen;
 pub(crate) use status::EARLIER_DATABASES;
 pub use trust::authoritative_answer;

@@ -112,6 +112,7 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
         stops_after: report.stop.after.map(health::date),
         incarnation: takeover::incarnation(report.observed),
         takeover: takeover::last(report.observed).cloned(),
+        remote_standby: report.observed.failover.pair.recorded.clone(),
     }
 }
 

@@ -99,6 +99,9 @@ fn describe(takeover: &Takeover) -> String {
 pub(super) fn finding(report: &Report<'_>) -> Option<Finding> {
     let finding = |status, reason, message| Finding::new(condition::TAKEN_OVER, status, reason, message);
     let observed = report.observed;
+    if let Some(message) = observed.failover.pair.replaced.clone() {
+        return Some(finding(Status::True, reason::REPLACED, message));
+    }
     let what = match last(observed) {
         Some(takeover) if !has_ended(observed) => {
             let message = format!("{}; this group has restarted without them", describe(takeover));

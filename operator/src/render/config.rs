@@ -4,7 +4,7 @@
 use super::{Context, Protocol, group_url};
 use crate::names::{HTTP_PORT, MemberName, PEER_PORT, SIGNER_KEY};
 use orion_api::admin::{FLEET_FORMAT, POLICY_FORMAT};
-use orion_crds::group::{AuthMode, Automation, GroupLimits, Log, Rebalance, TlsPolicy};
+use orion_crds::group::{AuthMode, Automation, GroupLimits, Log, ObjectStore, Rebalance, TlsPolicy};
 use orion_crds::schema::yaml;
 use orion_crds::{Duration, Quantity, ReplicationGroupSpec};
 use serde_json::{Map, Value, json};
@@ -13,10 +13,8 @@ use serde_json::{Map, Value, json};
 pub(super) const DATA: &str = "/var/lib/orion";
 /// Where the configuration is mounted.
 pub(super) const CONFIG: &str = "/etc/orion";
-/// Where the object store's credentials are mounted.
-pub(super) const CREDENTIALS: &str = "/var/run/secrets/orion-db.dev/store";
-/// Where the store's authorities are mounted.
-pub(super) const STORE_CA: &str = "/var/run/secrets/orion-db.dev/store-ca";
+/// The folder in which the Secrets of [`stores`] are mounted, each under the name of its volume.
+pub(super) const SECRETS: &str = "/var/run/secrets/orion-db.dev";
 /// Where the peers' certificates are mounted.
 pub(super) const PEERS: &str = "/var/run/secrets/orion-db.dev/peers";
 /// Where the root key of encryption at rest is mounted.
@@ -112,7 +110,7 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
         "listen": format!("0.0.0.0:{HTTP_PORT}"),
         "default_database": "",
         "group": context.name(),
-        "object_store": store(context),
+        "object_store": store("store", &spec.object_store),
         "materialize": {
             "database_overlay_bytes": spec.overlay.database_bytes.units().unwrap_or(64 << 20),
             "node_overlay_bytes": spec.overlay.node_bytes.units().unwrap_or(512 << 20)
@@ -226,6 +224,9 @@ fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
     if let Some(encryption) = &spec.encryption {
         config["encryption"] = json!({ "key_file": format!("{ROOT_KEY}/{}", encryption.key_secret.key) });
     }
+    if let Some(witness) = &spec.failover.witness {
+        config["witness"] = store("witness", witness);
+    }
     if !spec.templates.is_empty() {
         config["templates"] = json!(spec.templates);
     }
@@ -278,8 +279,13 @@ fn archive(log: &Log) -> Map<String, Value> {
     archive
 }
 
-fn store(context: &Context<'_>) -> Value {
-    let spec = &context.group.spec.object_store;
+/// The group's object store and its witness, each with the name of the volume for its credentials.
+pub(super) fn stores(spec: &ReplicationGroupSpec) -> impl Iterator<Item = (&str, &ObjectStore)> {
+    let witness = spec.failover.witness.iter().map(|it| ("witness", it));
+    [("store", &spec.object_store)].into_iter().chain(witness)
+}
+
+fn store(volume: &str, spec: &ObjectStore) -> Value {
     let mut store = json!({ "url": spec.url });
     if let Some(endpoint) = &spec.endpoint {
         store["endpoint"] = json!(endpoint);
@@ -294,10 +300,10 @@ fn store(context: &Context<'_>) -> Value {
         store["path_style"] = json!(true);
     }
     if spec.ca_bundle_secret.is_some() {
-        store["ca_bundle"] = json!(format!("{STORE_CA}/ca.crt"));
+        store["ca_bundle"] = json!(format!("{SECRETS}/{volume}-ca/ca.crt"));
     }
     if spec.credentials_secret.is_some() {
-        store["credentials_dir"] = json!(CREDENTIALS);
+        store["credentials_dir"] = json!(format!("{SECRETS}/{volume}"));
     }
     if let Some(sse) = spec.sse {
         store["sse"] = json!(if sse == orion_crds::group::Sse::Kms {

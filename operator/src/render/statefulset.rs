@@ -6,7 +6,7 @@
 //! INVARIANT: only the operator restarts a pod on purpose (`OnDelete`), and only the operator deletes a disk
 //! (both retention policies are `Retain`). Tested by `statefulsets_never_restart_or_delete_by_themselves`.
 
-use super::config::{CONFIG, CREDENTIALS, DATA, PEERS, STORE_CA};
+use super::config::{CONFIG, DATA, PEERS, SECRETS, stores};
 use super::{Context, NodeConfig, merge, restart_hash};
 use crate::names::{self, MemberName, PEER_PORT};
 use orion_crds::group::{AntiAffinity, MemberSet, OnScaleDown, TlsPolicy, Traces};
@@ -148,13 +148,14 @@ fn revision_1(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     if let Some(restart) = restart {
         annotations[names::RESTART] = json!(restart);
     }
-    let account = match &spec.object_store.workload_identity {
+    let identity = stores(spec).find_map(|(_, store)| store.workload_identity.as_ref());
+    let account = match identity {
         Some(identity) => identity.service_account_name.as_str(),
         None => context.name(),
     };
     let mut pod = json!({
         "serviceAccountName": account,
-        "automountServiceAccountToken": spec.object_store.workload_identity.is_some(),
+        "automountServiceAccountToken": identity.is_some(),
         "enableServiceLinks": false,
         "terminationGracePeriodSeconds": set.pod.termination_grace_period_seconds,
         "securityContext": {
@@ -261,6 +262,17 @@ fn trace_variables(context: &Context<'_>, member: MemberTemplate<'_>, traces: &T
     json!(variables)
 }
 
+/// The volumes with the credentials and the CA certificates of the stores, and the names of their Secrets.
+fn store_secrets<'a>(context: &Context<'a>) -> impl Iterator<Item = (String, &'a str)> {
+    let all = stores(&context.group.spec).flat_map(|(volume, store)| {
+        [
+            (volume.to_owned(), &store.credentials_secret),
+            (format!("{volume}-ca"), &store.ca_bundle_secret),
+        ]
+    });
+    all.filter_map(|(volume, secret)| Some((volume, secret.as_ref()?.name.as_str())))
+}
+
 fn mounts(context: &Context<'_>) -> Value {
     let spec = &context.group.spec;
     let read_only = |name: &str, path: &str| json!({ "name": name, "mountPath": path, "readOnly": true });
@@ -269,11 +281,8 @@ fn mounts(context: &Context<'_>) -> Value {
         json!({ "name": "tmp", "mountPath": "/tmp" }),
         read_only("config", CONFIG),
     ];
-    if spec.object_store.credentials_secret.is_some() {
-        mounts.push(read_only("store", CREDENTIALS));
-    }
-    if spec.object_store.ca_bundle_secret.is_some() {
-        mounts.push(read_only("store-ca", STORE_CA));
+    for (volume, _) in store_secrets(context) {
+        mounts.push(read_only(&volume, &format!("{SECRETS}/{volume}")));
     }
     if spec.tls.peers == TlsPolicy::Required {
         mounts.push(read_only("peers", PEERS));
@@ -301,12 +310,7 @@ fn volumes(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
         json!({ "name": "tmp", "emptyDir": {} }),
         json!({ "name": "config", "configMap": { "name": context.name(), "items": file, "defaultMode": 0o444 } }),
     ];
-    if let Some(credentials) = &spec.object_store.credentials_secret {
-        volumes.push(secret("store", &credentials.name));
-    }
-    if let Some(bundle) = &spec.object_store.ca_bundle_secret {
-        volumes.push(secret("store-ca", &bundle.name));
-    }
+    volumes.extend(store_secrets(context).map(|(volume, name)| secret(&volume, name)));
     if spec.tls.peers == TlsPolicy::Required {
         volumes.push(secret("peers", &context.certificate_secret()));
     }

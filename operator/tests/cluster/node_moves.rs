@@ -157,6 +157,7 @@ pub fn planned(id: OperationId, arrival: Arrival, target: &str) -> Operation {
 
 async fn plan(State(node): Own, Path(name): Path<String>, Json(request): Json<StartMove>) -> Answer {
     ok(&MovePlan {
+        durability: Default::default(),
         format_level: 0,
         arrival: arrival(&node.cluster.lock().expect("no panic").databases[&name]),
         target_group: request.target_group,

@@ -26,6 +26,7 @@ impl Shared {
     pub fn following(&self) -> Vec<FollowedGroup> {
         let listed = self.moves.iter().flat_map(|moves| &moves.placement.standby_for);
         let followed = listed.map(|source| FollowedGroup {
+            pair: None,
             source_group: source.clone(),
             state: StandbyState::Fresh,
             databases: 1,

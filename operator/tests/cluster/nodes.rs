@@ -188,6 +188,7 @@ impl Shared {
             read_policy: ReadPolicy::Strong,
             dropped_retention_ms: Some(7 * 24 * 3_600_000),
             statement_time_max_ms: None,
+            durability: None,
             operation: None,
             endpoint: None,
         };
@@ -203,6 +204,8 @@ impl Shared {
         };
         let index = LogIndex(100);
         Group {
+            remote_standby: None,
+            replaced_by: None,
             name: name.parse().expect("a name"),
             incarnation: 1 + self.restarts,
             node: Some(own),

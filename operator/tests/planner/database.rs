@@ -49,6 +49,7 @@ pub fn actual(id: &str) -> DatabaseInfo {
         read_policy: ReadPolicy::Strong,
         dropped_retention_ms: Some(7 * 24 * 3_600_000),
         statement_time_max_ms: None,
+        durability: None,
         endpoint: None,
         operation: None,
         parent: None,

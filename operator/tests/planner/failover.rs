@@ -61,6 +61,7 @@ fn the_spec_and_the_other_groups_decide_the_settings() {
     let plan = plan_settings(&spec, Some(&GroupPlacement::default()), &around);
     let change = plan.change.expect("a change");
     let expected = FailoverSettings {
+        between_roots: false,
         automatic: true,
         promote_after_ms: 5000,
         max_staleness_ms: Some(60_000),
@@ -115,6 +116,7 @@ fn failover_is_ready_while_a_standby_is_fresh_and_the_lease_holds() {
     let (world, mut observed) = protected();
     let mut plan_with = |state, error: &str| {
         let followed = FollowedGroup {
+            pair: None,
             source_group: "g".parse().expect("a name"),
             state,
             databases: 1,

@@ -12,6 +12,7 @@ mod histories;
 mod modes;
 mod moves;
 mod notices;
+mod pairs;
 mod placement;
 mod promotions;
 mod restores;

@@ -1,6 +1,6 @@
 //! Admin API types for databases: the resource, its limits, and the requests that create, change and list it.
 
-use super::{Block, Controls, OperationId, Quotas, QuotasChange, TokenKeys};
+use super::{Block, Controls, Durability, OperationId, Quotas, QuotasChange, TokenKeys};
 use crate::hrana::ReadPolicy;
 use crate::{DatabaseId, DatabaseName, Epoch, GroupName, NodeId, Version};
 use serde::{Deserialize, Serialize};
@@ -60,6 +60,9 @@ pub struct Database {
     /// The longest time that one request can ask for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement_time_max_ms: Option<u64>,
+    /// Where a write must be before it is acknowledged. Absent if the group's setting applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub durability: Option<Durability>,
     /// Connection URL for libSQL clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "http://127.0.0.1:8091/appdb/")]
@@ -288,6 +291,17 @@ pub struct ChangeDatabase {
     )]
     #[schema(value_type = Option<u64>)]
     pub statement_time_max_ms: Option<Option<u64>>,
+    /// Where a write must be before it is acknowledged. `null` restores the group's setting.
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(value_type = Option<Durability>)]
+    pub durability: Option<Option<Durability>>,
+    /// Accepts a `durability` that the group cannot provide yet. Writes are refused until it can.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force_durability: bool,
     /// Drops the database this long from now. `null` removes its time to live.
     #[serde(
         default,
@@ -316,7 +330,11 @@ pub struct ChangeDatabase {
 }
 
 /// Tells a `null` from an omitted field.
-fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Option<Block>>, D::Error> {
+fn present<'de, D, T>(field: D) -> Result<Option<Option<T>>, D::Error>
+where
+    D: serde::Deserializer<'de>,
+    T: Deserialize<'de>,
+{
     Option::deserialize(field).map(Some)
 }
 

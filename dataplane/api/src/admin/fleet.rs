@@ -54,6 +54,9 @@ pub struct FleetGroup {
     pub token_keys: Vec<String>,
     /// Whether it serves clients over TLS.
     pub uses_tls: bool,
+    /// The durability that it provides.
+    #[serde(default)]
+    pub durability: super::OfferedDurability,
     /// Why it takes no databases, apart from its limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed: Option<String>,

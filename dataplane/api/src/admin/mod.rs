@@ -7,6 +7,7 @@
 mod controls;
 mod database;
 mod deprecated;
+mod distance;
 mod erasure;
 mod fleet;
 mod history;
@@ -14,6 +15,7 @@ mod import;
 mod metrics;
 mod moves;
 mod object;
+mod pairs;
 mod placement;
 mod placer;
 mod running_write;
@@ -31,6 +33,7 @@ pub use database::{
 };
 #[allow(deprecated, reason = "re-exports the former names")]
 pub use deprecated::{Trouble, TroubleKind};
+pub use distance::{DISTANCE_FORMAT, Durability, NeededDurability, OfferedDurability, Timings};
 pub use erasure::{Erasure, Remainder, RemainderKind};
 pub use fleet::{
     ChangePin, DatabaseLoad, Explanation, FLEET_FORMAT, Fleet, FleetGroup, LOCAL_HEADER, PlacementCause,
@@ -45,6 +48,7 @@ pub use moves::{
     RefusalReason, RepairOperation, StartMove,
 };
 pub use object::{AppliedObject, ObjectList, Outcome};
+pub use pairs::{FollowSource, NameStandby, Pairing, RemoteStandby, RemoveStandby, Successor};
 pub use placement::{
     CONCURRENT_MOVES_MAX, ChangePlacement, CreateGroup, DrainStatus, GroupPlacement, MemberSettings,
     PlacementMode, REGION_BYTES_MAX, Topology,

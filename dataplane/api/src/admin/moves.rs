@@ -104,11 +104,14 @@ pub struct MovePlan {
     /// The format level of the source. Releases before level 6 send none.
     #[serde(default)]
     pub format_level: u32,
+    /// The durability that the target must provide.
+    #[serde(default)]
+    pub durability: super::NeededDurability,
 }
 
 impl MovePlan {
     /// Adds the target's answer. A target of a lower format level is refused, because its members might
-    /// misread the database.
+    /// misread the database. So is one that would lower its durability.
     pub fn add_check(&mut self, check: ArrivalCheck) {
         let (target, level) = (&self.target_group, self.format_level);
         if check.refusals.is_empty() && check.format_level.max(MOVE_FORMAT) < level {
@@ -118,6 +121,15 @@ impl MovePlan {
             );
             self.refusals
                 .push(Refusal::new(RefusalReason::FormatPending, message));
+        }
+        if check.refusals.is_empty() && !self.durability.is_met_by(check.durability) {
+            let message = format!(
+                "the database has the durability `{}`, which it would not get in group \"{target}\" (give that \
+                 group this durability, or lower the database's with `orion db set-policy --durability`)",
+                self.durability.level.as_str()
+            );
+            self.refusals
+                .push(Refusal::new(RefusalReason::LowerDurability, message));
         }
         self.refusals.extend(check.refusals);
     }
@@ -165,6 +177,9 @@ pub struct ArrivalCheck {
     /// The format level of the group. Releases before level 6 send none.
     #[serde(default)]
     pub format_level: u32,
+    /// The durability that the group provides.
+    #[serde(default)]
+    pub durability: super::OfferedDurability,
 }
 
 /// Body of `POST /forwarding/probe`: a URL to which a server would forward requests after a move.
@@ -238,6 +253,8 @@ pub enum RefusalReason {
     MoveRunning,
     /// The database's objects in the object store are damaged.
     Corrupt,
+    /// The target would acknowledge the database's writes at a lower level, or not at all.
+    LowerDurability,
     /// A reason added in a newer release.
     #[serde(other)]
     Other,

@@ -1,6 +1,6 @@
 //! Placement settings of a group, groups that are created at run time, and the location of nodes.
 
-use super::{FailoverSettings, Role};
+use super::{Durability, FailoverSettings, Role, Timings};
 use crate::{GroupName, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -46,6 +46,12 @@ pub struct GroupPlacement {
     /// Leader priorities by node id. The caught-up voter with the lowest value becomes the leader.
     #[schema(value_type = std::collections::BTreeMap<String, u32>)]
     pub priorities: BTreeMap<NodeId, u32>,
+    /// The Raft timings. Absent means those for one region.
+    #[serde(skip_serializing_if = "Timings::is_default")]
+    pub timings: Timings,
+    /// The durability of databases that have none of their own. Absent means `quorum`.
+    #[serde(skip_serializing_if = "Durability::is_quorum")]
+    pub durability: Durability,
 }
 
 impl Default for GroupPlacement {
@@ -62,6 +68,8 @@ impl Default for GroupPlacement {
             tenant_window_ms: 600_000,
             concurrent_moves: 32,
             priorities: BTreeMap::new(),
+            timings: Timings::default(),
+            durability: Durability::default(),
         }
     }
 }
@@ -104,6 +112,15 @@ pub struct ChangePlacement {
     /// How many databases leave the group at a time: 1 to 64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub concurrent_moves: Option<u32>,
+    /// Replaces the Raft timings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timings: Option<Timings>,
+    /// The durability of databases that have none of their own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub durability: Option<Durability>,
+    /// Accepts a `durability` that the group cannot provide yet. Writes are refused until it can.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force_durability: bool,
 }
 
 /// The progress of a drain.

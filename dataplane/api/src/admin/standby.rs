@@ -1,8 +1,8 @@
 //! Standbys, promotions and automatic failover between groups.
 //!
 //! A standby in the source's object-store root follows the source's log archive. A standby in another root
-//! keeps a copy of one database. All requests about a standby go to the standby's group, because the source
-//! may be gone.
+//! keeps a copy of one database, or of all. All requests about a standby go to the standby's group, because
+//! the source may be gone.
 
 use super::{OperationId, OperationStatus, RemoteSource};
 use crate::{DatabaseId, DatabaseName, GroupName, Version};
@@ -31,6 +31,10 @@ pub struct FailoverSettings {
     /// promotions have no limit, and automatic failover uses 10,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_staleness_ms: Option<u64>,
+    /// Whether automatic failover goes to the group's standby in another root instead. The lease then comes
+    /// from the witness or from that standby, and the group outlasts a short outage of its own store.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub between_roots: bool,
 }
 
 impl Default for FailoverSettings {
@@ -38,6 +42,7 @@ impl Default for FailoverSettings {
         FailoverSettings {
             automatic: false,
             promote_after_ms: 30_000,
+            between_roots: false,
             max_staleness_ms: None,
         }
     }
@@ -73,11 +78,15 @@ impl StandbyState {
 /// One source group, as a member of its standby group sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FollowedGroup {
-    /// The group whose log archive is followed.
+    /// The group that is followed.
     #[schema(value_type = String, example = "default")]
     pub source_group: GroupName,
     /// Whether the standby could be promoted.
     pub state: StandbyState,
+    /// The id of the pair, if the source is in another object-store root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = "uuid")]
+    pub pair: Option<DatabaseId>,
     /// How many databases the source has.
     pub databases: u64,
     /// The standby has every write that the source acknowledged before this Unix time in milliseconds.

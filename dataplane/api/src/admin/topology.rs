@@ -1,6 +1,8 @@
 //! Groups, their members, and nodes.
 
-use super::{DrainStatus, FollowedGroup, GroupPlacement, RemoteTenant, Takeover, Topology};
+use super::{
+    DrainStatus, FollowedGroup, GroupPlacement, RemoteStandby, RemoteTenant, Successor, Takeover, Topology,
+};
 use crate::{GroupName, LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -85,6 +87,12 @@ pub struct Group {
     /// The fingerprints of the root keys that open the object store's keyring, as this member last saw it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub root_keys: Vec<String>,
+    /// The group's standby in another object-store root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote_standby: Option<RemoteStandby>,
+    /// Present if that standby has taken over. This group then serves nothing and forwards its clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_by: Option<Successor>,
 }
 
 /// The format level that a group needs before it can be deleted.
@@ -121,6 +129,8 @@ pub enum ProblemKind {
     LeaseExpired,
     /// Another group has taken over this group's databases.
     TakenOver,
+    /// The group's standby in another root has taken over. The group forwards its clients there.
+    Replaced,
     /// A problem added in a newer release.
     #[serde(other)]
     Other,

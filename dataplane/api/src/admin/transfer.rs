@@ -4,7 +4,7 @@
 //! administrator obtains a [`Grant`] from the source and passes it to the target as a [`RemoteSource`]. The
 //! target then calls the routes below `/transfers/`, which accept the grant's token and no other.
 
-use super::{Arrival, OperationId};
+use super::{Arrival, OperationId, Successor};
 use crate::Epoch;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -100,6 +100,15 @@ pub enum TransferRequest {
         /// Why the target gave up.
         reason: String,
     },
+    /// From the standby of a whole group: asks what kind of group the source is.
+    DescribeGroup,
+    /// From such a standby: confirms changes and asks for the next. The reply is binary.
+    Follow {
+        /// The encoded request.
+        request: String,
+    },
+    /// From such a standby: says that it has taken over.
+    Replaced(Successor),
 }
 
 /// How far a move between roots has copied its database.

@@ -122,6 +122,7 @@ impl NodeAdmin {
             limits: limits::in_force(&info.limits, &self.node.options().database),
             token_keys: info.token_keys.as_deref().map(keys_of).unwrap_or_default(),
             read_policy: info.policy.reads(),
+            durability: info.policy.durability(),
             dropped_retention_ms: {
                 let retention = info.policy.retention();
                 let retention = retention.unwrap_or(self.node.options().drop_retention);
@@ -289,6 +290,8 @@ impl NodeAdmin {
             remote_tenants: self.placement.remote_tenants(hosted),
             encrypted: group.catalog.is_encrypted(),
             root_keys: group.keys().fingerprints(),
+            remote_standby: self.placement.remote_standby(hosted),
+            replaced_by: group.catalog.replaced_by(),
         }
     }
 }
@@ -495,6 +498,9 @@ impl Admin for NodeAdmin {
         let failed = |why| self.error_in_its_group(&name, id, why);
         // The controls and the policy come first, because they need the newest format level.
         let hosted = self.node.of(name.as_str());
+        if let Some(level) = change.durability.flatten().filter(|_| !change.force_durability) {
+            hosted.check_durability(level).map_err(failed)?;
+        }
         let changed = hosted
             .change_controls(meant, |before| before.changed(&change))
             .await;
@@ -512,6 +518,9 @@ impl Admin for NodeAdmin {
                 Some(time) => policy.with_statement_time_max(time.map(Duration::from_millis)),
                 None => policy,
             };
+            let policy = change
+                .durability
+                .map_or(policy, |level| policy.with_durability(level));
             change
                 .read_policy
                 .map_or(policy, |reads| policy.with_reads(reads))

@@ -5,9 +5,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use orion_api::admin::{
     Arrival, ArrivalCheck, CancelOperation, ChangeMembers, ChangePlacement, CreateGroup, DeclareStandby,
-    Grant, Group, MOVE_FORMAT, MemberSettings, MovePlan, Operation, OperationId, OperationList,
-    OperationStatus, ProbeForwarding, Probed, RepairOperation, RequestGrant, Standby, StandbyList, StartMove,
-    StartPromotion, TransferRequest,
+    FollowSource, Grant, Group, MOVE_FORMAT, MemberSettings, MovePlan, NameStandby, Operation, OperationId,
+    OperationList, OperationStatus, Pairing, ProbeForwarding, Probed, RepairOperation, RequestGrant, Standby,
+    StandbyList, StartMove, StartPromotion, TransferRequest,
 };
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
 use orion_engine::database::Databases;
@@ -234,6 +234,23 @@ impl PlacementAdmin for NodeAdmin {
     async fn revoke_grant(&self, name: DatabaseName, group: GroupName) -> Result<(), Error> {
         self.find_in_all_groups(&name).await?;
         self.placement.revoke_grant(&name, &group).await
+    }
+
+    async fn name_remote_standby(&self, group: GroupName, request: NameStandby) -> Result<Pairing, Error> {
+        self.placement.name_remote_standby(&group, request.group).await
+    }
+
+    async fn remove_remote_standby(&self, group: GroupName, force: bool) -> Result<Group, Error> {
+        self.placement.remove_remote_standby(&group, force).await?;
+        Ok(self.group(&*self.hosted(&group)?))
+    }
+
+    async fn set_source(&self, group: GroupName, request: Option<FollowSource>) -> Result<Group, Error> {
+        match request {
+            Some(request) => self.placement.follow_source(&group, &request).await?,
+            None => self.placement.remove_source(&group).await?,
+        }
+        Ok(self.group(&*self.hosted(&group)?))
     }
 
     async fn transfer(

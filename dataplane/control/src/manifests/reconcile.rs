@@ -263,16 +263,21 @@ impl Reconciler {
             .fleet
             .iter()
             .filter(|fleet| Some(fleet.name.as_str()) != joined);
-        let around = Surroundings {
-            fleet_problems: Vec::from_iter(unjoined.map(|fleet| {
+        let mut around = Surroundings {
+            problems: Vec::from_iter(unjoined.map(|fleet| {
                 format!(
                     "spec.fleet needs `fleet.name: {}` in the servers' configuration",
                     fleet.name
                 )
             })),
             lacks_archive: !hosted.is_archived,
+            has_remote_standby: group.remote_standby.is_some(),
+            has_witness: self.manifests.node.options().witness.is_some(),
             ..Surroundings::default()
         };
+        around
+            .problems
+            .extend(super::standbys::unpaired(&desired, &around));
         let settings = plan_settings(&desired, reported, &around);
         let followers = self.followers(hosted, &desired);
         let observed = group_status::Observed {
@@ -285,7 +290,7 @@ impl Reconciler {
         };
         let status = group_status::status(&desired, observed, &now());
         self.write_status(hosted, object, old, &status).await?;
-        if let Some(change) = &settings.change {
+        for change in settings.change.iter().chain(&settings.start_witnessed) {
             self.placement
                 .change_placement(&hosted.group.name, change)
                 .await?;
@@ -293,7 +298,13 @@ impl Reconciler {
         let is_emptying = settings.is_draining && !databases.is_empty();
         Ok(match settings.change.is_some() || is_emptying {
             true => Next::After(AGAIN_MOVING),
-            false if followers.is_empty() => Next::Settled,
+            false
+                if followers.is_empty()
+                    && desired.spec.failover.remote_standby.is_none()
+                    && !around.has_witness =>
+            {
+                Next::Settled
+            }
             false => Next::After(AGAIN_FOLLOWED),
         })
     }

@@ -15,9 +15,23 @@ use orion_engine::node::Hosted;
 use orion_group::group::Object;
 use orion_http::http::admin::Error;
 use orion_plan::{
-    Follower, Obstacle, StandbyAction, StandbySeen, name_in_group, recorded_id, seeding, standby_groups,
+    Follower, Obstacle, StandbyAction, StandbySeen, Surroundings, name_in_group, recorded_id, seeding,
+    standby_groups,
 };
 use std::sync::Arc;
+
+/// What a user must do for the spec's standby in another root, whose servers this node cannot administer.
+pub(super) fn unpaired(object: &ReplicationGroup, around: &Surroundings) -> Option<String> {
+    let failover = &object.spec.failover;
+    let remedy = if failover.witness.is_some() && !around.has_witness {
+        "failover.witness needs the key `witness` in the servers' configuration"
+    } else if failover.remote_standby.is_some() && !around.has_remote_standby {
+        "failover.remoteStandby needs `orion db groups set-standby`"
+    } else {
+        return None;
+    };
+    Some(remedy.to_owned())
+}
 
 impl Reconciler {
     /// The group with this name, if this node is a member of it.

@@ -1,7 +1,8 @@
 //! The log's commands, except [`Commit`], which has its own file.
 
 use super::{
-    AddUsage, Commit, Controls, Inherit, Limits, Move, PageChange, Policy, SetControls, TokenKeys, Usage,
+    AddUsage, Commit, Controls, Follow, Inherit, Limits, Move, PageChange, Policy, SetControls, TokenKeys,
+    Usage,
 };
 use crate::replica::Replica;
 use bytes::Bytes;
@@ -12,7 +13,7 @@ pub struct Command {
     /// What to do.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
     )]
     pub kind: Option<Kind>,
 }
@@ -89,6 +90,9 @@ pub enum Kind {
     /// Members report what clients have used. Since level 6.
     #[prost(message, tag = "23")]
     AddUsage(AddUsage),
+    /// The copies of another root's databases change. Since level 6.
+    #[prost(message, tag = "24")]
+    Follow(Follow),
 }
 
 impl Kind {
@@ -118,6 +122,7 @@ impl Kind {
             Kind::Inherit(_) => "inherit",
             Kind::SetControls(_) => "set_controls",
             Kind::AddUsage(_) => "add_usage",
+            Kind::Follow(_) => "follow",
         }
     }
 }

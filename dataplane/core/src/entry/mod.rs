@@ -10,6 +10,7 @@
 mod command;
 mod commit;
 mod controls;
+mod follow;
 mod limits;
 mod moves;
 mod policy;
@@ -28,6 +29,7 @@ pub use command::{
 };
 pub use commit::{Commit, CommitBody, NewBase, PageChange, PageContent, Record};
 pub use controls::{Controls, SetControls};
+pub use follow::{CopyUpdate, Follow, FollowAction, FollowProgress, FollowStep};
 pub use limits::Limits;
 pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer, Progress, Promotion};
 pub use policy::{Placed, Policy};
@@ -43,7 +45,8 @@ use crate::page::{Image, PageNo};
 /// of old tombstones, and level 5 imports, moves between groups, failover, the times of commits, embedded
 /// replicas and the change feed. Level 6 added the last state of dropped databases, their transfer to another
 /// group, revocations that outlast a drop, the streams of the Redis protocol, large commits, branches
-/// that share objects, the controls and the usage of databases, encryption and erasure.
+/// that share objects, the controls and the usage of databases, encryption and erasure, timings, durability,
+/// and the standbys of whole groups in other roots.
 pub const FORMAT_LEVEL: u32 = 6;
 
 /// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.

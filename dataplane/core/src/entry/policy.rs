@@ -1,6 +1,6 @@
 //! Per-database policies. They override the node's defaults and move with the database.
 
-use orion_api::admin::PlacementCause;
+use orion_api::admin::{Durability, PlacementCause};
 use orion_api::hrana::ReadPolicy;
 use orion_api::{DatabaseId, Epoch, Version};
 use std::time::Duration;
@@ -38,6 +38,9 @@ pub struct Policy {
     /// Only the state machine sets this.
     #[prost(uint64, tag = "8")]
     restored_version: u64,
+    /// An index into [`Durability::ALL`].
+    #[prost(uint32, optional, tag = "9")]
+    durability_number: Option<u32>,
 }
 
 /// A cause's number in log entries is its index in this array plus one, so new causes must be appended.
@@ -166,6 +169,19 @@ impl Policy {
     /// The longest time that a request can ask for. None: as long as the node says.
     pub fn statement_time_max(&self) -> Option<Duration> {
         (self.statement_time_max_ms > 0).then(|| Duration::from_millis(self.statement_time_max_ms))
+    }
+
+    /// The policy with another durability.
+    pub fn with_durability(self, level: Option<Durability>) -> Policy {
+        Policy {
+            durability_number: level.map(|level| level as u32),
+            ..self
+        }
+    }
+
+    /// Where a write must be before it is acknowledged. None: as the group says.
+    pub fn durability(&self) -> Option<Durability> {
+        Durability::ALL.get(self.durability_number? as usize).copied()
     }
 
     /// The policy with other reads.

@@ -13,6 +13,7 @@ use super::view_scope::{MakeViews, NodeViews};
 use super::{Error, ForwardTo, Options, Redirect};
 use crate::standby::{Readable, Standbys};
 use futures::future::try_join_all;
+use orion_api::admin::Successor;
 use orion_api::{Code, DatabaseId, Epoch};
 use orion_core::durable;
 use orion_group::group::{self, Group, Groups};
@@ -57,6 +58,21 @@ const IDLE_WHERE_SCARCE: Duration = Duration::from_secs(5);
 /// requests.
 const IDLE_BASES_TIMES: u32 = 10;
 
+/// The error that sends a request to a group on other servers.
+fn forward(id: DatabaseId, name: &str, Successor { group, url, ca }: Successor) -> Error {
+    let name = name.to_owned();
+    Error {
+        elsewhere: Some(ForwardTo::Moved(Arc::new(Redirect {
+            id,
+            name,
+            group,
+            url,
+            ca,
+        }))),
+        ..Error::moving()
+    }
+}
+
 impl Databases {
     /// Creates an empty table.
     pub fn new(
@@ -87,6 +103,9 @@ impl Databases {
             return Ok(Arc::clone(views));
         }
         if let Some((group, entry)) = self.groups.find(name) {
+            if let Some(successor) = group.catalog.replaced_by() {
+                return Err(forward(entry.id, name, successor));
+            }
             return Ok(self.open(group, &entry));
         }
         if self.groups.is_claiming(name) {
@@ -149,17 +168,12 @@ impl Databases {
         if let Some((id, destination)) = self.groups.departed(name)
             && let Some(endpoint) = &destination.endpoint
         {
-            let redirect = Redirect {
-                id,
-                name: name.to_owned(),
-                group: destination.group.clone(),
-                url: endpoint.url.clone(),
-                ca: endpoint.ca.clone(),
-            };
-            return Error {
-                elsewhere: Some(ForwardTo::Moved(Arc::new(redirect))),
-                ..Error::moving()
-            };
+            let (group, url, ca) = (
+                destination.group.clone(),
+                endpoint.url.clone(),
+                endpoint.ca.clone(),
+            );
+            return forward(id, name, Successor { group, url, ca });
         }
         // Not `Unavailable`, after which a request by host name would go on to the default database.
         if self.groups.lacks_created() {
@@ -258,7 +272,7 @@ impl Databases {
         let followed = followed.filter_map(|it| it.progress().archive.as_ref()?.catalog.get(id));
         let mut found = groups
             .iter()
-            .filter_map(|group| group.catalog.get(id))
+            .filter_map(|group| group.catalog.maintained(id))
             .chain(followed);
         Some(found.find(|database| !database.is_dropped())?.name.to_string())
     }

@@ -234,7 +234,9 @@ impl Stream {
         let has_written = session.holds_write_lock();
         let finished = self.finish(session, work, staleness).await?;
         if has_written {
-            self.database.acknowledge_write(options).await?;
+            self.database
+                .acknowledge_write(options, finished.seen.version)
+                .await?;
         }
         Ok(finished)
     }

@@ -1,15 +1,26 @@
 //! Describes the standbys that keep a copy of a database from another object-store root.
 
-use super::Hosted;
+use super::{Hosted, LifecycleError};
 use orion_api::DatabaseId;
-use orion_api::admin::{Standby, StandbyState};
+use orion_api::admin::{DEFAULT_MAX_STALENESS_MS, Standby, StandbyState};
 use orion_core::clock::now_ms;
 use orion_group::group::copies::{CopyState, Mirror};
+use orion_group::group::pair::{Following, Holding};
+use orion_group::group::standby::Check;
 
 /// A refresh that finds no change is logged only after this time, so the lag of an idle standby reaches it.
 pub const IDLE_REFRESH_MS: u64 = 30_000;
 
 impl Hosted {
+    /// Fails unless this node leads the group, and no standby in another root has replaced it.
+    pub fn check_takes_changes(&self) -> Result<(), LifecycleError> {
+        if let Some(successor) = self.group.catalog.replaced_by() {
+            let name = self.group.name.clone();
+            return Err(LifecycleError::Replaced(name, successor.group, successor.url));
+        }
+        Ok(self.group.check_leads()?)
+    }
+
     /// Whether the database has arrived in this group with this copy, so that its base must stay.
     pub fn has_arrived(&self, database: DatabaseId, copy: &CopyState) -> bool {
         let (entry, exact) = (self.group.catalog.get(database), copy.exact.as_ref());
@@ -26,6 +37,70 @@ impl Hosted {
             .into_iter()
             .filter_map(|it| self.describe_mirror(it))
             .collect()
+    }
+
+    /// The state of this group as the standby of a whole group, and why it is not fresh.
+    pub fn follow_state(&self, following: &Following) -> (StandbyState, Option<String>) {
+        let limit_ms = following
+            .group
+            .terms
+            .map_or(DEFAULT_MAX_STALENESS_MS, |it| it.max_staleness_ms);
+        match self.group.follow_progress().complete_until_ms {
+            0 => (StandbyState::Seeding, None),
+            at_ms if now_ms().saturating_sub(at_ms) <= limit_ms => (StandbyState::Fresh, None),
+            _ => (
+                StandbyState::Stale,
+                Some("the standby lags behind its source".to_owned()),
+            ),
+        }
+    }
+
+    /// The databases of the group that this one follows in another root, all or those with one name.
+    pub fn followed(&self, name: Option<&str>) -> Vec<Standby> {
+        let catalog = &self.group.catalog;
+        let Some(following) = catalog.following().filter(|it| !it.is_ending) else {
+            return Vec::new();
+        };
+        let (of_group, progress) = (self.follow_state(&following), self.group.follow_progress());
+        let describe = |holding: Holding| {
+            let copy = catalog.followed(holding.database);
+            // Without a copy, a holding is either being filled or being deleted.
+            if copy.is_none() && (of_group.0 == StandbyState::Fresh || catalog.remote_takeover().is_some()) {
+                return None;
+            }
+            let check = catalog.setting::<Check>(&holding.database.to_string());
+            let version = copy.map(|it| it.published.load().version);
+            let (state, error) = match check.as_ref().and_then(|it| it.damage.clone()) {
+                _ if version.is_none() => (StandbyState::Seeding, None),
+                Some(damage) => (StandbyState::Failed, Some(damage)),
+                None => of_group.clone(),
+            };
+            let complete_until_ms = version
+                .map(|_| progress.complete_until_ms)
+                .filter(|at_ms| *at_ms > 0);
+            Some(Standby {
+                database_id: holding.database,
+                database: holding.name,
+                source_group: following.group.name.clone(),
+                target_group: self.group.name.clone(),
+                state,
+                declared: false,
+                read_service: true,
+                copies: true,
+                source_version: version,
+                target_version: version,
+                complete_until_ms,
+                lag_ms: complete_until_ms.map(|at_ms| now_ms().saturating_sub(at_ms)),
+                checked_at_ms: check.map(|it| it.at_ms),
+                error,
+            })
+        };
+        if let Some(copy) = name.and_then(|name| catalog.followed_named(name)) {
+            return Vec::from_iter(catalog.holding(copy.id).and_then(describe));
+        }
+        let holdings = catalog.settings::<Holding>().into_iter();
+        let named = holdings.filter(|it| name.is_none_or(|name| it.name.as_str() == name));
+        named.filter_map(describe).collect()
     }
 
     fn describe_mirror(&self, mirror: Mirror) -> Option<Standby> {

@@ -26,7 +26,7 @@ impl Hosted {
     /// Waits until the log archive, if there is one, has the entry at `index`.
     pub async fn wait_until_archived(&self, index: u64) {
         let mut pause = POLL[0];
-        while self.is_archived && self.group.archived_below() <= index {
+        while self.is_archived && !self.group.has_archived(index) {
             self.group.fencing.wake_archiver();
             sleep(pause).await;
             pause = (pause * 2).min(POLL[1]);

@@ -48,7 +48,8 @@ pub struct Hosted {
     pub(super) unsettled: Arc<Unsettled>,
     /// How long a dropped database's objects stay.
     pub(super) drop_retention: Duration,
-    pub(super) default_database: Option<DatabaseName>,
+    /// The database that the home group creates by itself.
+    pub default_database: Option<DatabaseName>,
     /// See [`Options::log_kept_for`].
     pub(super) log_kept_for: Duration,
     /// Whether the leader raises the format level by itself.
@@ -83,6 +84,7 @@ pub(super) struct Shared {
     pub(super) logs: Mutex<HashMap<GroupName, Option<GroupLog>>>,
     pub(super) store: Store,
     pub(super) chains: Chains,
+    pub(super) witness: Option<Store>,
     pub(super) pages: Arc<Pages>,
     pub(super) peers: Option<Arc<Peers>>,
     /// Where Raft's tasks run.

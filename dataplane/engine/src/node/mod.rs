@@ -138,6 +138,7 @@ impl Node {
                 return Err(Error::StoreMissing(folder));
             }
             let store = Store::open(&options.store)?;
+            let witness = options.witness.as_ref().map(Store::open).transpose()?;
             let base = base::Options {
                 retention: options.archive.as_ref().map(|it| base::Retention(it.retention)),
                 // Their manifests then take at most about a quarter as much memory as the page cache.
@@ -198,6 +199,7 @@ impl Node {
                 disk,
                 logs: Mutex::default(),
                 chains: Chains::new(store.clone()),
+                witness,
                 store,
                 pages,
                 peers,

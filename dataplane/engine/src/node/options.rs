@@ -24,6 +24,8 @@ pub struct Options {
     pub topology: orion_api::admin::Topology,
     /// The object store.
     pub store: store::Config,
+    /// The store that decides a failover between roots.
+    pub witness: Option<store::Config>,
     /// The log.
     pub log: log::Options,
     /// The bases.
@@ -132,6 +134,7 @@ impl Options {
             more_groups: Vec::new(),
             topology: Default::default(),
             store,
+            witness: None,
             log: log::Options::default(),
             base: base::Options::default(),
             page_cache_bytes: 128 << 20,

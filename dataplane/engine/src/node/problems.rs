@@ -105,6 +105,14 @@ impl Node {
             false => ProblemKind::NotInGroup,
         };
         let retired = group.retired().map(|why| problem(kind, why));
+        let retired = retired.or_else(|| {
+            let successor = group.catalog.replaced_by()?.group;
+            let message = format!(
+                "group \"{successor}\" in another root has taken over; this group forwards its clients there; see \
+                 docs/operate/two-clouds.md#the-way-back"
+            );
+            Some(problem(ProblemKind::Replaced, &message))
+        });
         let of_lease = (group.serves() && !group.has_lease())
             .then(|| problem(ProblemKind::LeaseExpired, &group::Error::NoLease.to_string()));
         let of_group = retired.or_else(|| hosted.unsettled.problem(Instant::now()));

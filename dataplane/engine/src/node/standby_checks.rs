@@ -15,6 +15,9 @@ use std::time::{Duration, Instant};
 /// The pause between two searches for work.
 const PAUSE: Duration = Duration::from_secs(2);
 
+/// The pause while the node has no standbys.
+const IDLE: Duration = Duration::from_secs(10);
+
 const HOUR_MS: u64 = 3_600_000;
 
 /// A database is checked again after a day, or after an hour if it was damaged.
@@ -35,14 +38,18 @@ struct Maintenance {
 
 /// Runs for as long as the node exists, and is idle while it has no standbys.
 pub(super) async fn run(node: Weak<Node>) {
-    let Some(mut followers) = (node.upgrade()).map(|node| node.databases.standbys.followers.subscribe())
-    else {
-        return;
-    };
     let mut maintenance = Maintenance::default();
-    while followers.wait_for(|all| !all.is_empty()).await.is_ok() {
+    loop {
         tokio::time::sleep(PAUSE).await;
         let Some(node) = node.upgrade() else { return };
+        let follows = |it: &Arc<Hosted>| it.group.catalog.following().is_some();
+        if node.databases.standbys.all().is_empty() && !node.hosted().iter().any(follows) {
+            let changed = node.groups.placement_changed();
+            drop(node);
+            // A group or a follower that is added later sends no such change.
+            let _ = tokio::time::timeout(IDLE, changed).await;
+            continue;
+        }
         for target in node.hosted() {
             maintenance.warm(&node, &target).await;
             maintenance.check(&node, &target).await;
@@ -75,7 +82,8 @@ impl Maintenance {
         }
         self.failed.retain(|_, at| at.elapsed() < RETRY_AFTER);
         let age_ms = |check: &Check| now_ms().saturating_sub(check.at_ms);
-        for entry in node.covered(target, None).into_iter().filter_map(|it| it.entry) {
+        let covered = node.covered(target, None).into_iter().filter_map(|it| it.entry);
+        for entry in covered.chain(group.catalog.all_followed()) {
             let key = entry.id.to_string();
             let is_recent = |last: Check| age_ms(&last) < CHECK_AFTER_MS[usize::from(last.damage.is_some())];
             if !group.serves()
@@ -106,10 +114,18 @@ impl Maintenance {
 /// Reads every page of a database. Returns `None` if that gave no verdict.
 async fn verify(target: &Hosted, entry: &Database) -> Option<Check> {
     let snapshot = entry.published.load_full();
-    let damage = match overlay::sum(&target.group.pages, &snapshot).await {
+    // A cached page would hide damage in the standby's own store.
+    let own = entry
+        .is_standby()
+        .then(|| Arc::new(target.group.pages.uncached()));
+    let damage = match overlay::sum(own.as_ref().unwrap_or(&target.group.pages), &snapshot).await {
         Ok(_) => None,
         // The source deletes a checkpoint some time after it has replaced it, which is no damage.
-        Err(error) if error.is_damage() && entry.published.load().checkpoint == snapshot.checkpoint => {
+        Err(error)
+            if error.is_damage()
+                && !entry.has_left()
+                && entry.published.load().checkpoint == snapshot.checkpoint =>
+        {
             Some(format!(
                 "the check found damage: {}",
                 orion_storage::store::Error::lasting_text(&error)

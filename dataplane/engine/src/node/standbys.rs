@@ -37,7 +37,8 @@ impl Node {
         let declared = catalog.settings::<Declaration>().into_iter();
         sources.extend(declared.map(|declared| declared.source));
         let takeovers = catalog.settings::<TakeoverRecord>().into_iter();
-        let running = takeovers.filter(|record| record.takeover.status == OperationStatus::Running);
+        let running =
+            takeovers.filter(|it| it.takeover.status == OperationStatus::Running && it.remote.is_none());
         sources.extend(running.map(|record| record.takeover.source_group));
         sources.remove(&target.group.name);
         sources
@@ -51,6 +52,14 @@ impl Node {
         let local = self.all_hosted().into_iter().filter(names_target);
         let local = local.map(|source| source.group.name.clone());
         local.chain(target.placement().standby_for).collect()
+    }
+
+    /// The record of a pair at this node's witness, if it has one.
+    pub fn witness(&self, pair: DatabaseId) -> Option<orion_storage::owner::Witness> {
+        Some(orion_storage::owner::Witness::new(
+            self.shared.witness.clone()?,
+            pair,
+        ))
     }
 
     /// The follower of `source` for a request. It is started if no group has declared it.
@@ -161,6 +170,7 @@ impl Node {
         let mut standbys = Vec::new();
         for target in self.hosted() {
             standbys.extend(target.mirrored(name));
+            standbys.extend(target.followed(name));
             // The state is the same for all databases of a source, and costs parsing its settings.
             let mut states = BTreeMap::new();
             for covered in self.covered(&target, name) {

@@ -36,9 +36,8 @@ pub(crate) struct Readable {
     /// The group that holds the standby.
     pub(crate) group: Arc<Group>,
     pub(crate) entry: Arc<Database>,
-    /// The replayed catalog of the source.
-    pub(crate) source: Arc<Catalog>,
-    pub(crate) follower: Arc<Follower>,
+    /// The replayed catalog of the source, and its follower. `None` for a source in another root.
+    pub(crate) replayed: Option<(Arc<Catalog>, Arc<Follower>)>,
 }
 
 impl Standbys {
@@ -60,6 +59,14 @@ impl Standbys {
 
     /// If a group is taking over the database of this name, marks it as wanted and returns that group.
     pub(crate) fn ask_for(&self, groups: &Groups, name: &str) -> Option<Arc<Group>> {
+        for group in groups.all().iter().filter(|it| it.catalog.is_taking_over()) {
+            if let Some(copy) = group.catalog.followed_named(name) {
+                if group.serves() {
+                    self.wanted.send_if_modified(|wanted| wanted.insert(copy.id));
+                }
+                return Some(Arc::clone(group));
+            }
+        }
         self.all().into_iter().find_map(|follower| {
             let progress = follower.progress();
             let source = &progress.archive.as_ref()?.catalog;
@@ -87,8 +94,18 @@ impl Standbys {
     /// INVARIANT: a database that needs tokens is never served without them. Tested by
     /// `a_standby_without_tokens_neither_serves_nor_takes_a_protected_database`.
     pub(crate) fn readable(&self, groups: &Groups, name: &str) -> Option<Readable> {
-        if self.followers.borrow().is_empty() {
-            return None;
+        let copy = |group: &Arc<Group>| {
+            let is_protected = group.catalog.following()?.group.profile.requires_tokens;
+            let may_serve = !is_protected || self.requires_tokens.load(Ordering::Relaxed);
+            Some(Readable {
+                entry: group.catalog.followed_named(name).filter(|_| may_serve)?,
+                group: Arc::clone(group),
+                replayed: None,
+            })
+        };
+        let copy = groups.all().iter().find_map(copy);
+        if copy.is_some() || self.followers.borrow().is_empty() {
+            return copy;
         }
         groups.live().into_iter().find_map(|group| {
             let declared = group.catalog.setting::<Declaration>(name);
@@ -100,8 +117,7 @@ impl Standbys {
             (can_read && !self.would_expose(&source)).then_some(Readable {
                 group,
                 entry,
-                source,
-                follower,
+                replayed: Some((source, follower)),
             })
         })
     }

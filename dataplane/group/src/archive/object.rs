@@ -280,6 +280,7 @@ fn place(entry: &Entry) -> (Option<DatabaseId>, Option<(Epoch, Version)>) {
             | Kind::Heartbeat(())
             | Kind::Inherit(_)
             | Kind::AddUsage(_)
+            | Kind::Follow(_)
             | Kind::Forget(_),
         )
         | None => (None, None),

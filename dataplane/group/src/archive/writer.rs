@@ -284,11 +284,16 @@ impl Archiver {
     /// also be stopping. Tested by `a_leader_that_stops_archives_what_it_acknowledged`.
     ///
     /// INVARIANT: a group's lease does not depend on low-priority threads, or a busy node would lose it. Once
-    /// the group has automatic failover, the archiver moves to the runtime that created it.
+    /// the group has automatic failover, or writes wait for the archive, the archiver moves to the runtime
+    /// that created it.
     async fn run(mut self, stop: CancellationToken) {
         self.group.fencing.give_below(0);
-        let has_lease = |archiver: &Archiver| archiver.group.catalog.lease_length().is_some();
-        self.poll_until(&stop, has_lease).await;
+        let is_urgent = |it: &Archiver| {
+            it.group.catalog.lease_length().is_some()
+                || it.group.catalog.witnessed().is_some()
+                || it.group.has_awaited_archive()
+        };
+        self.poll_until(&stop, is_urgent).await;
         if stop.is_cancelled() {
             return self.finish().await;
         }
@@ -526,6 +531,7 @@ impl Archiver {
         let (now, until_ms, sent) = (Instant::now(), now_ms(), self.group.now());
         let applied = self.group.applied_index().0;
         if applied < lead.next {
+            self.group.confirm_archived(applied + 1);
             self.complete(lead, now);
             return Ok(false);
         }
@@ -553,6 +559,7 @@ impl Archiver {
         {
             // Losing progress markers is harmless, and archiving each would keep the group from becoming
             // idle.
+            self.group.confirm_archived(applied + 1);
             self.complete(lead, now);
             return Ok(false);
         }
@@ -586,6 +593,7 @@ impl Archiver {
             self.group.renew_lease(sent, now - at, last);
         }
         self.group.note_archived(lead.next);
+        self.group.confirm_archived(lead.next.min(applied + 1));
         match are_markers {
             // Followers detect this progress themselves. Announcing it would add yet another marker.
             true => lead.told = (lead.next, Instant::now()),
@@ -684,10 +692,13 @@ fn is_unique(entry: &Entry, term: Option<u64>) -> bool {
     ) && Some(entry.log_id().leader_id.term) == term
 }
 
-/// Whether an entry is a progress marker of the archive.
+/// Whether an entry is a progress marker of the archive, or of an idle standby.
 fn is_note(entry: &Entry) -> bool {
     match &entry.payload {
-        EntryPayload::Normal(proposal) => matches!(proposal.command.kind, Some(Kind::Archived(_))),
+        EntryPayload::Normal(proposal) => match &proposal.command.kind {
+            Some(Kind::Follow(follow)) => follow.steps.is_empty(),
+            kind => matches!(kind, Some(Kind::Archived(_))),
+        },
         EntryPayload::Blank | EntryPayload::Membership(_) => false,
     }
 }

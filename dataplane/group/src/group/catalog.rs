@@ -5,6 +5,7 @@ use super::database::{Database, State};
 use super::moves::{Destination, Moves};
 use super::objects::Objects;
 use super::parts::Parts;
+use orion_api::admin::{Durability, Timings};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_core::secret::Secret;
 use orion_storage::overlay::Snapshot;
@@ -65,6 +66,14 @@ pub struct Catalog {
     pub(super) is_encrypted: AtomicBool,
     /// `None` if the group has never had automatic failover.
     pub(super) lease: arc_swap::ArcSwapOption<super::lease::Terms>,
+    /// The timings and the durability in the placement settings, which every request or heartbeat needs.
+    pub(super) timings: watch::Sender<Timings>,
+    pub(super) durability: arc_swap::ArcSwap<Durability>,
+    /// The last index of the snapshot that was loaded last.
+    pub(super) loaded_index: AtomicU64,
+    pub(super) pair: arc_swap::ArcSwap<super::pair::Pair>,
+    pub(super) copies: super::followed::Copies,
+    pub(super) touched: super::touched::Touched,
     secret: Secret,
     /// The manifest objects of the group and its databases.
     pub objects: Objects,
@@ -125,7 +134,7 @@ impl Catalog {
 
     /// Whether iterating over all databases and tombstones takes milliseconds.
     pub(super) fn is_large(&self) -> bool {
-        self.databases.read().len() > 20_000
+        self.databases.read().len() + self.followed_count() > 20_000
     }
 
     /// All databases and tombstones.
@@ -148,7 +157,7 @@ impl Catalog {
 
     /// About how many bytes the catalog takes in a snapshot, without overlays.
     pub(super) fn snapshot_bytes(&self) -> u64 {
-        self.databases.read().len() as u64 * 300 + self.objects.bytes()
+        (self.databases.read().len() + self.followed_count()) as u64 * 300 + self.objects.bytes()
     }
 
     /// Returns up to `most` databases whose [`place`] sorts after `place`, in that order.
@@ -174,7 +183,7 @@ impl Catalog {
     /// Databases with changes that are not in the base.
     pub fn dirty(&self) -> Vec<Arc<Database>> {
         let ids: Vec<DatabaseId> = self.dirty.lock().iter().copied().collect();
-        ids.into_iter().filter_map(|id| self.get(id)).collect()
+        ids.into_iter().filter_map(|id| self.maintained(id)).collect()
     }
 
     /// Bytes of all overlays.
@@ -202,7 +211,7 @@ impl Catalog {
         ]
     }
 
-    fn count(&self, snapshot: &Snapshot) {
+    pub(super) fn count(&self, snapshot: &Snapshot) {
         for (sum, part) in self.sums(snapshot) {
             sum.fetch_add(part, Ordering::Relaxed);
         }
@@ -213,9 +222,10 @@ impl Catalog {
         self.count(&next);
         self.uncount(&database.published.swap(Arc::new(next)));
         database.changed.notify_waiters();
+        self.touch(database.id);
     }
 
-    fn uncount(&self, snapshot: &Snapshot) {
+    pub(super) fn uncount(&self, snapshot: &Snapshot) {
         for (sum, part) in self.sums(snapshot) {
             sum.fetch_sub(part, Ordering::Relaxed);
         }
@@ -230,6 +240,7 @@ impl Catalog {
     /// result, so members need not agree on it.
     pub(super) fn trim_version_index(&self, most: u64) {
         let mut databases = self.all();
+        databases.extend(self.all_followed());
         databases.sort_by_cached_key(|database| database.published.load().version_index_len());
         while self.version_index_len() > most
             && let Some(database) = databases.pop()
@@ -240,7 +251,8 @@ impl Catalog {
 
     /// Drops the chunks of uncommitted transactions.
     pub(super) fn drop_parts(&self) {
-        for database in self.databases.read().values() {
+        let copies = self.all_followed();
+        for database in self.databases.read().values().chain(&copies) {
             *database.parts.lock() = Parts::default();
         }
     }
@@ -308,11 +320,22 @@ impl Catalog {
 
     pub(super) fn note_placement_change(&self) {
         self.note_encryption();
+        self.load_pair();
+        let placement = self.placement().unwrap_or_default();
+        self.timings.send_replace(placement.timings);
+        self.durability.store(Arc::new(placement.durability));
         self.placement_changes.send_replace(());
     }
 
     /// Adds a database that arrives from another group. It replaces what this group had of it before.
     pub(super) fn attach_database(&self, database: Arc<Database>) {
+        let id = database.id;
+        self.attach_own(database);
+        // This comes last, so that a lookup always finds one of the two.
+        self.remove_copy(id);
+    }
+
+    fn attach_own(&self, database: Arc<Database>) {
         let mut listed = self.listed.write();
         let (mut databases, mut names) = (self.databases.write(), self.names.write());
         self.count(&database.published.load());
@@ -359,6 +382,13 @@ impl Catalog {
     /// Replaces the catalog's databases with those of a snapshot. A known database keeps its identity, so
     /// open connections see the new state and running transactions keep their pinned version.
     pub(super) fn replace(&self, arrived: Vec<Arc<Database>>) {
+        let (copies, own): (Vec<_>, _) = arrived.into_iter().partition(|it| it.is_standby());
+        self.all_followed().iter().for_each(|it| self.remove_copy(it.id));
+        self.replace_own(own);
+        copies.into_iter().for_each(|copy| self.put_copy(copy));
+    }
+
+    fn replace_own(&self, arrived: Vec<Arc<Database>>) {
         // Lookups wait on these locks, so they never miss a database that exists before and after.
         let (mut databases, mut names) = (self.databases.write(), self.names.write());
         let mut known = std::mem::take(&mut *databases);

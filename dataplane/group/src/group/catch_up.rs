@@ -95,7 +95,7 @@ impl Group {
                 // The checkpoint is visible before its entry counts as applied. Without this check, a
                 // snapshot from before that entry would seem new enough.
                 let is_applied = self.applied_index().0 + 1 >= database.stored_below.load(Ordering::Relaxed);
-                (stored >= Some(version) && is_applied) || !database.is_owned()
+                (stored >= Some(version) && is_applied) || !database.is_maintained()
             };
             self.wait_applied(is_stored).await;
         }

@@ -28,6 +28,11 @@ pub enum State {
         /// Wall clock of the leader, milliseconds since 1970.
         at_ms: u64,
     },
+    /// A copy of a database that a group in another root owns. See `followed.rs`.
+    Standby {
+        /// Whether a move has fenced it there.
+        is_leaving: bool,
+    },
     /// A tombstone; its objects stay until retention is over.
     Dropped {
         /// Wall clock of the leader, milliseconds since 1970.
@@ -93,6 +98,11 @@ pub struct Database {
     /// The index after the newest entry that records a checkpoint of this database. 0 if a snapshot covers
     /// that entry.
     pub stored_below: AtomicU64,
+    /// The index of its newest commit. 0 if a snapshot covers that entry.
+    pub(super) committed_at: AtomicU64,
+    /// On the leader: the version after the one that the group's standby in another root has. 0 if that is
+    /// unknown, or the standby is still copying the database.
+    pub(super) standby_below: AtomicU64,
     /// The chunks of an uncommitted transaction.
     pub(super) parts: Mutex<Parts>,
     /// Held while writing to the base. A writer takes it before it checks that the database is served.
@@ -146,6 +156,8 @@ impl Database {
             write_regions: WriteRegions::default(),
             most_pages: AtomicU32::new(0),
             stored_below: 0.into(),
+            committed_at: 0.into(),
+            standby_below: 0.into(),
             parts: Mutex::default(),
             writing_base: tokio::sync::Mutex::default(),
             origins: Vec::new(),
@@ -300,6 +312,19 @@ impl Database {
     /// Whether this group owns it, and so may write to its base.
     pub fn is_owned(&self) -> bool {
         matches!(self.state(), State::Active | State::Fenced)
+    }
+
+    /// Whether it is the copy of a database in another root.
+    pub fn is_standby(&self) -> bool {
+        matches!(self.state(), State::Standby { .. })
+    }
+
+    /// Whether this group materializes it.
+    pub fn is_maintained(&self) -> bool {
+        matches!(
+            self.state(),
+            State::Active | State::Fenced | State::Standby { .. }
+        )
     }
 
     /// Whether its name leads to this group: until it is dropped, or its move has completed.

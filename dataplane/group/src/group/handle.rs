@@ -18,7 +18,8 @@ use orion_core::entry::{Kind, MoveStep, Proposal};
 use orion_raft::log::{GroupLog, LocalLog};
 use orion_raft::peer::{Member, Network, Peers, Retired};
 use orion_raft::raft::{
-    Applied, Callback, FORGOTTEN_VOTE, LEASE, Lease, Place, SingleNodeNetwork, Tasks, Types, WriteResult,
+    Applied, Callback, FORGOTTEN_VOTE, LEASE, Lease, Place, Promise, SingleNodeNetwork, Tasks, Types,
+    WriteResult,
 };
 use orion_storage::overlay::Pages;
 use orion_storage::owner::Incarnation;
@@ -123,6 +124,8 @@ pub struct Group {
     pub(super) options: Options,
     pub(super) read_indexes: ReadIndexes,
     pub(super) renewals: Renewals,
+    pub(super) promise: Promise,
+    pub(super) waits: super::durability::Waits,
     pub(super) superseded: OnceLock<Superseded>,
     /// When a read last had to wait for an entry to be applied.
     pub(super) awaited: parking_lot::Mutex<Option<Instant>>,
@@ -194,6 +197,7 @@ impl Group {
         let lease = Arc::new(Lease::new(node.0, clock.clone()));
         let (log_goes, follows) = watch::channel(0);
         let retired = Retired::default();
+        let promise = Promise::load(dir.join("lease"));
         let tasks = Tasks::new();
         let raft = match &peers {
             None => {
@@ -209,6 +213,8 @@ impl Group {
                     election: Arc::clone(log.election()),
                     log_goes: follows,
                     retired: Arc::clone(&retired),
+                    timings: catalog.timings.subscribe(),
+                    promise: promise.clone(),
                 };
                 let raft = Raft::new(node.0, config, network, log.clone(), machine);
                 tasks.scope(raft).await
@@ -254,6 +260,8 @@ impl Group {
             leadership,
             read_indexes: ReadIndexes::default(),
             renewals: Renewals::default(),
+            promise,
+            waits: Default::default(),
             superseded: OnceLock::new(),
             awaited: parking_lot::Mutex::default(),
             refused_for_full_disk: Notify::new(),

@@ -59,7 +59,7 @@ pub(super) struct Leadership {
     roster: WatchSenderOf<Types, Roster>,
     /// Why Raft stopped, once it has.
     stopped: OnceLock<String>,
-    lease: Arc<Lease>,
+    pub(super) lease: Arc<Lease>,
 }
 
 impl Leadership {

@@ -11,7 +11,10 @@
 //! INVARIANT: a standby knows only the settings that are archived. So a change of the length voids the lease
 //! until it is archived, and so does turning automatic failover off. Tested by
 //! `turning_failover_off_counts_only_when_it_is_archived`.
+//!
+//! With failover between roots, the [witness or the standby](super::pair) renews the lease instead.
 
+use super::pair::Phase;
 use super::{Catalog, Error, Group, ObjectKey};
 use orion_api::admin::{DEFAULT_MAX_STALENESS_MS, FailoverSettings};
 use orion_core::clock::Boottime;
@@ -29,11 +32,14 @@ const KIND: &str = "_lease";
 /// How long a request waits for the lease. A new leader needs a few requests to the store to get it.
 const WAIT: Duration = Duration::from_secs(2);
 
-/// How long one renewal lasts. `None` without automatic failover.
+/// How long one renewal lasts. `None` without automatic failover within the root.
 pub fn lease_length(settings: &FailoverSettings) -> Option<Duration> {
+    (settings.automatic && !settings.between_roots).then(|| Duration::from_millis(length_ms(settings)))
+}
+
+pub(super) fn length_ms(settings: &FailoverSettings) -> u64 {
     let staleness_ms = settings.max_staleness_ms.unwrap_or(DEFAULT_MAX_STALENESS_MS);
-    let length_ms = (settings.promote_after_ms / 4 * 3).min(staleness_ms);
-    settings.automatic.then(|| Duration::from_millis(length_ms))
+    (settings.promote_after_ms / 4 * 3).min(staleness_ms)
 }
 
 /// How long a standby must wait for a lease to end. The holder's clock may run a quarter slower than its own.
@@ -54,6 +60,8 @@ pub(super) struct Terms {
 pub(super) struct Renewals {
     /// When the lease began, and the index of the last entry in the object that renewed it.
     latest: RwLock<Option<(Boottime, u64)>>,
+    /// The index of the terms that the witness or the standby has renewed last, and when that lease began.
+    witnessed: RwLock<(u64, u64)>,
     archived: Notify,
 }
 
@@ -104,6 +112,35 @@ impl Catalog {
 impl Group {
     /// Whether no standby can have taken over by itself. Always true for a group without automatic failover.
     pub fn has_lease(&self) -> bool {
+        self.has_archive_lease() && self.has_witnessed_lease()
+    }
+
+    /// A replaced group needs no lease to show its own state. Whatever serves a database must therefore check
+    /// for a successor after the lease.
+    fn has_witnessed_lease(&self) -> bool {
+        let pair = self.catalog.pair.load();
+        let Some((index, terms)) = pair.terms.filter(|_| pair.successor.is_none()) else {
+            return true;
+        };
+        let (renewed, from) = *self.renewals.witnessed.read();
+        renewed == index && terms.phase != Phase::Yielding && self.clock.since(Boottime(from)) < terms.lease()
+    }
+
+    /// Records that the witness or the standby has accepted the terms of the entry at `index`, in answer to a
+    /// message that was `sent` then.
+    pub fn renew_witnessed(&self, index: u64, sent: Boottime) {
+        let mut latest = self.renewals.witnessed.write();
+        *latest = (index, sent.0).max(*latest);
+        drop(latest);
+        self.note_lease_change();
+    }
+
+    /// Whether this member has ever renewed the terms of the entry at `index`.
+    pub fn has_renewed(&self, index: u64) -> bool {
+        self.renewals.witnessed.read().0 == index
+    }
+
+    fn has_archive_lease(&self) -> bool {
         let Some(Terms { index, length }) = self.catalog.lease.load().as_deref().copied() else {
             return true;
         };
@@ -144,7 +181,7 @@ impl Group {
     }
 
     /// The time on the clock that measures the lease.
-    pub(crate) fn now(&self) -> Boottime {
+    pub fn now(&self) -> Boottime {
         self.clock.now()
     }
 
@@ -156,7 +193,7 @@ impl Group {
     }
 
     /// Wakes the requests that wait for the lease.
-    pub(super) fn note_lease_change(&self) {
+    pub fn note_lease_change(&self) {
         self.renewals.archived.notify_waiters();
     }
 }

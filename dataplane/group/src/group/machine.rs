@@ -91,6 +91,8 @@ impl Machine {
 
     /// Replaces the state with the content of a snapshot.
     pub(super) fn take_over(&mut self, meta: &SnapshotMetaOf<Types>, loaded: Loaded) {
+        let index = meta.last_log_id.map_or(0, |id| id.index);
+        self.catalog.loaded_index.store(index, Ordering::Release);
         *self.catalog.departed.write() = loaded.departed;
         self.catalog.replace(loaded.databases);
         self.catalog.objects.replace(loaded.objects);
@@ -108,9 +110,7 @@ impl Machine {
         self.catalog
             .has_ended
             .fetch_or(loaded.has_ended, Ordering::Relaxed);
-        self.catalog
-            .applied_index
-            .store(meta.last_log_id.map_or(0, |id| id.index), Ordering::Release);
+        self.catalog.applied_index.store(index, Ordering::Release);
         self.last = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.catalog.note_placement_change();
@@ -144,10 +144,11 @@ impl Machine {
                 self.catalog.departed.write().extend(left);
                 Applied::Nothing
             }
-            EntryPayload::Normal(proposal) => match self.apply_command(proposal) {
-                Ok(version) => Applied::Done(version),
-                Err(refused) => Applied::Refused(refused),
-            },
+            EntryPayload::Normal(proposal) => {
+                let applied = self.apply_command(proposal);
+                (proposal.command.kind.iter()).for_each(|kind| self.catalog.touch_for(kind));
+                applied.map_or_else(Applied::Refused, Applied::Done)
+            }
         };
         // Count at least one byte: an empty entry also pins its log segment until a snapshot covers it.
         let bytes = match &entry.payload {
@@ -199,7 +200,7 @@ impl Machine {
             Kind::Purged(purged) => self.purged(purged).map(|()| None),
             Kind::Forget(forget) => self.forget(forget).map(|()| None),
             Kind::Materialized(materialized) => self.materialized(materialized).map(|()| None),
-            Kind::Unpin(unpin) => self.owned(&unpin.database).map(|_| None),
+            Kind::Unpin(unpin) => self.maintained(&unpin.database).map(|_| None),
             Kind::Move(step) => self.catalog.apply_move(step, self.index()).map(|()| None),
             Kind::SetLimits(limits) => {
                 self.active(&limits.database)?
@@ -234,7 +235,9 @@ impl Machine {
                 }
                 database.replicas.lock().set(&set.replica).map(|()| None)
             }
-            Kind::End(_) if self.catalog.holds_databases() => Err(Refused::Holds),
+            Kind::End(_) if self.catalog.holds_databases() || self.catalog.following().is_some() => {
+                Err(Refused::Holds)
+            }
             Kind::End(_) => {
                 self.catalog.has_ended.store(true, Ordering::Relaxed);
                 Ok(None)
@@ -252,6 +255,11 @@ impl Machine {
                 Ok(None)
             }
             Kind::Heartbeat(()) => Ok(None),
+            Kind::Follow(follow) => {
+                let is_large = follow.steps.len() > 64 || proposal.len() > 256 << 10;
+                let apply = || self.catalog.apply_follow(follow, &self.pages, self.index());
+                block_in_place_if(is_large, apply).map(|()| None)
+            }
             Kind::SetObject(set) => self.set_object(set).map(|()| None),
             Kind::SetSigningKey(set) => {
                 let key = set.key.as_ref().try_into().map_err(|_| Refused::Malformed)?;
@@ -300,6 +308,7 @@ impl Machine {
             .lock()
             .take(body.transaction, body.parts, &body.parts_hash);
         let parts = parts.ok_or(Refused::Malformed)?;
+        database.committed_at.store(self.index(), Ordering::Release);
         if let Some(new_base) = &body.new_base {
             return self.large_commit(&database, (&body, new_base), &commit.checkpoint, chain);
         }
@@ -400,6 +409,9 @@ impl Machine {
         if self.catalog.has_ended() {
             return Err(Refused::Ended);
         }
+        if self.catalog.replaced_by().is_some() {
+            return Err(Refused::Fenced);
+        }
         let id = database_id(&create.database)?;
         let name = create.name.parse().map_err(|_| Refused::Malformed)?;
         let database = Arc::new(Database::new(create, id, name));
@@ -458,7 +470,7 @@ impl Machine {
     /// or explicitly replaces it.
     fn materialized(&self, materialized: &entry::Materialized) -> Result<(), Refused> {
         fail::fail_point!("machine::materialized");
-        let database = self.owned(&materialized.database)?;
+        let database = self.maintained(&materialized.database)?;
         let before = database.published.load_full();
         let (epoch, version) = (Epoch(materialized.epoch), Version(materialized.version));
         let base = materialized.base.map(Epoch);
@@ -523,16 +535,23 @@ impl Machine {
     /// INVARIANT: nothing is committed after a fence. Tested by `a_fenced_database_takes_no_change`.
     fn active(&self, id: &[u8]) -> Result<Arc<Database>, Refused> {
         let database = self.owned(id)?;
-        database.is_active().then_some(database).ok_or(Refused::Fenced)
+        let is_active = database.is_active() && self.catalog.replaced_by().is_none();
+        is_active.then_some(database).ok_or(Refused::Fenced)
     }
 
-    /// A database whose base this group maintains.
+    /// A database or a copy whose base this group maintains.
+    fn maintained(&self, id: &[u8]) -> Result<Arc<Database>, Refused> {
+        let copy = self.catalog.followed(database_id(id)?);
+        copy.map_or_else(|| self.owned(id), Ok)
+    }
+
+    /// A database that this group owns.
     fn owned(&self, id: &[u8]) -> Result<Arc<Database>, Refused> {
         let database = self.catalog.get(database_id(id)?).ok_or(Refused::NoDatabase)?;
         match database.state() {
             State::Active | State::Fenced => Ok(database),
             State::Released | State::Moved { .. } => Err(Refused::Fenced),
-            State::Dropped { .. } | State::Purged { .. } => Err(Refused::NoDatabase),
+            State::Standby { .. } | State::Dropped { .. } | State::Purged { .. } => Err(Refused::NoDatabase),
         }
     }
 }
@@ -591,7 +610,8 @@ impl RaftStateMachine<Types> for Machine {
             objects: self.catalog.objects.all(),
             moves: self.catalog.moves.all(),
             databases: block_in_place_if(self.catalog.is_large(), || {
-                self.catalog.all().iter().map(Captured::database).collect()
+                let (own, copies) = (self.catalog.all(), self.catalog.all_followed());
+                own.iter().chain(&copies).map(Captured::database).collect()
             }),
             path: self.path.clone(),
         };

@@ -15,7 +15,7 @@ use orion_core::durable;
 use orion_core::error_chain;
 use orion_raft::peer::wire::{Join, Joined, KnownGroup, KnownMember, ReadAt, ReadIndex, Stored};
 use orion_raft::peer::{Member, MemberStopped};
-use orion_raft::raft::{SnapshotFile, Types, Vote};
+use orion_raft::raft::{Promise, SnapshotFile, Types, Vote};
 use orion_storage::owner::Incarnation;
 use std::error::Error as StdError;
 use std::sync::Arc;
@@ -103,6 +103,10 @@ impl Member for Group {
         answer.map_err(|error| stopped(&error))
     }
 
+    fn promise(&self) -> Option<&Promise> {
+        Some(&self.promise)
+    }
+
     /// INVARIANT: a restarted voter grants no vote while a leader may still rely on its earlier vote.
     /// openraft ensures that if it finds the vote on disk, but a disk from a backup lacks it. A leader that
     /// hands over no longer relies on any vote. Tested by `a_voter_that_was_started_again_waits`.
@@ -124,9 +128,30 @@ impl Member for Group {
                 "the candidate lacks entries that the archive has".into(),
             ));
         }
+        let promised = || MemberStopped("this voter has promised its vote to the leader".into());
         let voted = match pre {
+            true if self.promise.holds() => return Err(promised()),
             true => self.raft.pre_vote(request).await,
-            false => self.raft.vote(request).await,
+            false => {
+                let released_in = request
+                    .leadership_transfer_from
+                    .as_ref()
+                    .map(|from| from.leader_id.term);
+                let _voting = self.promise.admit(released_in).ok_or_else(promised)?;
+                let candidate = &request.vote.leader_id;
+                if !self
+                    .leadership
+                    .lease
+                    .admit_vote((candidate.term, candidate.node_id))
+                {
+                    return Err(promised());
+                }
+                let voted = self.raft.vote(request).await;
+                if voted.as_ref().is_ok_and(|it| it.vote_granted) {
+                    self.promise.note_vote();
+                }
+                voted
+            }
         };
         // Check this last, because a pre-vote may have queued behind the write of a vote.
         if pre && self.log.election().is_in_progress() {

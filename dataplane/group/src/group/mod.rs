@@ -14,8 +14,10 @@ mod contact;
 pub mod copies;
 mod database;
 mod deferred;
+mod durability;
 mod encryption;
 mod fencing;
+mod followed;
 mod format_level;
 mod groups;
 mod hand_over;
@@ -29,6 +31,7 @@ mod member;
 mod membership;
 pub mod moves;
 mod objects;
+pub mod pair;
 mod parts;
 mod priorities;
 mod read_index;
@@ -44,6 +47,7 @@ pub mod standby;
 #[cfg(test)]
 pub(crate) mod tests;
 mod tombstones;
+mod touched;
 mod usage;
 mod without_store;
 mod write_regions;
@@ -122,7 +126,7 @@ pub enum Error {
     NotLeader,
     /// The group has automatic failover, and this leader has no lease.
     #[error(
-        "the group's failover lease has expired because its leader cannot write to the object store; it serves no writes and no strong reads until it can"
+        "the group's failover lease has expired because its leader cannot write to the object store or, with failover between roots, reaches neither the witness nor the standby; it serves no writes and no strong reads until it can"
     )]
     NoLease,
     /// The members could not be changed now.

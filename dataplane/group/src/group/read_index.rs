@@ -195,6 +195,7 @@ impl Group {
 
     /// A quorum confirms that this node led, in `term`, at `asked`.
     pub(super) async fn confirm(&self, term: u64, asked: Boottime) -> Result<(), Error> {
+        self.leadership.lease.want_confirmation(asked);
         let heartbeat = self.raft.trigger().heartbeat().await;
         heartbeat.map_err(|_| Error::NotLeader)?;
         let confirmed = tokio::time::timeout(ANSWER, self.leadership.confirmed(term, asked)).await;

@@ -176,6 +176,8 @@ impl Database {
             write_regions: WriteRegions::default(),
             most_pages: 0.into(),
             stored_below: 0.into(),
+            committed_at: 0.into(),
+            standby_below: 0.into(),
             parts: parking_lot::Mutex::default(),
             changed: tokio::sync::Notify::new(),
             writing_base: tokio::sync::Mutex::default(),

@@ -38,6 +38,7 @@ pub(super) fn affects_placement(kind: &str) -> bool {
         super::encryption::Encryption::KIND,
     ]
     .contains(&kind)
+        || super::pair::KINDS.contains(&kind)
 }
 
 fn key<T: Setting>(name: &str) -> ObjectKey {

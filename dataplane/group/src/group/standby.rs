@@ -76,6 +76,20 @@ pub struct TakeoverRecord {
     pub force: bool,
     /// The database that the promotion named, with its epoch in the source. Its move has the takeover's id.
     pub requested: Option<(DatabaseName, DatabaseId, Epoch)>,
+    /// Present if the source is in another root. Since level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<RemoteTakeover>,
+}
+
+/// See [`TakeoverRecord::remote`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoteTakeover {
+    /// The id of the pair.
+    pub pair: DatabaseId,
+    /// Whether the source has been stopped, or never will be. From then on, the takeover cannot fail.
+    pub is_decided: bool,
+    /// Whether no lease stops the source.
+    pub is_separate: bool,
 }
 
 impl Setting for TakeoverRecord {

@@ -74,7 +74,7 @@ struct Stored {
 impl Stored {
     fn of(database: &Database) -> Option<Stored> {
         let checkpoint = database.published.load().checkpoint.as_deref().copied()?;
-        database.is_owned().then_some(Stored {
+        database.is_maintained().then_some(Stored {
             epoch: database.epoch,
             base: checkpoint.epoch,
             version: checkpoint.version,
@@ -113,7 +113,7 @@ impl Cleanups {
         }
         while now >= self.next_start {
             let id = self.due.pop()?;
-            if let (Some(plan), Some(database)) = (self.plans.get_mut(&id), catalog.get(id))
+            if let (Some(plan), Some(database)) = (self.plans.get_mut(&id), catalog.maintained(id))
                 && Stored::of(&database) == Some(plan.stored)
                 && !is_in_use(id)
             {
@@ -139,7 +139,7 @@ impl Cleanups {
         let (mut before, mut due) = (std::mem::take(&mut self.plans), Vec::new());
         let is_survey = self.survey_from.is_none();
         let from = *self.survey_from.get_or_insert_with(|| survey_point(now_ms()));
-        for database in catalog.all() {
+        for database in catalog.all().into_iter().chain(catalog.all_followed()) {
             let Some(stored) = Stored::of(&database) else {
                 continue;
             };

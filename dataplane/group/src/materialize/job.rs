@@ -103,7 +103,7 @@ async fn attempt(
         // INVARIANT: the base of a dropped database is never opened, here or in `tidy`. After a purge that
         // would create a new base, which would never be deleted. Tested by
         // `maintenance_after_a_purge_leaves_no_object`.
-        None if !database.is_owned() => return Ok(Version(0)),
+        None if !database.is_maintained() => return Ok(Version(0)),
         None => open.insert(OpenBase::new(writer(group, database).await?)),
     };
     fail::fail_point!("materialize::after_open");
@@ -117,7 +117,7 @@ async fn attempt(
         .as_ref()
         .map_or(Version(0), |checkpoint| checkpoint.version);
     let is_unchanged = snapshot.version <= done;
-    if (is_unchanged && unchanged == Unchanged::Skip) || !database.is_owned() {
+    if (is_unchanged && unchanged == Unchanged::Skip) || !database.is_maintained() {
         return Ok(done);
     }
     must_have_checkpoint(&snapshot, &base.writer)?;
@@ -384,7 +384,7 @@ pub enum Left {
 /// materializations.
 pub async fn tidy(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<Left, Error> {
     let _one = database.writing_base.lock().await;
-    if !database.is_owned() {
+    if !database.is_maintained() {
         return Ok(Left::Little);
     }
     let mut left = tidy_base(group, database).await;
@@ -454,7 +454,7 @@ async fn delete_outdated(group: &Arc<Group>, database: &Arc<group::Database>) ->
     let mut writer = writer(group, database).await?;
     group.barrier().await?;
     let current = database.published.load().checkpoint.clone();
-    if let Some(current) = current.filter(|_| database.is_owned()) {
+    if let Some(current) = current.filter(|_| database.is_maintained()) {
         give_up_outdated(group, database, &mut writer, &current).await?;
         writer.collect_garbage().await?;
     }

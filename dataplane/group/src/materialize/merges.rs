@@ -136,7 +136,7 @@ impl Merges {
             let Merge {
                 database: id, tables, ..
             } = next;
-            let Some(database) = self.group.catalog.get(id).filter(|it| it.is_owned()) else {
+            let Some(database) = self.group.catalog.maintained(id).filter(|it| it.is_maintained()) else {
                 self.line.ended(id);
                 continue;
             };

@@ -310,7 +310,10 @@ impl Scheduler {
                     Ok(()) => {
                         self.outage.succeeded(id);
                         // `count_corrupt` may have set the flag again after the state machine cleared it.
-                        let was_corrupt = self.corrupt.remove(&id).and_then(|_| self.group.catalog.get(id));
+                        let was_corrupt = self
+                            .corrupt
+                            .remove(&id)
+                            .and_then(|_| self.group.catalog.maintained(id));
                         if let Some(database) = was_corrupt {
                             database.is_corrupt.store(false, Ordering::Relaxed);
                         }
@@ -347,11 +350,11 @@ impl Scheduler {
         for id in std::mem::take(&mut *catalog.rebuilt.lock()) {
             self.corrupt.remove(&id);
             self.retry_after.remove(&id);
-            (catalog.get(id)).inspect(|database| database.is_corrupt.store(false, Ordering::Relaxed));
+            (catalog.maintained(id)).inspect(|database| database.is_corrupt.store(false, Ordering::Relaxed));
         }
         let mut bytes = 0;
         self.corrupt.retain(|id, _| {
-            let Some(database) = catalog.get(*id) else {
+            let Some(database) = catalog.maintained(*id) else {
                 return false;
             };
             let snapshot = database.published.load();
@@ -359,13 +362,13 @@ impl Scheduler {
                 .checkpoint
                 .as_ref()
                 .is_some_and(|at| at.version == snapshot.version);
-            let is_corrupt = leads && database.is_owned() && !is_materialized;
+            let is_corrupt = leads && database.is_maintained() && !is_materialized;
             database.is_corrupt.store(is_corrupt, Ordering::Relaxed);
             bytes += if is_corrupt { snapshot.overlay_bytes } else { 0 };
             is_corrupt
         });
         catalog.corrupt_bytes.store(bytes, Ordering::Relaxed);
-        let is_led = |id: &DatabaseId| leads && catalog.get(*id).is_some_and(|it| it.is_owned());
+        let is_led = |id: &DatabaseId| leads && catalog.maintained(*id).is_some_and(|it| it.is_maintained());
         catalog.unmergeable.lock().retain(is_led);
     }
 
@@ -378,7 +381,8 @@ impl Scheduler {
         self.retry_after.retain(|_, at| *at > now);
         let catalog = &self.group.catalog;
         let is_dirty = |database: Arc<group::Database>| database.published.load().changed_since.is_some();
-        self.outage.retain(|id| catalog.get(id).is_some_and(is_dirty));
+        self.outage
+            .retain(|id| catalog.maintained(id).is_some_and(is_dirty));
         let (urgent, options, outage) = (&self.urgent, &self.options, &self.outage);
         let freed = |id, bytes| if outage.has_failed(id) { 0 } else { bytes };
         let busy: HashSet<DatabaseId> = self.busy.values().copied().collect();
@@ -428,7 +432,7 @@ impl Scheduler {
     async fn close_idle(&mut self) {
         // A writer of a database that has left is dropped, like one that another leader has fenced.
         let catalog = &self.group.catalog;
-        let has_left = |id| catalog.get(id).is_some_and(|it| it.has_left());
+        let has_left = |id| catalog.maintained(id).is_some_and(|it| it.has_left());
         self.open.retain(|id, _| !has_left(*id));
         let mut by_age: Vec<(Instant, DatabaseId)> =
             self.open.iter().map(|(id, (_, base))| (base.used, *id)).collect();

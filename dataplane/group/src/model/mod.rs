@@ -18,7 +18,7 @@
 //! `raft/lease_model.rs` in `orion_raft`, and `owner/model.rs` in `orion_storage`.
 //!
 //! A move between groups has its own model, [`moves`], and so have competing takers: [`failover`]. Their
-//! claims on demand are in [`on_demand`].
+//! claims on demand are in [`on_demand`]. Failover between roots is in [`witness`].
 //!
 //! To model a new protocol, add a file with its steps, a bound to [`Scope`], and an [`InjectedBug`] for each
 //! of its rules.
@@ -35,6 +35,7 @@ mod properties;
 mod store;
 mod takeover;
 mod tests;
+mod witness;
 
 use stateright::{Model, Property};
 

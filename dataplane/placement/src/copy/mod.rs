@@ -28,14 +28,14 @@ mod pull;
 mod serve;
 mod standby;
 
-pub(super) use pull::Puller;
-pub(super) use serve::Sessions;
+pub(super) use pull::{Puller, header_of, relocated, store_batch};
+pub(super) use serve::{Sessions, json, new_token, note_departure, open_records};
 pub(super) use standby::run;
 
 use super::driver::StepError;
-use orion_api::admin::{Arrival, TransferRequest};
+use orion_api::admin::{Arrival, RemoteSource, TransferRequest};
 use orion_api::client::{self, Client, Trust};
-use orion_api::{Epoch, GroupName, Version};
+use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use orion_core::page::Chain;
 use orion_engine::node::Hosted;
 use orion_group::group::copies::Mirror;
@@ -52,15 +52,23 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The source of a copy, as its target calls it.
 #[derive(Clone)]
-struct Remote {
+pub(super) struct Remote {
     client: Client,
-    database: orion_api::DatabaseId,
+    database: DatabaseId,
     group: GroupName,
 }
 
 impl Remote {
     fn new(target: &Hosted, mirror: &Mirror) -> Result<Remote, client::Error> {
-        let source = &mirror.source;
+        Remote::to(target, &mirror.source, mirror.database)
+    }
+
+    /// Calls about a database or, with the id of a pair, about the whole group.
+    pub(super) fn to(
+        target: &Hosted,
+        source: &RemoteSource,
+        database: DatabaseId,
+    ) -> Result<Remote, client::Error> {
         let trust = source.ca.as_ref().map(|pem| Trust::with_pem(pem.as_bytes()));
         let client = Client::trusting(
             &source.url,
@@ -69,12 +77,12 @@ impl Remote {
         )?;
         Ok(Remote {
             client: client.of_server().within(REPLY_TIMEOUT),
-            database: mirror.database,
+            database,
             group: target.group.name.clone(),
         })
     }
 
-    async fn send(&self, request: &TransferRequest) -> Result<bytes::Bytes, client::Error> {
+    pub(super) async fn send(&self, request: &TransferRequest) -> Result<bytes::Bytes, client::Error> {
         self.client.transfer((self.database, &self.group), request).await
     }
 
@@ -84,14 +92,27 @@ impl Remote {
     }
 
     /// Describes the database, if its source answers promptly and could carry out a move.
-    async fn describe(mut self) -> Result<Arrival, client::Error> {
-        self.client = self.client.within(PROBE_TIMEOUT);
-        self.ask(&TransferRequest::Describe).await
+    async fn describe(&self) -> Result<Arrival, client::Error> {
+        self.probe(&TransferRequest::Describe).await
+    }
+
+    /// Sends a request that a healthy source answers promptly.
+    pub(super) async fn probe<T: DeserializeOwned>(
+        &self,
+        request: &TransferRequest,
+    ) -> Result<T, client::Error> {
+        let client = self.client.clone().within(PROBE_TIMEOUT);
+        Remote {
+            client,
+            ..self.clone()
+        }
+        .ask(request)
+        .await
     }
 }
 
 /// The entry of an owner chain for an epoch in which `group`, in another root, owns the database.
-fn foreign_owner(database: orion_api::DatabaseId, epoch: Epoch, group: &GroupName, operation: Uuid) -> Owner {
+pub(super) fn foreign_owner(database: DatabaseId, epoch: Epoch, group: &GroupName, operation: Uuid) -> Owner {
     Owner {
         database,
         epoch,
@@ -112,17 +133,33 @@ fn foreign_owner(database: orion_api::DatabaseId, epoch: Epoch, group: &GroupNam
 /// INVARIANT: the owner chain precedes the name. A create would take a name without a chain for an interrupted
 /// create of its own, and complete it.
 async fn reserve(target: &Hosted, mirror: &Mirror, epoch: Epoch) -> Result<Result<(), String>, StepError> {
-    let (chains, name) = (&target.chains, &mirror.name);
-    let last = foreign_owner(mirror.database, epoch, &mirror.source_group, Uuid::new_v4());
+    reserve_name(
+        target,
+        (mirror.database, &mirror.name),
+        &mirror.source_group,
+        epoch,
+    )
+    .await
+}
+
+/// Like [`reserve`], for a database without a mirror.
+pub(super) async fn reserve_name(
+    target: &Hosted,
+    (database, name): (DatabaseId, &DatabaseName),
+    source: &GroupName,
+    epoch: Epoch,
+) -> Result<Result<(), String>, StepError> {
+    let (chains, last) = (
+        &target.chains,
+        foreign_owner(database, epoch, source, Uuid::new_v4()),
+    );
     if let Some(owner) = chains.fill_up_to(&last).await? {
         return Ok(Err(separate_history(&owner)));
     }
-    Ok(
-        match chains.claim_name(name, mirror.database, Uuid::new_v4()).await? {
-            NameClaim::Won => Ok(()),
-            NameClaim::Taken(_) | NameClaim::Over => Err(name_taken(target, name)),
-        },
-    )
+    Ok(match chains.claim_name(name, database, Uuid::new_v4()).await? {
+        NameClaim::Won => Ok(()),
+        NameClaim::Taken(_) | NameClaim::Over => Err(name_taken(target, name)),
+    })
 }
 
 pub(super) fn separate_history(owner: &Owner) -> String {
@@ -132,7 +169,7 @@ pub(super) fn separate_history(owner: &Owner) -> String {
     )
 }
 
-pub(super) fn name_taken(target: &Hosted, name: &orion_api::DatabaseName) -> String {
+pub(super) fn name_taken(target: &Hosted, name: &DatabaseName) -> String {
     let group = &target.group.name;
     format!(
         "the object-store root of group \"{group}\" has another database named \"{name}\"; drop that first"

@@ -32,12 +32,8 @@ impl Placement {
     ) -> Result<Operation, Error> {
         target.group.check_leads().map_err(|why| failed(target, why))?;
         let (name, catalog) = (&mirror.name, &target.group.catalog);
-        let why = match describe(target, &mirror).await {
-            Ok(arrival) => {
-                return self
-                    .move_from_source(target, (&mirror, id), arrival, request)
-                    .await;
-            }
+        let why = match self.move_if_healthy(target, (&mirror, id), request).await? {
+            Ok(operation) => return Ok(operation),
             Err(why) => why,
         };
         // A source that has lost only its bucket can still send its newest changes.
@@ -69,6 +65,19 @@ impl Placement {
             Ok(Err(why)) => Err(refused(name, &why)),
             Err(StepError::Group(why)) => Err(failed(target, why)),
             Err(why) => Err(Error::new(Code::Unavailable, error_chain::text(&why))),
+        }
+    }
+
+    /// Starts a move from the mirror's source. The inner error says why that source is not healthy.
+    pub(crate) async fn move_if_healthy(
+        &self,
+        target: &Hosted,
+        of: (&Mirror, OperationId),
+        request: &StartPromotion,
+    ) -> Result<Result<Operation, String>, Error> {
+        match describe(target, of.0).await {
+            Ok(arrival) => self.move_from_source(target, of, arrival, request).await.map(Ok),
+            Err(why) => Ok(Err(why)),
         }
     }
 

@@ -154,22 +154,8 @@ impl Puller {
     }
 
     async fn store(&mut self, batch: &mut Batch, length: u64) -> Result<(), StepError> {
-        let (version, page_bytes) = (Version(batch.offer.version), batch.offer.page_size as usize);
-        let pages = std::mem::take(&mut batch.pages).into_iter().map(|page| {
-            let no = PageNo::new(page.number).filter(|_| page.image.len() == page_bytes)?;
-            Some((no, version, page.image))
-        });
-        let malformed = StepError::State("a reply of the source has a malformed page");
-        let pages = pages.collect::<Option<Vec<_>>>().ok_or(malformed)?;
-        if !pages.is_empty() || !batch.records.is_empty() {
-            let writer = self.writer().await?;
-            writer.put_pages(pages).await?;
-            for record in std::mem::take(&mut batch.records) {
-                match record.value.is_empty() {
-                    true => writer.delete_record(&record.key).await?,
-                    false => (writer.put_record(&record.key, record.expires_at_ms, &record.value)).await?,
-                }
-            }
+        if !batch.pages.is_empty() || !batch.records.is_empty() {
+            store_batch(self.writer().await?, batch).await?;
         }
         self.unsaved.0 += length;
         self.cursor.clone_from(&batch.cursor);
@@ -207,7 +193,9 @@ impl Puller {
     /// Makes everything that was copied durable, and logs the position. `exact` is the last batch of an exact
     /// pass, if nothing was copied after it.
     pub(super) async fn save(&mut self, exact: Option<&Batch>) -> Result<(), StepError> {
-        let header = exact.map(|batch| self.header(&batch.offer)).transpose()?;
+        let header = exact
+            .map(|batch| header_of(&batch.offer, self.mirror.database, self.state.base))
+            .transpose()?;
         let epoch = exact
             .and_then(|it| it.offer.create.as_ref())
             .map(|it| Epoch(it.epoch));
@@ -241,20 +229,6 @@ impl Puller {
         (self.state.cursor, self.state.error) = (self.cursor.clone(), None);
         self.unsaved = (0, Instant::now());
         self.log().await
-    }
-
-    fn header(&self, offer: &Offer) -> Result<Header, StepError> {
-        let malformed = |_| StepError::State("a reply of the source has a malformed offer");
-        Ok(Header {
-            database: self.mirror.database,
-            epoch: self.state.base,
-            version: Version(offer.version),
-            extent: Extent {
-                page_count: offer.page_count,
-                page_size: PageSize::new(offer.page_size),
-            },
-            chain: Chain::try_from(offer.chain.as_ref()).map_err(malformed)?,
-        })
     }
 
     pub(super) async fn log(&self) -> Result<(), StepError> {
@@ -300,8 +274,43 @@ impl Puller {
     }
 }
 
+/// Takes the pages and records out of a batch, and writes them to a base.
+pub(crate) async fn store_batch(writer: &mut Writer, batch: &mut Batch) -> Result<(), StepError> {
+    let (version, page_bytes) = (Version(batch.offer.version), batch.offer.page_size as usize);
+    let pages = std::mem::take(&mut batch.pages).into_iter().map(|page| {
+        let no = PageNo::new(page.number).filter(|_| page.image.len() == page_bytes)?;
+        Some((no, version, page.image))
+    });
+    let malformed = StepError::State("a reply of the source has a malformed page");
+    writer
+        .put_pages(pages.collect::<Option<Vec<_>>>().ok_or(malformed)?)
+        .await?;
+    for record in std::mem::take(&mut batch.records) {
+        match record.value.is_empty() {
+            true => writer.delete_record(&record.key).await?,
+            false => (writer.put_record(&record.key, record.expires_at_ms, &record.value)).await?,
+        }
+    }
+    Ok(())
+}
+
+/// The header of a base that has the offered version.
+pub(crate) fn header_of(offer: &Offer, database: DatabaseId, base: Epoch) -> Result<Header, StepError> {
+    let malformed = |_| StepError::State("a reply of the source has a malformed offer");
+    Ok(Header {
+        database,
+        epoch: base,
+        version: Version(offer.version),
+        extent: Extent {
+            page_count: offer.page_count,
+            page_size: PageSize::new(offer.page_size),
+        },
+        chain: Chain::try_from(offer.chain.as_ref()).map_err(malformed)?,
+    })
+}
+
 /// The offer of a source, with the base and checkpoint that have its pages in this root.
-pub(super) fn relocated(offer: Offer, base: Epoch, checkpoint: Option<uuid::Uuid>) -> Offer {
+pub(crate) fn relocated(offer: Offer, base: Epoch, checkpoint: Option<uuid::Uuid>) -> Offer {
     Offer {
         base_epoch: base.0,
         checkpoint: checkpoint.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(id.as_bytes())),

@@ -13,9 +13,9 @@ use orion_core::secret::Secret;
 use orion_core::transfer::{MoveState, from_text};
 use orion_engine::database::Databases;
 use orion_engine::node::{Hosted, LifecycleError};
-use orion_group::group::Database;
 use orion_group::group::copies::{Departure, GrantRecord};
 use orion_group::group::moves::{MoveRecord, Side, Stage};
+use orion_group::group::{Database, Group};
 use orion_storage::base::Checkpoint;
 use orion_storage::overlay::{Cursor, Pull, Snapshot};
 use orion_storage::owner::{Answer, Cause, Claim};
@@ -127,7 +127,7 @@ impl Placement {
             None => GrantRecord {
                 database: database.id,
                 group: group.clone(),
-                token: format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>()),
+                token: new_token(),
                 expires_at_ms,
             },
         };
@@ -178,7 +178,27 @@ impl Placement {
         if is_expired(&granted.grant) && !ends_move {
             return Err(Error::new(Code::AuthInvalid, "the grant has expired"));
         }
+        let is_of_pair = group
+            .catalog
+            .remote_standby()
+            .is_some_and(|it| (it.pair, &it.group) == of);
         match request {
+            TransferRequest::DescribeGroup
+            | TransferRequest::Follow { .. }
+            | TransferRequest::Replaced(_)
+                if !is_of_pair =>
+            {
+                Err(Error::new(
+                    Code::AuthForbidden,
+                    "only the standby of the whole group may ask that",
+                ))
+            }
+            TransferRequest::DescribeGroup => self.describe_group(&granted.hosted).await,
+            TransferRequest::Follow { request } => Box::pin(self.feed(&granted.hosted, &request)).await,
+            TransferRequest::Replaced(successor) => self
+                .note_replaced(&granted.hosted, &successor)
+                .await
+                .map(|()| json(&())),
             TransferRequest::Describe => granted.describe().await,
             TransferRequest::Pull {
                 cursor,
@@ -203,8 +223,23 @@ impl Placement {
         let mac = secret.mac(&[token.as_bytes()]);
         let find = || {
             self.node.hosted().into_iter().find_map(|hosted| {
-                let grant = hosted.group.catalog.setting::<GrantRecord>(&key)?;
-                secret.verify(&[grant.token.as_bytes()], &mac).then_some(Granted {
+                // The standby of a whole group has a grant for every database.
+                let paired = hosted
+                    .group
+                    .catalog
+                    .remote_standby()
+                    .filter(|it| it.group == *of.1);
+                let paired = paired.map(|it| GrantRecord {
+                    database: of.0,
+                    group: it.group,
+                    token: it.token,
+                    expires_at_ms: None,
+                });
+                let mut grants = paired
+                    .into_iter()
+                    .chain(hosted.group.catalog.setting::<GrantRecord>(&key));
+                let grant = grants.find(|it| secret.verify(&[it.token.as_bytes()], &mac))?;
+                Some(Granted {
                     placement: self,
                     hosted,
                     grant,
@@ -323,7 +358,7 @@ impl Granted<'_> {
             true => Error::new(Code::Corrupt, error_chain::text(&why)),
             false => Error::new(Code::Unavailable, error_chain::text(&why)),
         })?;
-        self.open_records(&mut batch.records).await?;
+        open_records(group, database.id, &mut batch.records).await?;
         sessions.with(of, |session| match batch.ends_pass {
             false => session.pin(&self.hosted, &snapshot),
             true => drop(session.pinned.take_if(|(it, _)| it.version <= snapshot.version)),
@@ -342,21 +377,6 @@ impl Granted<'_> {
         (batch.state, batch.token_keys) = (state, self.placement.auth.public_keys().unwrap_or_default());
         batch.is_encrypted = group.catalog.is_encrypted();
         Ok(batch.to_reply())
-    }
-
-    /// Decrypts records for the other root, in which the database has another key.
-    async fn open_records(&self, records: &mut [entry::Record]) -> Result<(), Error> {
-        if records.is_empty() {
-            return Ok(());
-        }
-        let key = self.hosted.group.keys().find(self.grant.database).await;
-        let key = key.map_err(|why| Error::new(Code::Unavailable, error_chain::text(&why)))?;
-        for record in records {
-            let plain = orion_core::encryption::open_record(key.as_deref(), &record.key, &record.value);
-            record.value = plain
-                .ok_or_else(|| Error::new(Code::Corrupt, "an idempotency record cannot be decrypted"))?;
-        }
-        Ok(())
     }
 
     /// Waits briefly until the target of a move has something to do, and returns the state of the move.
@@ -519,25 +539,6 @@ impl Driver {
         }
     }
 
-    /// Records which bases are to be deleted if the database leaves.
-    pub(crate) async fn note_departure(&self, database: &Database) -> Result<(), StepError> {
-        let retention_ms = u64::try_from(self.hosted.retention_of(database).as_millis()).unwrap_or(u64::MAX);
-        let mut bases = self.group().pages.bases.numbers(database.id).await?;
-        // The first flush may create the base only now.
-        bases.extend(Some(database.base_epoch()).filter(|base| !bases.contains(base)));
-        let departure = Departure {
-            database: database.id,
-            name: database.name.clone(),
-            epoch: database.epoch,
-            bases,
-            delete_at_ms: now_ms().saturating_add(retention_ms),
-        };
-        Ok(self
-            .group()
-            .set_setting(None, &departure.key(), Some(&departure))
-            .await?)
-    }
-
     /// Keeps the fenced version as it is before the last flush, whose overlay names the last changes.
     pub(crate) fn pin_fenced(&self, record: &MoveRecord, database: &Database) {
         let (of, snapshot) = ((record.database, &record.peer), database.published.load_full());
@@ -547,11 +548,53 @@ impl Driver {
     }
 }
 
+/// Decrypts records for the other root, in which the database has another key.
+pub(crate) async fn open_records(
+    group: &Group,
+    database: DatabaseId,
+    records: &mut [entry::Record],
+) -> Result<(), Error> {
+    if records.is_empty() {
+        return Ok(());
+    }
+    let key = group.keys().find(database).await;
+    let key = key.map_err(|why| Error::new(Code::Unavailable, error_chain::text(&why)))?;
+    for record in records {
+        let plain = orion_core::encryption::open_record(key.as_deref(), &record.key, &record.value);
+        record.value =
+            plain.ok_or_else(|| Error::new(Code::Corrupt, "an idempotency record cannot be decrypted"))?;
+    }
+    Ok(())
+}
+
+/// Records which bases are to be deleted if the database leaves.
+pub(crate) async fn note_departure(hosted: &Hosted, database: &Database) -> Result<(), StepError> {
+    let retention_ms = u64::try_from(hosted.retention_of(database).as_millis()).unwrap_or(u64::MAX);
+    let mut bases = hosted.group.pages.bases.numbers(database.id).await?;
+    // The first flush may create the base only now.
+    bases.extend(Some(database.base_epoch()).filter(|base| !bases.contains(base)));
+    let departure = Departure {
+        database: database.id,
+        name: database.name.clone(),
+        epoch: database.epoch,
+        bases,
+        delete_at_ms: now_ms().saturating_add(retention_ms),
+    };
+    Ok(hosted
+        .group
+        .set_setting(None, &departure.key(), Some(&departure))
+        .await?)
+}
+
+pub(crate) fn new_token() -> String {
+    format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>())
+}
+
 fn is_expired(grant: &GrantRecord) -> bool {
     grant.expires_at_ms.is_some_and(|at_ms| at_ms <= now_ms())
 }
 
-fn json(reply: &impl Serialize) -> Bytes {
+pub(crate) fn json(reply: &impl Serialize) -> Bytes {
     serde_json::to_vec(reply)
         .expect("replies consist of names and numbers")
         .into()

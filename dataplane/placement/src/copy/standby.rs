@@ -315,10 +315,12 @@ async fn give_back(hosted: &Hosted, mirror: &Mirror) -> Result<(), StepError> {
         )
         .await;
     }
-    if chains
-        .current(id)
-        .await?
-        .is_none_or(|owner| owner.cause != Cause::OtherRoot)
+    // The standby of the whole group keeps the reservation.
+    if hosted.group.catalog.holding(id).is_some()
+        || chains
+            .current(id)
+            .await?
+            .is_none_or(|owner| owner.cause != Cause::OtherRoot)
     {
         return Ok(());
     }

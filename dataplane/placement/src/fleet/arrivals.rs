@@ -99,6 +99,7 @@ impl Fleet {
                 refusals: Vec::from_iter(group.refusal().map(refusal)),
                 copies: false,
                 format_level: group.format_level,
+                durability: group.durability,
             }
         }))
     }

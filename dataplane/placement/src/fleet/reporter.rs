@@ -105,6 +105,7 @@ impl Placement {
             requires_tokens: self.auth.needs_tokens(),
             token_keys: self.auth.public_keys().unwrap_or_default(),
             uses_tls: self.clients == ClientTransport::Tls,
+            durability: group.offered_durability(),
             closed: closed.map(str::to_owned),
             unsettled: None,
             databases: (group.catalog.served() + group.catalog.moves.arrivals()) as u64,
@@ -138,6 +139,7 @@ impl Placement {
         };
         let (manifests, mut movable) = (manifest_objects(catalog), Vec::new());
         report.load = 0.0;
+        let offers = Vec::from_iter(fleet.known.lock().groups.iter().map(|it| it.durability));
         for database in catalog.all().into_iter().filter(|it| it.is_owned()) {
             let ([load, requests], size) = (
                 meter.of(&database, now_ms),
@@ -146,7 +148,9 @@ impl Placement {
             report.load += load;
             report.requests_per_second += requests;
             report.size_bytes += size;
+            let needed = hosted.group.needed_durability(&database);
             let stays = self.is_pinned(hosted, &database)
+                || !offers.iter().all(|offered| needed.is_met_by(*offered))
                 || manifests.contains_key(&database.id)
                 || rebalanced(&database, REST_MS).is_some()
                 || database.is_corrupt.load(Ordering::Relaxed);
@@ -217,7 +221,7 @@ pub(crate) async fn report(placement: Arc<Placement>, hosted: Arc<Hosted>) {
     while !group.catalog.has_ended() {
         let settings = hosted.placement();
         // A group that was taken over must not come back into the fleet.
-        if group.has_lease() && group.superseded().is_none() {
+        if group.has_lease() && group.superseded().is_none() && group.catalog.replaced_by().is_none() {
             let report = placement.full_report(fleet, &hosted, &meter);
             let put = fleet.reports.put(&report).await;
             if let Some(error) = put.as_ref().err().filter(|_| !has_failed) {

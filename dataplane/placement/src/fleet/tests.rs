@@ -14,6 +14,7 @@ const HOUR_MS: u64 = 3_600_000;
 
 fn group(number: usize, databases: u64) -> FleetGroup {
     FleetGroup {
+        durability: Default::default(),
         name: format!("g{number}").parse().expect("a name"),
         incarnation: 1,
         url: String::new(),

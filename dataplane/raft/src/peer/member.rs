@@ -1,7 +1,7 @@
 //! [`Member`] is the interface through which the peer service calls a group on this node.
 
 use super::wire::{Join, Joined, KnownGroup, ReadAt, ReadIndex, Stored};
-use crate::raft::{SnapshotFile, Types, Vote};
+use crate::raft::{Promise, SnapshotFile, Types, Vote};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use openraft::raft::{
@@ -48,6 +48,11 @@ pub trait Member: Send + Sync {
         &self,
         request: AppendEntriesRequest<Types>,
     ) -> Result<AppendResult<Types>, MemberStopped>;
+
+    /// The promises that it makes to leaders with long timings, if it makes any.
+    fn promise(&self) -> Option<&Promise> {
+        None
+    }
 
     /// Handles a vote request, or a pre-vote request if `pre` is set.
     async fn vote(

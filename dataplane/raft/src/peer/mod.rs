@@ -20,6 +20,7 @@ mod connect;
 mod counters;
 mod forward;
 mod generated;
+mod heartbeat;
 mod links;
 mod member;
 mod network;

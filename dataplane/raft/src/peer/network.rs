@@ -1,8 +1,9 @@
 //! Implements openraft's network traits on top of this node's peer connections.
 
+use super::heartbeat::Heartbeats;
 use super::wire::{Append, Appended, Ballot, Malformed, SnapshotTaken, Transfer};
 use super::{Link, Peers, counters, notices, shared_stream, snapshot};
-use crate::raft::{ELECTION_WAIT_MAX, Election, Lease, Place, SnapshotFile, Types, Vote};
+use crate::raft::{ELECTION_WAIT_MAX, Election, Lease, Place, Promise, SnapshotFile, Types, Vote};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, future, stream};
@@ -15,6 +16,7 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{AnyError, OptionalSend};
+use orion_api::admin::Timings;
 use orion_api::{GroupName, NodeId};
 use orion_core::clock::Boottime;
 use orion_core::incarnation::Incarnation;
@@ -40,7 +42,7 @@ const REFUSED_BYTES_A_MS: u64 = 32 << 10;
 /// INVARIANT: it exceeds openraft's timeouts, which are the heartbeat interval and the minimum election
 /// timeout. A late response is still useful, and if all responses timed out, no leader could be elected.
 /// Tested by `members_that_are_far_apart_write_and_read` and `voters_with_slow_disks_elect_a_leader`.
-const CALL: Duration = Duration::from_secs(1);
+pub(super) const CALL: Duration = Duration::from_secs(1);
 
 /// Minimum timeout of a vote request. The voter responds only when its vote is durable.
 const VOTE: Duration = ELECTION_WAIT_MAX;
@@ -66,6 +68,10 @@ pub struct Network {
     pub log_goes: watch::Receiver<u64>,
     /// Sent with heartbeats once the group has stopped serving.
     pub retired: Retired,
+    /// The group's timings.
+    pub timings: watch::Receiver<Timings>,
+    /// This member's promises, which can suppress its ballots.
+    pub promise: Promise,
 }
 
 impl RaftNetworkFactory<Types> for Network {
@@ -80,6 +86,7 @@ impl RaftNetworkFactory<Types> for Network {
             target: NodeId(target),
             broken: Arc::default(),
             may_shrink: true,
+            heartbeats: Heartbeats::default(),
         }
     }
 }
@@ -94,9 +101,10 @@ pub struct Connection {
     /// Whether to try shrinking the snapshot. openraft uses one connection for all attempts to send a
     /// snapshot. It is shrunk once, and again after the member was unreachable.
     may_shrink: bool,
+    heartbeats: Heartbeats,
 }
 
-type CallError = RPCError<Types>;
+pub(super) type CallError = RPCError<Types>;
 
 fn unreachable(error: &(impl StdError + 'static)) -> Unreachable<Types> {
     Unreachable::new(error)
@@ -112,7 +120,7 @@ fn refused(status: tonic::Status) -> CallError {
 /// INVARIANT: every call times out. openraft never cancels a call and sends no heartbeat while one is in
 /// flight, so a lost message would stop heartbeats for good. Tested by
 /// `an_unanswered_heartbeat_ends`.
-async fn in_time<T>(
+pub(super) async fn in_time<T>(
     time: Duration,
     call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 ) -> Result<T, CallError> {
@@ -139,13 +147,13 @@ async fn is_left_behind(matched: Arc<AtomicU64>, mut log_goes: watch::Receiver<u
 }
 
 /// INVARIANT: the lease records a commit index before that index is sent to any member.
-fn tells(lease: &Lease, request: &AppendEntriesRequest<Types>) {
+pub(super) fn tells(lease: &Lease, request: &AppendEntriesRequest<Types>) {
     if let Some(committed) = &request.leader_commit {
         lease.tells(committed.index);
     }
 }
 
-fn malformed(error: Malformed) -> CallError {
+pub(super) fn malformed(error: Malformed) -> CallError {
     RPCError::Network(NetworkError::new(&error))
 }
 
@@ -236,26 +244,10 @@ impl RaftNetworkV2<Types> for Connection {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendResult<Types>, CallError> {
-        let link = self.link()?;
-        let (term, after) = (request.vote.leader_id.term, request.prev_log_id);
-        tells(&self.network.lease, &request);
-        let mut heartbeat = Append::from(request);
-        heartbeat.retired = self.network.retired.get().cloned();
-        heartbeat.lacks_quorum = self.network.lease.is_unconfirmed_for(CALL);
-        let message = self.request(&link, heartbeat);
-        let sent = self.network.lease.now();
-        let appended: Appended = in_time(
-            option.hard_ttl().max(CALL),
-            link.control.clone().heartbeat(message),
-        )
-        .await?;
-        link.is_full.store(appended.is_full, Ordering::Relaxed);
-        if appended.accepts_leader() {
-            self.network.lease.accepted(term, self.target.0, sent);
-        }
-        appended.result(after).map_err(malformed)
+        let to = (self.target.0, self.link()?);
+        self.heartbeats.send(&self.network, to, request).await
     }
 
     fn stream_append<'s, S>(
@@ -341,6 +333,17 @@ impl RaftNetworkV2<Types> for Connection {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, CallError> {
+        let released_in = request
+            .leadership_transfer_from
+            .as_ref()
+            .map(|from| from.leader_id.term);
+        // Raft has voted for itself already, so it accepts no further heartbeat of the old leader.
+        if self.network.promise.admit(released_in).is_none() {
+            return Err(refused(tonic::Status::unavailable(
+                "this member has promised its vote",
+            )));
+        }
+        self.network.promise.note_vote();
         self.ballot(Ballot::new(&request, false), option.hard_ttl().max(VOTE))
             .await
     }
@@ -351,11 +354,19 @@ impl RaftNetworkV2<Types> for Connection {
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, CallError> {
         self.network.peers.stalls.admit_pre_vote().map_err(refused)?;
-        if self.network.election.is_in_progress() {
-            return Err(refused(tonic::Status::unavailable("an election is under way")));
+        let withheld = || refused(tonic::Status::unavailable("an election is under way or not due"));
+        if self.network.election.is_in_progress() || !self.network.promise.may_campaign() {
+            return Err(withheld());
         }
-        self.ballot(Ballot::new(&request, true), option.hard_ttl().max(CALL))
-            .await
+        let voted = self
+            .ballot(Ballot::new(&request, true), option.hard_ttl().max(CALL))
+            .await?;
+        // openraft would count a late grant toward its next round, and preempt its own election.
+        self.network
+            .promise
+            .may_campaign()
+            .then_some(voted)
+            .ok_or_else(withheld)
     }
 
     async fn full_snapshot(

@@ -213,13 +213,20 @@ impl Peer for Service {
             member.retire(why);
         }
         let lacks_quorum = heartbeat.lacks_quorum;
+        let [lease, election] =
+            [heartbeat.lease_ms, heartbeat.election_ms].map(|ms| Duration::from_millis(ms.into()));
         let request = AppendEntriesRequest::try_from(heartbeat).map_err(malformed)?;
         // INVARIANT: heartbeats from a leader that has lost its quorum do not keep a member ready. Tested by
         // `no_member_is_ready_without_a_quorum`.
         if !lacks_quorum {
             member.note_call(request.leader_commit.map(|id| id.index));
         }
+        let term = request.vote.leader_id.term;
+        let promise = member.promise().map(|it| (it, it.ballots_answered()));
         let mut appended = Appended::from(member.heartbeat(request).await.map_err(stopped)?);
+        if let Some((promise, answered)) = promise.filter(|_| appended.accepts_leader()) {
+            appended.promised_ms = promise.make(answered, term, lease, election).as_millis() as u32;
+        }
         appended.is_full = member.is_full();
         Ok(Response::new(appended))
     }

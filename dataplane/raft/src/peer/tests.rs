@@ -430,6 +430,8 @@ async fn to_two(one: &Arc<Peers>, at_two: String, lease: Arc<Lease>) -> super::n
         election: Arc::default(),
         log_goes,
         retired: Arc::default(),
+        timings: watch::channel(Default::default()).1,
+        promise: Default::default(),
     };
     let place = Place {
         address: at_two,

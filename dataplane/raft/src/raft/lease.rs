@@ -4,7 +4,8 @@
 //! A follower that accepts a request from the leader votes for no other node for [`LEASE`]. [`Lease`] records
 //! when each accepted request was sent, and starts the lease at the latest send time that a quorum has
 //! accepted. It uses the leader's own clock and trusts only part of the period, so clock rates may differ by
-//! 25%.
+//! 25%. With longer timings, followers also make an explicit [`Promise`](super::Promise), which counts in the
+//! same way.
 //!
 //! INVARIANT: strong reads skip the quorum only while the lease holds. `CLOCK_BOOTTIME` advances during
 //! suspend, so a leader that was suspended does not trust its old lease. Tested by
@@ -47,6 +48,8 @@ pub struct Lease {
     told: AtomicU64,
     /// Notified when a member accepts a request or the voters change.
     heard: Notify,
+    /// The latest time that a request wants confirmed, in nanoseconds of [`Boottime`].
+    wanted: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -60,6 +63,10 @@ struct State {
     accepted: BTreeMap<u64, Boottime>,
     /// The leader of this term authorized an election: followers may vote at once.
     given_away: bool,
+    /// Until when the explicit promise of each member is trusted.
+    promised: BTreeMap<u64, Boottime>,
+    /// The highest term and id of a candidate that this node may have voted for.
+    candidate: (u64, u64),
 }
 
 impl Lease {
@@ -73,6 +80,7 @@ impl Lease {
             term: AtomicU64::new(0),
             told: AtomicU64::new(0),
             heard: Notify::new(),
+            wanted: AtomicU64::new(0),
         }
     }
 
@@ -124,6 +132,43 @@ impl Lease {
         let newest = state.accepted.entry(member).or_insert(sent);
         *newest = sent.max(*newest);
         self.publish(state);
+    }
+
+    /// `member` answered a heartbeat of `term`, which was `sent` then, with a promise of this `length`.
+    /// Returns until when that is trusted.
+    pub(crate) fn promised(&self, term: u64, member: u64, sent: Boottime, length: Duration) -> Boottime {
+        let until = Boottime(sent.0.saturating_add(length.as_nanos() as u64 / 10 * 8));
+        let state = &mut *self.state.lock();
+        if state.enter(term, &self.clock) {
+            let newest = state.promised.entry(member).or_insert(until);
+            *newest = until.max(*newest);
+            self.publish(state);
+        }
+        until
+    }
+
+    /// Whether this node may vote for the candidate with this term and id.
+    ///
+    /// INVARIANT: the leader is part of the majority that its lease rests on. It refuses to vote while
+    /// promises extend its lease, and trusts none once it may have voted. Tested by
+    /// `a_leader_either_trusts_promises_or_votes`.
+    pub fn admit_vote(&self, candidate: (u64, u64)) -> bool {
+        let state = &mut *self.state.lock();
+        if self.clock.now().0 < state.promised_until(self.own) {
+            return false;
+        }
+        state.candidate = state.candidate.max(candidate);
+        true
+    }
+
+    /// Makes the next heartbeats go out at once, so that they confirm the leader at `asked`.
+    pub fn want_confirmation(&self, asked: Boottime) {
+        self.wanted.fetch_max(asked.0, Ordering::SeqCst);
+    }
+
+    /// Whether a request waits for a heartbeat that is sent after `sent`.
+    pub(crate) fn wants_after(&self, sent: Boottime) -> bool {
+        self.wanted.load(Ordering::SeqCst) >= sent.0
     }
 
     /// The group's voters, in `term`.
@@ -194,6 +239,7 @@ impl State {
                 term,
                 entered: Some(clock.now()),
                 voters: std::mem::take(&mut self.voters),
+                candidate: self.candidate,
                 ..State::default()
             };
         }
@@ -204,7 +250,14 @@ impl State {
         if self.given_away || self.voters.is_empty() {
             return 0;
         }
-        until(own, &self.voters, &self.accepted, TRUSTED)
+        until(own, &self.voters, &self.accepted, TRUSTED).max(self.promised_until(own))
+    }
+
+    fn promised_until(&self, own: u64) -> u64 {
+        match self.given_away || self.promised.is_empty() || self.candidate > (self.term, own) {
+            true => 0,
+            false => until(own, &self.voters, &self.promised, 0),
+        }
     }
 }
 
@@ -297,6 +350,21 @@ mod tests {
         assert!(futures::poll!(over.as_mut()).is_pending());
         lease.accepted(2, 3, Boottime(70));
         assert!(!over.await, "the term is over");
+    }
+
+    #[test]
+    fn a_leader_either_trusts_promises_or_votes() {
+        let hour = Duration::from_secs(3600);
+        let (trusting, voting) = (lease(&[&[1, 2, 3]]), lease(&[&[1, 2, 3]]));
+        trusting.promised(1, 2, trusting.now(), hour);
+        assert!(trusting.holds(1) && !trusting.admit_vote((2, 3)));
+        trusting.give_away(1);
+        assert!(trusting.admit_vote((2, 3)));
+        assert!(voting.admit_vote((2, 3)));
+        voting.promised(1, 2, voting.now(), hour);
+        assert!(!voting.holds(1), "the reply came after the vote");
+        voting.promised(3, 2, voting.now(), hour);
+        assert!(voting.holds(3));
     }
 
     #[test]

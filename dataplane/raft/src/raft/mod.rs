@@ -6,6 +6,7 @@ mod election;
 mod lease;
 #[cfg(test)]
 mod lease_model;
+mod promise;
 #[cfg(any(test, feature = "testing"))]
 mod rng;
 mod runtime;
@@ -22,6 +23,7 @@ pub use callback::Callback;
 pub(crate) use election::ELECTION_WAIT_MAX;
 pub use election::Election;
 pub use lease::{FORGOTTEN_VOTE, LEASE, Lease};
+pub use promise::{Promise, Voting};
 #[cfg(any(test, feature = "testing"))]
 pub use rng::choose;
 pub use single_node::SingleNodeNetwork;

@@ -1,7 +1,7 @@
 //! `orion db groups`: replication groups and their members.
 
 use super::tables::{groups, members, runtime};
-use super::{drain, settings, standbys};
+use super::{drain, pairs, settings, standbys};
 use crate::cli::output::Format;
 use orion_api::admin::{ChangeMembers, CreateGroup, Database, Group, MemberSettings, PlacementMode, Role};
 use orion_api::client::Client;
@@ -55,6 +55,8 @@ pub(super) enum Command {
     Drain(drain::Options),
     #[command(flatten)]
     Settings(settings::Command),
+    #[command(flatten)]
+    Pairs(pairs::Command),
     /// List a group's members with their roles, reachability and replication lag.
     Members {
         /// The name of the group.
@@ -154,6 +156,7 @@ pub(super) async fn ask(
         }
         Command::Drain(options) => drain::run(client, options, format, out).await,
         Command::Settings(command) => settings::ask(client, command, format, out).await,
+        Command::Pairs(command) => pairs::ask(client, command, format, out).await,
         Command::Members { name } => format.print(&client.get_group(name).await?, members, out),
         Command::SetMembers { name, roles } => {
             let change = change_of_members(roles)?;

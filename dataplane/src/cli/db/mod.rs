@@ -10,6 +10,7 @@ mod long_writes;
 mod migrate;
 mod moves;
 mod observe;
+mod pairs;
 mod sections;
 mod settings;
 mod standbys;
@@ -179,8 +180,8 @@ enum Command {
         #[arg(long, conflicts_with_all = ["keys", "with_group"])]
         reset: bool,
     },
-    /// Set a database's default read policy, its time to live, and how long its data is kept after it is
-    /// dropped.
+    /// Set a database's default read policy, its durability, its time to live, and how long its data is kept
+    /// after it is dropped.
     #[command(group(clap::ArgGroup::new("policy").required(true).multiple(true)))]
     SetPolicy {
         /// The name of the database.
@@ -201,6 +202,12 @@ enum Command {
         /// Remove the database's time to live.
         #[arg(long, group = "policy", conflicts_with = "ttl")]
         no_ttl: bool,
+        /// Where a write must be before it is acknowledged: quorum, archive or standby.
+        #[arg(long, group = "policy", value_parser = settings::durability)]
+        durability: Option<orion_api::admin::Durability>,
+        /// Use the durability of the database's group again.
+        #[arg(long, group = "policy", conflicts_with = "durability")]
+        reset_durability: bool,
     },
     /// Drop a database. `orion db undrop` can bring it back until its retention period ends.
     #[command(visible_alias = "destroy")]
@@ -386,10 +393,13 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             reset_dropped_retention,
             ttl,
             no_ttl,
+            durability,
+            reset_durability,
         } => {
             let change = ChangeDatabase {
                 ttl_ms: (ttl.is_some() || *no_ttl).then_some(*ttl),
                 read_policy: *read_policy,
+                durability: (durability.is_some() || *reset_durability).then_some(*durability),
                 dropped_retention_ms: match (dropped_retention_ms, reset_dropped_retention) {
                     (None, false) => None,
                     (requested, _) => Some(*requested),

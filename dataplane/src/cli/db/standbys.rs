@@ -59,8 +59,9 @@ pub(super) enum Command {
     /// Make another group the owner of a database, even if its present group is lost.
     ///
     /// From a healthy source this is a move, which loses nothing. From a dead source the target takes all
-    /// databases of that group, as far as its log archive has them. A standby in another root takes only this
-    /// database, and needs --force. Send the command to a server of the target group, or pass --target-url.
+    /// databases of that group, as far as its log archive has them. A standby in another root takes the
+    /// databases that it has copies of, and needs --force. Send the command to a server of the target group,
+    /// or pass --target-url.
     Promote {
         /// The name of the database.
         name: DatabaseName,
@@ -359,6 +360,24 @@ fn table(all: &[Standby]) -> Rows {
 
 /// Adds to `rows` the groups that a group follows, and its takeovers.
 pub(super) fn with_failover(rows: Rows, group: &Group) -> Rows {
+    let rows = match &group.remote_standby {
+        None => rows,
+        Some(standby) => {
+            let mut remote = Rows::new(&["REMOTE STANDBY", "STATE", "AUTOMATIC FAILOVER", "ERROR"]);
+            let state = match standby.connected {
+                _ if group.replaced_by.is_some() => Some("has taken over"),
+                connected => connected.map(|it| if it { "connected" } else { "not connected" }),
+            };
+            let automatic = if standby.witnessed { "yes" } else { "no" };
+            remote.add(vec![
+                standby.group.to_string(),
+                or_dash(state),
+                automatic.to_owned(),
+                or_dash(standby.error.as_ref()),
+            ]);
+            rows.then(remote)
+        }
+    };
     if group.following.is_empty() && group.takeovers.is_empty() {
         return rows;
     }

@@ -80,6 +80,7 @@ pub(in crate::cli) fn groups(all: &[Group]) -> Rows {
 fn state(group: &Group) -> String {
     match group.ended {
         true => "ended".to_owned(),
+        false if group.replaced_by.is_some() => "replaced".to_owned(),
         false if group.troubles.iter().any(|it| it.kind == ProblemKind::TakenOver) => "taken over".to_owned(),
         false if group.drain.is_some() => format!("{:?},draining", group.state).to_lowercase(),
         false => format!("{:?}", group.state).to_lowercase(),

@@ -27,6 +27,7 @@ fn sample() -> Database {
         read_policy: ReadPolicy::Strong,
         dropped_retention_ms: None,
         statement_time_max_ms: None,
+        durability: None,
         operation: None,
         endpoint: Some("http://h/appdb/".into()),
     }

@@ -67,6 +67,19 @@ pub struct Pull {
 }
 
 impl Cursor {
+    /// The position of a copy that equals `version`, which was the newest at `at_ms` or later.
+    pub fn at(epoch: Epoch, version: Version, page_count: u32, at_ms: u64) -> Cursor {
+        Cursor {
+            epoch: epoch.0,
+            since: Floor {
+                version: version.0,
+                page_count,
+                at_ms,
+            },
+            ..Cursor::default()
+        }
+    }
+
     /// The epoch that the copy's versions belong to.
     pub fn epoch(&self) -> Epoch {
         Epoch(self.epoch)

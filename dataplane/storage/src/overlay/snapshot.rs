@@ -230,7 +230,18 @@ impl Snapshot {
         chain: Chain,
         images: &[(PageNo, Image)],
     ) -> Option<Snapshot> {
-        let version = self.version.next();
+        self.apply_as(self.version.next(), body, parts, chain, images)
+    }
+
+    /// Like [`Snapshot::apply`], for the combined changes of all commits up to `version`.
+    pub fn apply_as(
+        &self,
+        version: Version,
+        body: &CommitBody,
+        parts: &[orion_core::entry::PageChange],
+        chain: Chain,
+        images: &[(PageNo, Image)],
+    ) -> Option<Snapshot> {
         let page_size = PageSize::new(body.page_size);
         if self.extent.page_size.is_some() && page_size != self.extent.page_size {
             return None;

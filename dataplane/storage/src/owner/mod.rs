@@ -46,6 +46,7 @@ mod record;
 mod retained;
 mod revocations;
 mod sequence;
+mod witness;
 
 use crate::store;
 use object_store::path::Path;
@@ -66,6 +67,7 @@ pub use owners::{follows, outcome};
 pub use retained::{Location, Retained};
 #[cfg(any(test, feature = "testing"))]
 pub use sequence::Added;
+pub use witness::{Renewal, Seen, Witness};
 
 /// A chain could not be read or extended.
 #[derive(Debug, thiserror::Error)]

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ObjectStore, ObjectStoreExt};
+use object_store::{ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -186,6 +186,42 @@ impl Store {
     /// Writes `content` unless the object exists; see [`PutOutcome`]. Safe to repeat with the same content.
     pub async fn put_if_absent(&self, path: &Path, content: Bytes) -> Result<PutOutcome, Error> {
         put_if_absent::put_if_absent(self, path, content).await
+    }
+
+    /// Reads an object with the version that [`Store::replace`] needs.
+    pub(crate) async fn get_versioned(&self, path: &Path) -> Result<Option<(Bytes, UpdateVersion)>, Error> {
+        let read = async {
+            let found = match self.objects.get(path).await {
+                Err(object_store::Error::NotFound { .. }) => return Ok(None),
+                found => found?,
+            };
+            let (e_tag, version) = (found.meta.e_tag.clone(), found.meta.version.clone());
+            Ok(Some((found.bytes().await?, UpdateVersion { e_tag, version })))
+        };
+        self.bounded(path, read).await
+    }
+
+    /// Replaces an object that has the `expected` version, and returns the new one. `None` means that the
+    /// object has changed, possibly by an earlier attempt of this call.
+    pub(crate) async fn replace(
+        &self,
+        path: &Path,
+        content: Bytes,
+        expected: UpdateVersion,
+    ) -> Result<Option<UpdateVersion>, Error> {
+        let write = async {
+            match self
+                .objects
+                .put_opts(path, content.into(), PutMode::Update(expected).into())
+                .await
+            {
+                Err(object_store::Error::Precondition { .. } | object_store::Error::NotFound { .. }) => {
+                    Ok(None)
+                }
+                written => Ok(Some(written?.into())),
+            }
+        };
+        self.bounded(path, write).await
     }
 
     /// Writes or replaces an object. One request.

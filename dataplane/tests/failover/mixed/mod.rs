@@ -18,6 +18,7 @@ mod listings;
 mod model;
 mod operations;
 mod protocols;
+mod remote;
 mod world;
 pub mod writers;
 

@@ -47,6 +47,7 @@ pub struct World {
     pub writers: Writers,
     pub servers: Vec<Server>,
     pub root: Root,
+    pub remote: Option<super::remote::Remote>,
     /// The group that takes no new database at the moment.
     pub draining: Option<GroupName>,
     /// How many migrations the folder of migrations has.
@@ -74,7 +75,7 @@ pub struct Server {
 }
 
 impl Server {
-    async fn start(root: &Root, groups: Vec<GroupName>, features: &str) -> Server {
+    pub async fn start(root: &Root, groups: Vec<GroupName>, features: &str) -> Server {
         let ports = Ports::free();
         let configuration = format!("{CONFIGURATION}{features}{}", ports.configuration());
         let site = root.site_with(groups[0].as_str(), 1, &configuration, None).await;
@@ -149,6 +150,7 @@ impl World {
             writers: Writers::start(&mut rng),
             model: Model::default(),
             draining: None,
+            remote: None,
             migrations: 0,
             protocol_writes: 0,
             files: tempfile::tempdir().expect("a folder"),
@@ -238,6 +240,9 @@ impl World {
     }
 
     async fn compare(&self) {
+        if let Some(remote) = &self.remote {
+            remote.compare(self).await;
+        }
         for database in self.model.live() {
             let began_ms = now_ms();
             let rows = self.server_of(database).rows(&database.name).await;
@@ -311,7 +316,8 @@ impl World {
             assert_eq!(checked, Value::Text("ok".into()), "{database}");
         }
         for marker in super::MARKERS.into_iter().filter(|_| self.is_encrypted) {
-            let files = self.root.files_with(marker);
+            let mut files = self.root.files_with(marker);
+            files.extend(self.remote.iter().flat_map(|it| it.root.files_with(marker)));
             assert!(files.is_empty(), "{marker} is readable in {files:?}");
         }
         assert!(self.is_encrypted || !self.root.files_with(super::HRANA_MARKER).is_empty());

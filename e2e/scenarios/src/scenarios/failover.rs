@@ -69,7 +69,7 @@ pub async fn an_application_outlasts_the_loss_of_its_group(stage: &Stage) -> Res
 }
 
 /// Waits until the application has written 40 more rows in this group.
-async fn writes_in(sample: &Sample<'_>, group: &str) -> Result<Duration> {
+pub(super) async fn writes_in(sample: &Sample<'_>, group: &str) -> Result<Duration> {
     sample.is_served_by(group).await?;
     let before = sample.count(group, "true").await?;
     until("the application writes", WITHIN, || async {

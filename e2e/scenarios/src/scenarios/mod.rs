@@ -14,4 +14,5 @@ pub mod plugin;
 pub mod protocols;
 pub mod restores;
 pub mod secrets;
+pub mod two_clouds;
 pub mod wrong;

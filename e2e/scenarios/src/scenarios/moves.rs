@@ -88,13 +88,13 @@ pub async fn an_application_outlasts_moves_a_drain_and_its_group(stage: &Stage) 
 }
 
 /// Applies the sample's move under this name and with this target. Returns its pause.
-async fn apply_move(sample: &Sample<'_>, name: &str, target: &str) -> Result<String> {
+pub(super) async fn apply_move(sample: &Sample<'_>, name: &str, target: &str) -> Result<String> {
     let manifest = sample
         .stage
         .kubectl("create --dry-run=client -o json -f config/samples/two-groups/move.yaml")?;
     let mut object = PlacementMove::new(name, serde_json::from_str::<PlacementMove>(&manifest)?.spec);
     target.clone_into(&mut object.spec.target.name);
-    let moves: Api<PlacementMove> = Api::namespaced(sample.stage.client.clone(), NAMESPACE);
+    let moves: Api<PlacementMove> = Api::namespaced(sample.stage.client.clone(), sample.namespace);
     moves.create(&PostParams::default(), &object).await?;
     let object = format!("pm {name}");
     sample.has(&object, ".status.phase", "Completed").await?;

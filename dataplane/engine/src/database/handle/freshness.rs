@@ -3,8 +3,8 @@
 
 use super::Database;
 use crate::database::{Admission, Error, ForwardTo, RequestOptions};
-use orion_api::Code;
 use orion_api::hrana::ReadPolicy;
+use orion_api::{Code, Version};
 use std::time::Duration;
 
 impl Database {
@@ -21,6 +21,7 @@ impl Database {
         self.check_not_superseded()?;
         self.wait_for_confirmation(options.read_policy, options).await?;
         self.wait_for_position(options).await?;
+        self.check_not_superseded()?;
         if self.entry.has_left() {
             return Err(Error::moving());
         }
@@ -37,22 +38,34 @@ impl Database {
     /// entry, so a deposed leader would not notice that it was replaced. Tested by
     /// `a_replaced_leader_acknowledges_no_write_that_finds_nothing`.
     pub(in crate::database) async fn wait_to_write(&self, options: &RequestOptions) -> Result<(), Error> {
-        match options.read_policy.is_linearizable() {
-            true => Ok(()),
-            false => self.wait_for_confirmation(ReadPolicy::Strong, options).await,
+        if !options.read_policy.is_linearizable() {
+            self.wait_for_confirmation(ReadPolicy::Strong, options).await?;
         }
+        self.check_durability().await
     }
 
-    /// Must be called before a committed write is acknowledged.
+    /// Must be called before a write is acknowledged that has created or seen `version`.
     ///
     /// INVARIANT: with automatic failover, the group holds its lease after the commit. A standby may
     /// otherwise have taken over, and two groups would acknowledge writes. Tested by
     /// `a_partitioned_source_and_its_successor_never_serve_at_the_same_time`.
-    pub(in crate::database) async fn acknowledge_write(&self, options: &RequestOptions) -> Result<(), Error> {
+    pub(in crate::database) async fn acknowledge_write(
+        &self,
+        options: &RequestOptions,
+        version: Version,
+    ) -> Result<(), Error> {
         self.entry.write_regions.count(options.region.as_deref());
+        self.wait_until_durable(version).await?;
         self.group.wait_for_lease().await.map_err(|why| {
             let message = format!("{why}; this write is lost if a standby takes over, and applied otherwise");
             Error::new(Code::CommitUnknown, message)
+        })?;
+        self.group.catalog.replaced_by().map_or(Ok(()), |successor| {
+            let message = format!(
+                "group \"{}\" has taken over, and may or may not have this write",
+                successor.group
+            );
+            Err(Error::new(Code::CommitUnknown, message))
         })
     }
 

@@ -3,6 +3,7 @@
 //! write lock.
 
 mod controls;
+mod durability;
 mod fence;
 mod freshness;
 mod read;
@@ -182,7 +183,8 @@ impl Database {
 
     /// What signs its batons and session tokens.
     pub fn secret(&self) -> &Secret {
-        let catalog = self.standby.get().map_or(&self.group.catalog, |it| &it.source);
+        let replayed = self.standby.get().and_then(|it| it.replayed.as_ref());
+        let catalog = replayed.map_or(&self.group.catalog, |(source, _)| source);
         self.entry.secret.as_ref().unwrap_or(catalog.secret())
     }
 
@@ -336,7 +338,7 @@ impl Database {
             return Err(self.read_only());
         }
         let finished = self.write(work, unit, options).await?;
-        self.acknowledge_write(options).await?;
+        self.acknowledge_write(options, finished.seen.version).await?;
         Ok(finished)
     }
 
@@ -353,7 +355,7 @@ impl Database {
     fn check_served(&self) -> Result<(), Error> {
         self.check_not_superseded()?;
         match self.present().state() {
-            State::Active | State::Fenced => Ok(()),
+            State::Active | State::Fenced | State::Standby { .. } => Ok(()),
             State::Released | State::Moved { .. } => Err(Error::moving()),
             State::Dropped { .. } | State::Purged { .. } => {
                 Err(Error::new(Code::DatabaseNotFound, "the database was dropped"))
@@ -366,6 +368,9 @@ impl Database {
     fn check_not_superseded(&self) -> Result<(), Error> {
         match self.group.superseded().filter(|_| self.tables.get().is_none()) {
             Some(superseded) => Err(Error::new(Code::Unavailable, superseded.message.clone())),
+            None if self.tables.get().is_none() && self.group.catalog.replaced_by().is_some() => {
+                Err(Error::moving())
+            }
             None => Ok(()),
         }
     }

@@ -123,6 +123,7 @@ impl Database {
         read.map_err(|error| Error::new(Code::Unavailable, error_chain::text(&error)))?;
         let first = first_page(pages, content.clone()).await?;
         self.check_leads()?;
+        self.check_durability().await?;
         let write_lock = self.lock_writes(Duration::ZERO).await?;
         self.queue.begins_write("RESTORE");
         if let Some(replaced) = self.restored_with(key).await? {
@@ -175,7 +176,8 @@ impl Database {
         };
         commit.run(|| {}, ended).await;
         outcome?;
-        self.acknowledge_write(&RequestOptions::default()).await?;
+        self.acknowledge_write(&RequestOptions::default(), present.version.next())
+            .await?;
         Ok(present.version)
     }
 }

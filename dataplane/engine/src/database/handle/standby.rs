@@ -1,14 +1,18 @@
-//! Reads from a standby. Its handle reads the follower's catalog entry, and refuses everything that needs the
-//! database's owner.
+//! Reads from a standby. Its handle reads the follower's catalog entry or the group's copy, and refuses
+//! everything that needs the database's owner.
 
 use super::Database;
 use crate::database::{Error, ForwardTo, RequestOptions};
 use crate::standby::Readable;
 use orion_api::Code;
 use orion_api::hrana::ReadPolicy;
+use orion_core::clock::now_ms;
 use orion_core::entry::{TokenKeys, keys_at_target};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// How often a read checks whether a copy from another root has become fresh enough.
+const POLL: Duration = Duration::from_millis(20);
 
 impl Database {
     /// Whether this is the read-only handle of a standby.
@@ -26,16 +30,26 @@ impl Database {
 impl Readable {
     /// The keys that accept the same tokens here as at the source.
     pub(super) fn token_keys(&self) -> Option<Arc<TokenKeys>> {
-        let of_source = self.source.profile().unwrap_or_default().token_keys;
+        let profile = match &self.replayed {
+            Some((source, _)) => source.profile(),
+            None => self.group.catalog.following().map(|it| it.group.profile.clone()),
+        };
+        let of_source = profile.unwrap_or_default().token_keys;
         keys_at_target(self.entry.token_keys.load().as_deref(), &of_source, &[]).map(Arc::new)
     }
 
     /// The error for a write, a stream or a strong read.
     pub(super) fn refusal(&self) -> Error {
+        let source = match (&self.replayed, self.group.catalog.following()) {
+            (Some((_, follower)), _) => follower.source().clone(),
+            (None, Some(following)) if self.entry.is_standby() && !self.group.catalog.is_taking_over() => {
+                following.group.name.clone()
+            }
+            (None, _) => return Error::moving(),
+        };
         let message = format!(
-            "this is a read-only standby of database \"{}\"; send writes, interactive transactions and strong reads to group \"{}\"",
-            self.entry.name,
-            self.follower.source()
+            "this is a read-only standby of database \"{}\"; send writes, interactive transactions and strong reads to group \"{source}\"",
+            self.entry.name
         );
         Error {
             // The group's leader may already have promoted the database.
@@ -52,9 +66,15 @@ impl Readable {
             return Err(self.refusal());
         }
         let staleness = || {
-            let progress = self.follower.progress();
+            let Some((source, follower)) = &self.replayed else {
+                return match self.group.follow_progress().complete_until_ms {
+                    0 => Duration::MAX,
+                    at_ms => Duration::from_millis(now_ms().saturating_sub(at_ms)),
+                };
+            };
+            let progress = follower.progress();
             let archive = progress.archive.as_ref();
-            let current = archive.filter(|archive| Arc::ptr_eq(&archive.catalog, &self.source));
+            let current = archive.filter(|archive| Arc::ptr_eq(&archive.catalog, source));
             let lag_ms = current.and_then(|archive| archive.lag_ms());
             lag_ms.map_or(Duration::MAX, Duration::from_millis)
         };
@@ -70,11 +90,15 @@ impl Readable {
             has_session && options.min_applied.is_none_or(|wanted| wanted <= version)
         };
         let fresh = async {
-            while staleness() > bound || !has_position() {
-                self.follower.polled().await;
+            while (staleness() > bound || !has_position()) && !self.entry.has_left() {
+                match &self.replayed {
+                    Some((_, follower)) => drop(follower.polled().await),
+                    None => tokio::time::sleep(POLL).await,
+                }
             }
         };
         match tokio::time::timeout(options.read_timeout, fresh).await {
+            Ok(()) if self.entry.has_left() => Err(Error::moving()),
             Ok(()) => Ok(staleness()),
             Err(_) => Err(Error::new(
                 Code::StaleRead,

@@ -48,7 +48,7 @@ impl Hosted {
         imported: Option<&entry::Import>,
     ) -> Result<DatabaseInfo, LifecycleError> {
         let name = usable_name(name)?;
-        self.group.check_leads()?;
+        self.check_takes_changes()?;
         // An operation's database has the operation's id, so that a repetition finds what it made.
         let id = operation.map_or_else(DatabaseId::random, |operation| {
             DatabaseId::from_bytes(*operation.as_bytes())

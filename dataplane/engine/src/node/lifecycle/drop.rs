@@ -51,7 +51,7 @@ impl Hosted {
         meant: Meant<'_>,
         databases: &Databases,
     ) -> Result<DatabaseInfo, LifecycleError> {
-        self.group.check_leads()?;
+        self.check_takes_changes()?;
         let database = self.find_meant(meant).await?;
         let is_protected = || {
             database

@@ -61,6 +61,9 @@ pub enum LifecycleError {
     /// The group was recovered without this member.
     #[error("the group {0} was recovered, and this member belongs to a superseded incarnation")]
     Over(GroupName),
+    /// The group's standby in another root has taken over.
+    #[error("group \"{0}\" was replaced by group \"{1}\"; nothing was done; send this request to {2}")]
+    Replaced(GroupName, GroupName, String),
     /// The object store does not know the group.
     #[error(
         "group {0} was not founded in this object store and accepts no databases; configure its original store, or start a new group with empty data directories"
@@ -131,6 +134,7 @@ impl LifecycleError {
             | LifecycleError::GroupRefused(..)
             | LifecycleError::Ended(_)
             | LifecycleError::Over(_)
+            | LifecycleError::Replaced(..)
             | LifecycleError::OtherStore(_) => Code::MembershipConflict,
             LifecycleError::NotDeleted(_) | LifecycleError::NotErased(_) => Code::Unavailable,
             LifecycleError::Format { .. } => Code::FormatPending,

@@ -110,7 +110,7 @@ impl Drop for Running<'_> {
 impl Node {
     /// Fails if an import could not create its database now.
     pub async fn check_import(&self, hosted: &Hosted, name: &DatabaseName) -> Result<(), LifecycleError> {
-        hosted.group.check_leads()?;
+        hosted.check_takes_changes()?;
         usable_name(name.as_str())?;
         self.check_is_no_id(name.as_str())?;
         let level = hosted.group.catalog.format_level();

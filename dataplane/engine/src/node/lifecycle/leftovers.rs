@@ -55,7 +55,8 @@ impl Hosted {
             .current(id)
             .await?
             .is_some_and(|it| it.cause == Cause::OtherRoot);
-        if is_away && self.group.catalog.moves.arrival_of(id).is_none() {
+        let catalog = &self.group.catalog;
+        if is_away && catalog.moves.arrival_of(id).is_none() && catalog.holding(id).is_none() {
             chains.release_name(&departure.name, id, Uuid::new_v4()).await?;
         }
         Ok(())

@@ -207,7 +207,9 @@ impl Hosted {
             None => (database.state(), database.destination.load_full()),
         };
         let (dropped_at_ms, purged_at_ms) = match state {
-            State::Active | State::Fenced | State::Released | State::Moved { .. } => (None, None),
+            State::Active | State::Fenced | State::Released | State::Moved { .. } | State::Standby { .. } => {
+                (None, None)
+            }
             State::Dropped { at_ms } => (Some(at_ms), None),
             State::Purged { dropped_at_ms, at_ms } => (Some(dropped_at_ms), Some(at_ms)),
         };

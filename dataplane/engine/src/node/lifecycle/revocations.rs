@@ -42,7 +42,7 @@ async fn outlast(before_s: u64) {
 impl Hosted {
     /// Revokes every token that names the database and was issued until now.
     pub async fn revoke_tokens(&self, meant: Meant<'_>) -> Result<DatabaseInfo, LifecycleError> {
-        self.group.check_leads()?;
+        self.check_takes_changes()?;
         self.check_format("revoking tokens", REVOCATION_FORMAT)?;
         let one = self.changing_settings.begin().await;
         let database = self.find_meant(meant).await?;

@@ -4,7 +4,9 @@
 use super::{DatabaseInfo, LifecycleError, Meant};
 use crate::node::Hosted;
 use bytes::Bytes;
-use orion_api::admin::{Controls, POLICY_FORMAT, TENANT_FORMAT, TOKEN_KEYS_FORMAT};
+use orion_api::admin::{
+    Controls, DISTANCE_FORMAT, Durability, POLICY_FORMAT, TENANT_FORMAT, TOKEN_KEYS_FORMAT,
+};
 use orion_core::entry::{self, Kind, Limits, Policy, TokenKeys};
 
 impl Hosted {
@@ -15,7 +17,7 @@ impl Hosted {
         meant: Meant<'_>,
         change: impl FnOnce(&Limits) -> Limits,
     ) -> Result<DatabaseInfo, LifecycleError> {
-        self.group.check_leads()?;
+        self.check_takes_changes()?;
         // One after the other: each entry holds all limits.
         let one = self.changing_settings.begin().await;
         let database = self.find_meant(meant).await?;
@@ -36,7 +38,7 @@ impl Hosted {
         meant: Meant<'_>,
         keys: TokenKeys,
     ) -> Result<DatabaseInfo, LifecycleError> {
-        self.group.check_leads()?;
+        self.check_takes_changes()?;
         let one = self.changing_settings.begin().await;
         let database = self.find_meant(meant).await?;
         let before = database.token_keys.load_full();
@@ -75,7 +77,7 @@ impl Hosted {
         meant: Meant<'_>,
         change: impl FnOnce(Policy) -> Policy,
     ) -> Result<DatabaseInfo, LifecycleError> {
-        self.group.check_leads()?;
+        self.check_takes_changes()?;
         // One after the other: each entry holds all policies.
         let one = self.changing_settings.begin().await;
         let database = self.find_meant(meant).await?;
@@ -87,6 +89,9 @@ impl Hosted {
                     "a database's own statement_time_max_ms",
                     entry::LARGE_COMMIT_FORMAT,
                 )?;
+            }
+            if policy.durability().is_some() {
+                self.check_format("a durability", DISTANCE_FORMAT)?;
             }
             if policy.expires_at_ms().is_some() {
                 self.check_format("a time to live", entry::BRANCH_FORMAT)?;
@@ -106,7 +111,7 @@ impl Hosted {
         meant: Meant<'_>,
         change: impl FnOnce(Controls) -> Controls,
     ) -> Result<(), LifecycleError> {
-        self.group.check_leads()?;
+        self.check_takes_changes()?;
         let one = self.changing_settings.begin().await;
         let database = self.find_meant(meant).await?;
         let before = self.info(&database).controls;
@@ -120,6 +125,15 @@ impl Hosted {
             self.group.write_within(Some(one), Kind::SetControls(set)).await?;
         }
         Ok(())
+    }
+
+    /// Fails unless this group can acknowledge writes at this level.
+    pub fn check_durability(&self, level: Durability) -> Result<(), LifecycleError> {
+        self.check_takes_changes()?;
+        match self.group.lacks_for(level) {
+            Some(why) => Err(LifecycleError::Controls(why.to_owned())),
+            None => Ok(()),
+        }
     }
 
     /// Fails unless a database of this group can have these controls.

@@ -396,6 +396,90 @@ fn members_that_are_far_apart_write_and_read() {
     }
 }
 
+/// Three voters with the timings for the world. The leader's round trips take 100 and 260 ms, and that between
+/// its followers takes 260 ms.
+async fn distant_voters(seed: u64) -> (Arc<World>, RunningNode) {
+    let (world, leader) = three_voters(seed).await;
+    let placement = orion_api::admin::GroupPlacement {
+        timings: orion_api::admin::Timings::WORLD,
+        ..Default::default()
+    };
+    let set = leader.group.set_setting(None, "", Some(&placement));
+    set.await.expect("the timings are set");
+    tokio::time::sleep(2 * LEASE).await;
+    let nodes = Vec::from_iter(world.running_nodes().into_iter().map(|it| it.node));
+    let far = *nodes
+        .iter()
+        .find(|node| **node != leader.node)
+        .expect("a follower");
+    for (from, to) in nodes.iter().flat_map(|from| nodes.iter().map(|to| (*from, *to))) {
+        world
+            .net
+            .slow((from, to), if from == far || to == far { 130 } else { 50 });
+    }
+    (world, leader)
+}
+
+#[test]
+fn distant_voters_hold_their_leader_under_load_and_replace_a_killed_one() {
+    for seed in 0..tier::pick(1, 5) {
+        on_one_thread(seed, async {
+            let (world, leader) = distant_voters(seed).await;
+            let (term, began) = (leader.group.serving_term(), tokio::time::Instant::now());
+            let mut element = 2;
+            while began.elapsed() < Duration::from_secs(tier::pick(30, 300)) {
+                element += 1;
+                assert_eq!(
+                    commit(&leader, element, element).await,
+                    Observed::Done,
+                    "seed {seed}"
+                );
+                assert!(leader.group.is_certain(), "seed {seed}");
+            }
+            assert_eq!((leader.group.serving_term(), leader.group.deferrals()), (term, 0));
+            world.member(leader.node).expect("a member").crash(&world);
+            let next = next_leader(&world, Duration::from_secs(8))
+                .await
+                .expect("a new leader");
+            let (term, began) = (next.group.serving_term(), tokio::time::Instant::now());
+            for element in 0..20 {
+                assert_eq!(commit(&next, 1, element).await, Observed::Done, "seed {seed}");
+            }
+            assert!(
+                began.elapsed() < 20 * Duration::from_millis(260) * 6 / 5,
+                "{:?}",
+                began.elapsed()
+            );
+            assert_eq!(next.group.serving_term(), term, "seed {seed}");
+        });
+    }
+}
+
+#[test]
+fn a_distant_leader_that_is_cut_off_loses_its_lease_before_another_is_elected() {
+    for seed in 0..tier::pick(2, 10) {
+        on_one_thread(seed, async {
+            let (world, leader) = distant_voters(seed).await;
+            tokio::time::sleep(4 * LEASE).await;
+            let mut others = world.running_nodes();
+            others.retain(|it| it.node != leader.node);
+            let links = others
+                .iter()
+                .flat_map(|it| [(it.node, leader.node), (leader.node, it.node)]);
+            world.net.cut(&Vec::from_iter(links));
+            tokio::time::sleep(2 * LEASE).await;
+            assert!(leader.group.is_certain(), "the promises outlast openraft's lease");
+            for _ in 0..800 {
+                if others.iter().any(|it| it.group.metrics().state.is_leader()) {
+                    return assert!(!leader.group.is_certain(), "seed {seed}");
+                }
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            panic!("no leader was elected with seed {seed}");
+        });
+    }
+}
+
 /// Each flush of the followers takes so many milliseconds more.
 fn slow_followers(world: &World, leader: &RunningNode, flushes_ms: &[u64]) {
     let followers = world

@@ -98,6 +98,9 @@ impl Catalog {
     }
 
     fn begin(&self, record: MoveRecord) -> Result<MoveRecord, Refused> {
+        if self.replaced_by().is_some() {
+            return Err(Refused::Fenced);
+        }
         let database = self.get(record.database).filter(|database| database.is_owned());
         if database.ok_or(Refused::NoDatabase)?.epoch != record.epoch {
             return Err(Refused::Epoch);

@@ -73,9 +73,13 @@ impl Database {
     ///
     /// A move loses no version, so it adds no [`Origin`]: every session token of the source stays valid.
     pub fn from_offer(offer: &Offer, side: Side) -> Option<Database> {
+        Database::from_offer_in(Epoch(offer.create.as_ref()?.epoch).next(), offer, side)
+    }
+
+    pub(in crate::group) fn from_offer_in(epoch: Epoch, offer: &Offer, side: Side) -> Option<Database> {
         let released = offer.create.as_ref()?;
         let id = DatabaseId::from_bytes(released.database.as_ref().try_into().ok()?);
-        let (epoch, base_epoch) = (Epoch(released.epoch).next(), Epoch(offer.base_epoch));
+        let base_epoch = Epoch(offer.base_epoch);
         let create = entry::Create {
             epoch: epoch.0,
             ..released.clone()

@@ -101,6 +101,9 @@ pub(super) struct DatabaseMessage {
     /// Since level 6.
     #[prost(message, optional, tag = "24")]
     pub(in crate::group) last: Option<entry::LastState>,
+    /// Present in the copy of another root's database: whether it is leaving. Since level 6.
+    #[prost(bool, optional, tag = "25")]
+    pub(in crate::group) standby: Option<bool>,
 }
 
 /// Where a database went, and when.

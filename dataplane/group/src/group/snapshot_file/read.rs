@@ -230,7 +230,7 @@ fn restore(message: DatabaseMessage) -> Option<Database> {
         (None, _) if message.is_fenced => State::Fenced,
         (None, _) if message.is_released => State::Released,
         (None, _) => match message.moved {
-            None => State::Active,
+            None => (message.standby).map_or(State::Active, |is_leaving| State::Standby { is_leaving }),
             Some(moved) => {
                 let (group, endpoint) = (moved.group.parse().ok()?, moved.endpoint);
                 database

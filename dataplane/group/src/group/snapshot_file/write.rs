@@ -197,7 +197,9 @@ impl CapturedDatabase {
     fn message(&self) -> DatabaseMessage {
         let (database, snapshot) = (&self.database, &self.snapshot);
         let (dropped_at_ms, purged_at_ms) = match self.state {
-            State::Active | State::Fenced | State::Released | State::Moved { .. } => (None, None),
+            State::Active | State::Fenced | State::Released | State::Moved { .. } | State::Standby { .. } => {
+                (None, None)
+            }
             State::Dropped { at_ms } => (Some(at_ms), None),
             State::Purged { dropped_at_ms, at_ms } => (Some(dropped_at_ms), Some(at_ms)),
         };
@@ -266,6 +268,10 @@ impl CapturedDatabase {
             base_epoch: Some(database.base_of(snapshot).0).filter(|base| *base != database.epoch.0),
             secret: secret.map_or_else(Bytes::new, |secret| Bytes::copy_from_slice(&secret)),
             is_fenced: self.state == State::Fenced,
+            standby: match self.state {
+                State::Standby { is_leaving } => Some(is_leaving),
+                _ => None,
+            },
             is_released: self.state == State::Released,
             moved,
             replicas: self.replicas.to_vec(),

@@ -11,9 +11,10 @@ use axum::routing::{get, patch, post, put};
 use bytes::Bytes;
 use http::HeaderMap;
 use orion_api::admin::{
-    Arrival, ArrivalCheck, CancelOperation, ChangePlacement, CreateGroup, DeclareStandby, Grant, Group,
-    MemberSettings, MovePlan, Operation, OperationId, OperationList, ProbeForwarding, Probed,
-    RepairOperation, RequestGrant, Standby, StandbyList, StartMove, StartPromotion, TransferRequest,
+    Arrival, ArrivalCheck, CancelOperation, ChangePlacement, CreateGroup, DeclareStandby, FollowSource,
+    Grant, Group, MemberSettings, MovePlan, NameStandby, Operation, OperationId, OperationList, Pairing,
+    ProbeForwarding, Probed, RepairOperation, RequestGrant, Standby, StandbyList, StartMove, StartPromotion,
+    TransferRequest,
 };
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
@@ -109,6 +110,12 @@ pub trait PlacementAdmin: Send + Sync {
     ) -> Result<Grant, Error>;
     /// Revokes that permission.
     async fn revoke_grant(&self, name: DatabaseName, group: GroupName) -> Result<(), Error>;
+    /// Names a group's standby in another root.
+    async fn name_remote_standby(&self, group: GroupName, request: NameStandby) -> Result<Pairing, Error>;
+    /// Revokes that pairing.
+    async fn remove_remote_standby(&self, group: GroupName, force: bool) -> Result<Group, Error>;
+    /// Makes a group follow a source in another root, or with `None` stop following it.
+    async fn set_source(&self, group: GroupName, request: Option<FollowSource>) -> Result<Group, Error>;
     /// Serves a request of such a group, if `token` is that of its grant.
     async fn transfer(
         &self,

@@ -57,6 +57,7 @@ impl Admin for Map {
             read_policy: ReadPolicy::Strong,
             dropped_retention_ms: None,
             statement_time_max_ms: None,
+            durability: None,
             operation: None,
             endpoint: None,
         };
@@ -201,12 +202,14 @@ async fn the_typed_client_does_what_the_routes_offer() {
     client.create_database(&wish("b")).await.expect("created");
     assert_eq!(client.get_database(&first.name).await.expect("there"), first);
     let change = ChangeDatabase {
+        force_durability: false,
         labels: Default::default(),
         quotas: Default::default(),
         block: None,
         delete_protection: None,
         ttl_ms: None,
         statement_time_max_ms: None,
+        durability: None,
         limits: LimitsChange {
             streams: Some(Some(3)),
             ..LimitsChange::default()

@@ -34,6 +34,12 @@ pub struct Append {
     /// In a heartbeat: no quorum has answered the leader for a while.
     #[prost(bool, tag = "6")]
     pub(crate) lacks_quorum: bool,
+    /// In a heartbeat: the promise that the leader asks for, or 0 with the default timings.
+    #[prost(uint32, tag = "7")]
+    pub(crate) lease_ms: u32,
+    /// The election timeout that goes with that promise.
+    #[prost(uint32, tag = "8")]
+    pub(crate) election_ms: u32,
 }
 
 /// One entry. The checksum goes from the leader's memory to the follower's: TCP's own is weak.
@@ -122,8 +128,7 @@ impl From<AppendEntriesRequest<Types>> for Append {
             prev: request.prev_log_id.map(Into::into),
             committed: request.leader_commit.map(Into::into),
             entries: request.entries.into_iter().map(Into::into).collect(),
-            retired: None,
-            lacks_quorum: false,
+            ..Append::default()
         }
     }
 }
@@ -153,6 +158,9 @@ pub struct Appended {
     /// The member's log cannot grow. Set only in heartbeat responses.
     #[prost(bool, tag = "6")]
     pub(crate) is_full: bool,
+    /// For how long the member has promised to vote for no other. Set only in heartbeat responses.
+    #[prost(uint32, tag = "7")]
+    pub(crate) promised_ms: u32,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]

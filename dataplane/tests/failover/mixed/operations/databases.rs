@@ -180,6 +180,25 @@ pub async fn from_template(world: &mut World) {
     world.add(created, place, Ledger::with_rows(&rows));
 }
 
+/// Makes the writes of a database wait for the archive, or no longer.
+pub async fn set_durability(world: &mut World) {
+    let Some(database) = world.pick(Database::is_live) else {
+        return;
+    };
+    let durability = world.rng.random_bool(0.7).then_some(admin::Durability::Archive);
+    world.note(format_args!("give {database} the durability {durability:?}"));
+    let change = ChangeDatabase {
+        durability: Some(durability),
+        ..ChangeDatabase::default()
+    };
+    let client = &world.server_of(&database).client;
+    let changed = client
+        .change_database(&database.name, &change)
+        .await
+        .expect("a policy");
+    assert_eq!(changed.durability, durability);
+}
+
 /// Labels a database, reads its usage, and has a drop refused.
 pub async fn control(world: &mut World) {
     let Some(database) = world.pick(Database::is_live) else {
