@@ -327,6 +327,9 @@ async fn writers_use_one_address_while_the_fleet_changes() {
         member(&root, "c", "auto", "")
     );
     let (address, writers) = (a.admin(), Writers::start(&mut SmallRng::seed_from_u64(1)));
+    // The placer goes by reports that may be an interval old.
+    let has_all = |it: &Fleet| it.groups.len() == 3;
+    until("it knows all groups", async || address.fleet().await, has_all).await;
     let mut databases = Vec::new();
     for number in 0..18 {
         let created = create(&a, &format!("db{number:02}"), (number < 2).then_some("c")).await;
