@@ -1,9 +1,12 @@
-//! Compiles the source that `libsqlite3-sys` bundles, with the options that the server needs and with a
-//! counter of visited rows. It also reports to the authorizer the uses of tables that SQLite leaves out.
+//! Compiles the source that `libsqlite3-sys` bundles, with the options that the server needs and with three
+//! additions:
 //!
-//! SQLite has no such counter. Its own option for this, `SQLITE_ENABLE_STMT_SCANSTATUS`, reads the
-//! processor's clock twice for each instruction, and misses triggers and `count(*)`. The build fails if a new
-//! release of SQLite no longer has a line that [`ADDITIONS`] names.
+//! - A counter of visited rows. SQLite's own option for this, `SQLITE_ENABLE_STMT_SCANSTATUS`, reads the
+//!   processor's clock twice for each instruction, and misses triggers and `count(*)`.
+//! - Reports to the authorizer of the uses of tables that SQLite leaves out.
+//! - Calls of the progress handler during long operations.
+//!
+//! The build fails if a new release of SQLite no longer has a line that an [`Addition`] names.
 //!
 //! The result is linked as a whole archive, so the linker takes no symbol from the copy that `libsqlite3-sys`
 //! compiles. `.cargo/config.toml` makes that copy empty, to save its build time.
@@ -18,19 +21,10 @@ const OPTIONS: &str = "-DSQLITE_DEFAULT_FOREIGN_KEYS=1 -DSQLITE_DEFAULT_MEMSTATU
     -DSQLITE_MAX_EXPR_DEPTH=1000 -DSQLITE_OMIT_LOAD_EXTENSION -DSQLITE_SOUNDEX -DSQLITE_TEMP_STORE=1 \
     -DSQLITE_THREADSAFE=1 -DSQLITE_USE_URI -DHAVE_ISNAN -DHAVE_LOCALTIME_R -DHAVE_USLEEP=1";
 
-/// Statements that SQLite runs by itself, to load the schema or inside a module, do not count.
-const HEAD: &str = "#define VISIT(N) (db->nVisited += db->nVdbeExec==1 && !db->init.busy ? (N) : 0)
-#define ASK(CODE, T) if( T ) sqlite3AuthCheck(pParse, CODE, T->zName, 0, 0)\n";
+/// A text, how often the source has it, and what is added after it. `src/head.c` has the macros.
+type Addition = (&'static str, usize, &'static str);
 
-/// `src/lib.rs` describes these functions.
-const TAIL: &str = "sqlite3_uint64 orion_rows_visited(sqlite3 *db){ return db->nVisited; }
-int orion_is_nested(sqlite3 *db){
-  Parse *p = db->pParse ? sqlite3ParseToplevel(db->pParse) : 0;
-  return db->nVdbeExec>0 || (p && (p->nested || p->pOuterParse));
-}\n";
-
-/// Each text, how often the source has it, and what is added after it.
-const ADDITIONS: [(&str, usize, &str); 12] = [
+const USES_OF_TABLES: [Addition; 5] = [
     (
         "\n  sqlite3VtabMakeWritable(pParse, pTab);",
         1,
@@ -53,6 +47,9 @@ const ADDITIONS: [(&str, usize, &str); 12] = [
         2,
         " ASK(101, pTab);",
     ),
+];
+
+const VISITED_ROWS: [Addition; 7] = [
     ("\n  int nVdbeExec;", 1, " u64 nVisited;"),
     // A seek in a range, and a lookup by rowid.
     ("\n      goto seek_not_found;\n    }\n  }", 1, " VISIT(1);"),
@@ -68,12 +65,84 @@ const ADDITIONS: [(&str, usize, &str); 12] = [
     ),
 ];
 
+/// SQLite calls the progress handler only at the jumps of a program. One function call can take the product of
+/// two lengths, and a program without a jump can have thousands of calls or comparisons.
+const LONG_OPERATIONS: [Addition; 13] = [
+    ("\n  int nVdbeExec;", 1, " u64 nSteps;"),
+    (
+        "\n  (*pCtx->pFunc->xSFunc)(pCtx, pCtx->argc, pCtx->argv);/* IMP: R-24505-23230 */",
+        1,
+        " for(i=0; i<pCtx->argc; i++) db->nSteps += STEPS_OF(pCtx->argv[i]); \
+          if( pCtx->isError==SQLITE_INTERRUPT || (!pCtx->isError && IS_OVER(db, 0)) ){ \
+            pCtx->isError = 0; rc = SQLITE_INTERRUPT; goto abort_due_to_error; }",
+    ),
+    (
+        "\n    res = sqlite3MemCompare(pIn3, pIn1, pOp->p4.pColl);",
+        1,
+        " if( IS_OVER(db, STEPS_OF(pIn1)) ){ rc = SQLITE_INTERRUPT; goto abort_due_to_error; }",
+    ),
+    // LIKE and GLOB. Each attempt at a match reads the pattern at most once.
+    (
+        "\n  u8 noCase;            /* true to ignore case differences */",
+        1,
+        " sqlite3_context *pCall; int nPattern;",
+    ),
+    (
+        "\n  zB = sqlite3_value_text(argv[0]);\n  zA = sqlite3_value_text(argv[1]);",
+        1,
+        " backupInfo = *pInfo; pInfo = &backupInfo; pInfo->pCall = context; pInfo->nPattern = nPat;",
+    ),
+    (
+        "\n  const u8 *zEscaped = 0;          /* One past the last escaped input char */",
+        1,
+        " if( pInfo->pCall && CALL_IS_OVER(pInfo->pCall, pInfo->nPattern) ) return SQLITE_NOWILDCARDMATCH;",
+    ),
+    // trim, unhex and json_patch
+    (
+        "\n        if( i>=nChar ) break;",
+        2,
+        " if( CALL_IS_OVER(context, i) ) break;",
+    ),
+    (
+        "\n        if( !strContainsChar(zPass, nPass, ch) ) goto unhex_null;",
+        1,
+        " if( CALL_IS_OVER(pCtx, nPass) ) goto unhex_null;",
+    ),
+    (
+        "\n    iTCursor = iTStart;",
+        1,
+        " if( IS_OVER(pTarget->db, pTarget->nBlob) ) return JSON_MERGE_OVER;",
+    ),
+    (
+        "\n    if( rc==JSON_MERGE_OK ){\n      jsonReturnParse(ctx, pTarget);",
+        1,
+        " }else if( rc==JSON_MERGE_OVER ){ ctx->isError = SQLITE_INTERRUPT;",
+    ),
+    // FTS5's list of the matches in a row, its snippet, and FTS4's matchinfo
+    (
+        "\n        if( iBest<0 ) break;",
+        1,
+        " if( orionFts5IsOver(pCsr, nIter) ){ rc = SQLITE_INTERRUPT; break; }",
+    ),
+    (
+        "\n  sqlite3_int64 iEnd = (sqlite3_int64)iPos + nToken;\n\n  rc = pApi->xInstCount(pFts, &nInst);",
+        1,
+        " if( rc==SQLITE_OK && orionFts5IsOver(pFts, nInst) ) rc = SQLITE_INTERRUPT;",
+    ),
+    (
+        "\n      if( fts3LcsIteratorAdvance(pAdv) ) nLive--;",
+        1,
+        " if( IS_OVER(((Fts3Table*)pCsr->base.pVtab)->db, pInfo->nPhrase) ){ \
+            rc = SQLITE_INTERRUPT; goto matchinfo_lcs_out; }",
+    ),
+];
+
 fn main() {
     let folder =
         |name| PathBuf::from(env::var_os(name).expect("cargo and libsqlite3-sys name their folders"));
     let source = fs::read_to_string(folder("DEP_SQLITE3_INCLUDE").join("sqlite3.c"));
     let mut source = source.expect("libsqlite3-sys bundles SQLite's source");
-    for (text, times, addition) in ADDITIONS {
+    for (text, times, addition) in [&USES_OF_TABLES[..], &VISITED_ROWS, &LONG_OPERATIONS].concat() {
         assert_eq!(
             source.matches(text).count(),
             times,
@@ -82,7 +151,8 @@ fn main() {
         source = source.replace(text, &[text, addition].concat());
     }
     let file = folder("OUT_DIR").join("sqlite3.c");
-    fs::write(&file, [HEAD, &source, TAIL].concat()).expect("the build's folder is writable");
+    let parts = [include_str!("src/head.c"), &source, include_str!("src/tail.c")];
+    fs::write(&file, parts.concat()).expect("the build's folder is writable");
     cc::Build::new()
         .file(file)
         .flags(OPTIONS.split_whitespace())

@@ -404,9 +404,14 @@ fn livez_fails_when_statements_are_stuck_and_the_process_still_stops() {
         BufReader::new(client)
     };
     let livez = || line_with(&mut send("GET /livez", ""), "HTTP/1.1");
-    // One call of trim() that takes the product of two lengths, and that SQLite cannot interrupt.
-    let sql = "SELECT trim(printf('%.*c', 4000000, 'a'), printf('%.*c', 1000000, 'b') || 'a')";
-    let body = format!(r#"{{"requests":[{{"type":"execute","stmt":{{"sql":"{sql}"}}}}]}}"#);
+    let body_of = |sql: &str| format!(r#"{{"requests":[{{"type":"execute","stmt":{{"sql":"{sql}"}}}}]}}"#);
+    let create = body_of("CREATE TABLE t AS SELECT hex(zeroblob(2000000)) AS v");
+    line_with(&mut send("POST /v2/pipeline", &create), "HTTP/1.1");
+    // Each condition converts the text to a number, and SQLite checks no deadline between them.
+    let body = body_of(&format!(
+        "SELECT CASE {} END FROM t",
+        "WHEN v THEN 1 ".repeat(20_000)
+    ));
     line_with(&mut send("POST /v2/pipeline", &body), "HTTP/1.1");
     assert!(livez().contains("200"), "one stuck thread is within the limit");
     line_with(&mut send("POST /v2/pipeline", &body), "HTTP/1.1");

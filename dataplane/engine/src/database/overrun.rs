@@ -1,8 +1,8 @@
 //! Detects statements that keep running long after their time limit.
 //!
-//! SQLite checks for a timeout at backward jumps of its program, and the allocator checks on each call
-//! (`vfs/heap.rs` in `orion-sqlite`). Thousands of comparisons or LIKEs on one large value reach neither, and
-//! may take days. SQLite cannot interrupt them, so they are isolated instead:
+//! SQLite checks for a timeout at backward jumps of its program and in its slow functions, and the allocator
+//! checks on each call (`vfs/heap.rs` in `orion-sqlite`). Thousands of conversions of one large value, or one
+//! pattern match of a Lua script, reach none of these. They cannot be interrupted, so they are isolated:
 //!
 //! 1. Work on an SQL thread is [`timed`]. After its time limit, the watchdog (`threads.rs`)
 //!    [checks](Stopwatch::check) whether it still uses CPU. Waiting for the object store does not count.
@@ -13,8 +13,8 @@
 //! The statement keeps its place in the lane, its heap, and the write lock if it holds it. So only its own
 //! database is affected.
 //!
-//! Ending such a statement would need a modified SQLite or a process for each database. It keeps its slot in
-//! the lane so that its database cannot create ever more stuck threads.
+//! Ending every such statement would need a process for each database. It keeps its slot in the lane so that
+//! its database cannot create ever more stuck threads.
 
 use super::lane::{Blockage, Dismissal, Lane};
 use orion_api::DatabaseId;

@@ -114,9 +114,14 @@ async fn begin_read(database: &Arc<Database>, time: Option<Duration>) -> (JoinHa
 async fn a_call_that_sqlite_cannot_end_does_not_keep_its_client_waiting() {
     let dir = tempfile::tempdir().expect("a folder");
     let setup = start(dir.path(), 1).await;
-    // Two billion comparisons.
-    let like = format!("SELECT hex(zeroblob(4000000)) LIKE '%{}1'", "0".repeat(250));
-    let error = setup.try_run(&[&like]).await.expect_err("it is given up");
+    set_statement_time(&setup, 0);
+    setup
+        .run(&["INSERT INTO t (v) VALUES (hex(zeroblob(2000000)))"])
+        .await;
+    set_statement_time(&setup, 200);
+    // Each condition converts the text to a number.
+    let sql = format!("SELECT CASE {} END FROM t", "WHEN v THEN 1 ".repeat(1000));
+    let error = setup.try_run(&[&sql]).await.expect_err("it is given up");
     assert_eq!(error.code, Code::TransactionTimeout, "{error}");
     setup.node.stop().await;
 }

@@ -10,12 +10,8 @@
 //! - `geopoly_overlap` and `geopoly_within` (`polygons`) refuse very large polygons.
 //! - `random` and `randomblob` (`random`) avoid a lock that all connections share.
 //!
-//! `LIKE` and `GLOB` cannot be replaced: SQLite would stop using an index for `LIKE 'abc%'`.
-//!
-//! LIMIT: other functions also take the product of two lengths, and cannot be interrupted: `LIKE`, `GLOB`,
-//! `trim`, `unhex`, `json_patch`, FTS5's `bm25`, `highlight` and `snippet`, and FTS4's `matchinfo`. With
-//! values of many megabytes a call can run for hours. The engine gives up on such a statement and isolates
-//! its thread (see "stuck statements" in the `database` module of `orion-engine`).
+//! `LIKE` and `GLOB` cannot be replaced: SQLite would stop using an index for `LIKE 'abc%'`. They and the other
+//! slow functions check the deadline by additions to SQLite's source, in `orion-libsqlite`.
 
 mod own;
 pub(super) mod polygons;

@@ -5,7 +5,7 @@ use super::fixture::{
 };
 use crate::sql::budget::GRACE;
 use crate::sql::{Args, Budget, Code, Connection, Error, Kind, Value, compile_options};
-use orion_core::clock::work_for;
+use orion_core::clock::{thread_time, work_for};
 use rusqlite::ffi;
 use std::time::{Duration, Instant};
 
@@ -608,6 +608,51 @@ fn a_text_that_finds_no_memory_on_its_way_out_is_an_error() {
         ("SQLITE_NOMEM", Kind::TooLarge)
     );
     assert_eq!(integer(&mut connection, "SELECT 1"), 1);
+}
+
+#[test]
+fn one_long_operation_ends_at_its_deadline() {
+    let (_, mut connection) = writer();
+    let keys = |prefix| Vec::from_iter((0..60_000).map(|n| format!(r#""{prefix}{n}":1"#))).join(",");
+    let (words, query) = ("a ".repeat(100_000), "a ".repeat(200));
+    for sql in [
+        "CREATE TABLE t (a, b); CREATE TABLE objects (a, b); CREATE TABLE done (v)",
+        "INSERT INTO t VALUES (printf('%.*c', 8000000, 'g'), printf('%.*c', 1000000, 'h') || 'g')",
+        &format!("INSERT INTO objects VALUES ('{{{}}}', NULL)", keys("a")),
+        &format!("UPDATE objects SET b = '{{{}}}'", keys("b")),
+        &format!("CREATE VIRTUAL TABLE f4 USING fts4; INSERT INTO f4 VALUES ('{words}')"),
+        &format!("CREATE VIRTUAL TABLE f5 USING fts5(v); INSERT INTO f5 VALUES ('{words}')"),
+    ] {
+        script(&mut connection, sql);
+    }
+    let almost = "g".repeat(250);
+    let in_a_row = |condition: &str| format!("CASE {} END", format!("WHEN {condition} THEN 1 ").repeat(2000));
+    let once = "FROM (SELECT a FROM t LIMIT 1 OFFSET 0)";
+    for select in [
+        format!("a LIKE '%{almost}x' FROM t"),
+        format!("a GLOB '*[g]{almost}x' FROM t"),
+        "ltrim(a, b) FROM t".to_owned(),
+        "rtrim(a, b) FROM t".to_owned(),
+        "unhex(a, b) FROM t".to_owned(),
+        "json_patch(a, b) FROM objects".to_owned(),
+        format!("length(matchinfo(f4, 's')) FROM f4 WHERE f4 MATCH '{query}'"),
+        format!("bm25(f5) FROM f5('{query}')"),
+        format!("rank FROM f5('{query}')"),
+        "snippet(f5, 0, '', '', '', 9) FROM f5('a')".to_owned(),
+        format!("{} {once}", in_a_row("a < a COLLATE NOCASE")),
+        format!("{} {once}", in_a_row("length(a) = 0")),
+    ] {
+        let (mut short, began) = (Budget::lasting(Duration::from_millis(100), 1000), thread_time());
+        let insert = format!("INSERT INTO done SELECT {select}");
+        let ended = connection.execute(&insert, &Args::NONE, true, &mut short);
+        let (took, select) = (thread_time() - began, &select[..select.len().min(50)]);
+        assert_eq!(ended.expect_err(select).kind(), Kind::Deadline, "{select}");
+        assert!(took < Duration::from_secs(1), "{select}: {took:?}");
+        assert_eq!(integer(&mut connection, "SELECT count(*) FROM done"), 0);
+    }
+    // The checks change no result.
+    let long = "SELECT (a LIKE '%gg') + (a GLOB '*[g]') + length(trim(a || 'x', 'hg')) FROM t";
+    assert_eq!(integer(&mut connection, long), 3);
 }
 
 #[test]

@@ -1,0 +1,25 @@
+/* Precedes SQLite's source. build.rs inserts the uses of these macros. */
+
+/* Counts visited rows. Statements that SQLite runs by itself, to load the schema or inside a module, do not
+** count. */
+#define VISIT(N) (db->nVisited += db->nVdbeExec==1 && !db->init.busy ? (N) : 0)
+
+/* Reports the use of a table to the authorizer. */
+#define ASK(CODE, T) if( T ) sqlite3AuthCheck(pParse, CODE, T->zName, 0, 0)
+
+/* Counts N steps inside one operation, and is true if the statement must end. A step is about one byte of
+** work, so the progress handler runs every 0.1 to 1 ms. */
+#define IS_OVER(DB, N) (((DB)->nSteps += (N)) > (1<<18) && orionIsOver(DB))
+
+/* The same in an SQL function. Its result is then ignored. */
+#define CALL_IS_OVER(CTX, N) (IS_OVER((CTX)->pOut->db, N) && ((CTX)->isError = SQLITE_INTERRUPT))
+
+/* The steps that it takes to read a value. */
+#define STEPS_OF(MEM) ((MEM)->flags & (MEM_Str|MEM_Blob) ? (MEM)->n : 0)
+
+/* A result of jsonMergePatch() that SQLite does not use. */
+#define JSON_MERGE_OVER 99
+
+struct sqlite3;
+static int orionIsOver(struct sqlite3*);
+static int orionFts5IsOver(void*, int);
