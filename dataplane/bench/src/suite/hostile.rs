@@ -2,8 +2,11 @@
 //! measured one. The suite measures their effect on that database's latency.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
+use std::time::Instant;
+
+use futures::future::join_all;
 
 use crate::connection::Connection;
 use crate::runtime;
@@ -15,8 +18,10 @@ use crate::target::Target;
 pub(super) enum Tenant {
     /// Endless queries, sorts that need space, large writes.
     Heavy,
-    /// Queries of about 0.1 ms, on as many connections as the measured database has.
+    /// Queries of about 0.1 ms, on 64 connections.
     Chatty,
+    /// Single-row inserts on as many connections.
+    Inserting,
     /// Queries of 5 to 10 ms.
     Busy,
     /// Writes of 5 to 10 ms. They use four databases, because each database has one writer.
@@ -26,9 +31,10 @@ pub(super) enum Tenant {
 }
 
 impl Tenant {
-    pub(super) const ALL: [Tenant; 5] = [
+    pub(super) const ALL: [Tenant; 6] = [
         Tenant::Heavy,
         Tenant::Chatty,
+        Tenant::Inserting,
         Tenant::Busy,
         Tenant::Writing,
         Tenant::Bulky,
@@ -38,6 +44,7 @@ impl Tenant {
         match self {
             Tenant::Heavy => "a tenant with heavy queries and large writes",
             Tenant::Chatty => "a tenant with short queries on 64 connections",
+            Tenant::Inserting => "a tenant with short writes on 64 connections",
             Tenant::Busy => "a tenant with many queries of 5 to 10 ms",
             Tenant::Writing => "four tenants with many writes of 5 to 10 ms",
             Tenant::Bulky => "a tenant with large results and bodies",
@@ -47,7 +54,7 @@ impl Tenant {
     fn databases(self) -> Vec<String> {
         let count = match self {
             Tenant::Writing => 4,
-            Tenant::Heavy | Tenant::Chatty | Tenant::Busy | Tenant::Bulky => 1,
+            Tenant::Heavy | Tenant::Chatty | Tenant::Inserting | Tenant::Busy | Tenant::Bulky => 1,
         };
         (0..count)
             .map(|number| format!("bench-hostile-{number}"))
@@ -66,6 +73,7 @@ impl Tenant {
                 "DELETE FROM big".into(),
             ],
             Tenant::Chatty => vec![count(" LIMIT 400") + " SELECT max(i) FROM n"; 64],
+            Tenant::Inserting => vec!["INSERT INTO big VALUES (zeroblob(100))".into(); 64],
             Tenant::Busy => vec![count(" LIMIT 40000") + " SELECT max(i) FROM n"; 8],
             Tenant::Writing => vec![count(" LIMIT 40000") + " INSERT INTO big SELECT max(i) FROM n"; 2],
             Tenant::Bulky => {
@@ -79,8 +87,15 @@ impl Tenant {
 
 /// Runs until it is dropped.
 pub(super) struct Hostile {
-    stop: Arc<AtomicBool>,
-    threads: Vec<JoinHandle<()>>,
+    shared: Arc<Shared>,
+    thread: Option<JoinHandle<()>>,
+}
+
+#[derive(Default)]
+struct Shared {
+    stop: AtomicBool,
+    /// The requests that the server has accepted.
+    answered: AtomicU64,
 }
 
 impl Hostile {
@@ -95,35 +110,46 @@ impl Hostile {
                 requests.push(request_of(target, Some(&database), &sql));
             }
         }
-        let stop = Arc::new(AtomicBool::new(false));
-        let threads = requests
-            .into_iter()
-            .map(|request| {
-                let (connection, stop) = (Connection::new(&target.address), stop.clone());
-                std::thread::spawn(move || repeat(connection, &request, &stop))
-            })
-            .collect();
-        Ok(Hostile { stop, threads })
+        let (shared, address) = (Arc::<Shared>::default(), target.address.clone());
+        let own = Arc::clone(&shared);
+        // With a thread for each connection, the clients would take most of the cores from the server.
+        let thread = std::thread::spawn(move || {
+            let repeat = |request: &Vec<u8>| repeat(Connection::new(&address), request.clone(), &own);
+            runtime.block_on(join_all(requests.iter().map(repeat)));
+        });
+        Ok(Hostile {
+            shared,
+            thread: Some(thread),
+        })
+    }
+
+    /// Returns the result of `work`, and the tenant's requests a second meanwhile.
+    pub(super) fn rate_during<T>(&self, work: impl FnOnce() -> T) -> (T, f64) {
+        let answered = || self.shared.answered.load(Ordering::Relaxed);
+        let (before, began) = (answered(), Instant::now());
+        let result = work();
+        (
+            result,
+            (answered() - before) as f64 / began.elapsed().as_secs_f64(),
+        )
     }
 }
 
 impl Drop for Hostile {
     /// Waits for the statements that run: their limits end them.
     fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
-        for thread in self.threads.drain(..) {
-            let _ = thread.join(); // the tenant's own results are not measured
-        }
+        self.shared.stop.store(true, Ordering::Relaxed);
+        drop(self.thread.take().map(JoinHandle::join));
     }
 }
 
-fn repeat(mut connection: Connection, request: &[u8], stop: &AtomicBool) {
-    let Ok(runtime) = runtime() else {
-        return;
-    };
-    while !stop.load(Ordering::Relaxed) {
+async fn repeat(mut connection: Connection, request: Vec<u8>, shared: &Shared) {
+    while !shared.stop.load(Ordering::Relaxed) {
         // Errors are expected for a noisy tenant. Replies are not parsed, because that would take as much CPU
         // as the server uses, on the same cores.
-        let _ = runtime.block_on(connection.request(request));
+        let is_answered = connection.request(&request).await.is_ok_and(|it| it.code == 200);
+        shared
+            .answered
+            .fetch_add(u64::from(is_answered), Ordering::Relaxed);
     }
 }

@@ -10,6 +10,7 @@ mod hostile;
 mod line;
 mod memory;
 mod moves;
+mod neighbours;
 mod nodes;
 mod replicated;
 mod speed;
@@ -47,8 +48,8 @@ pub struct SuiteOptions {
     /// endpoint, bucket, key and secret.
     #[arg(long)]
     s3_server: Option<PathBuf>,
-    /// Parts to measure: speed, databases, cold, start, memory, nodes, idle-nodes, new-member, moves; all if
-    /// not given.
+    /// Parts to measure: speed, databases, cold, start, memory, nodes, idle-nodes, new-member, moves,
+    /// neighbours; all if not given.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
 }
@@ -65,6 +66,7 @@ enum Part {
     IdleNodes,
     NewMember,
     Moves,
+    Neighbours,
 }
 
 /// Measures a part.
@@ -90,7 +92,7 @@ pub fn run(options: &SuiteOptions, out: &mut impl Write) -> anyhow::Result<()> {
         "Disk: 4 KiB append + fdatasync p50 {:.3} ms, p99 {:.3} ms. {} s each, after {} s of warm-up.\n",
         disk.p50_ms, disk.p99_ms, options.duration, options.warm_up
     )?;
-    let parts: [(Part, Measure); 9] = [
+    let parts: [(Part, Measure); 10] = [
         (Part::Speed, speed::one_database),
         (Part::Databases, speed::many_databases),
         (Part::Cold, cold::measure),
@@ -100,6 +102,7 @@ pub fn run(options: &SuiteOptions, out: &mut impl Write) -> anyhow::Result<()> {
         (Part::IdleNodes, replicated::idle),
         (Part::NewMember, replicated::new_member),
         (Part::Moves, moves::measure),
+        (Part::Neighbours, neighbours::measure),
     ];
     let mut table = Vec::new();
     for (part, measure) in parts {
