@@ -31,4 +31,4 @@ pub use request::{Batch, Condition, NamedArg, PipelineRequest, Request, Statemen
 pub use response::{
     BatchResult, Column, DescribeResult, Error, Outcome, Parameter, PipelineReply, Response, StatementResult,
 };
-pub use write::{write_cursor_row, write_outcomes, write_response};
+pub use write::{write_cursor_row, write_envelope, write_outcomes, write_response};

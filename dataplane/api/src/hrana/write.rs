@@ -8,7 +8,7 @@
 //! INVARIANT: both paths produce the same bytes. Tested by `outcomes_are_written_as_they_are_serialized`.
 
 use super::value::BASE64;
-use super::{BatchResult, Column, Outcome, Response, StatementResult};
+use super::{BatchResult, Column, Envelope, Outcome, Response, StatementResult};
 use crate::Value;
 use crate::json::NonFinite;
 use base64::Engine;
@@ -17,6 +17,43 @@ use serde::Serialize;
 /// Appends the `results` of a [`PipelineReply`](super::PipelineReply).
 pub fn write_outcomes(out: &mut Vec<u8>, outcomes: &[Outcome]) {
     Writer(out).list(outcomes, Writer::outcome);
+}
+
+/// Appends the `orion` object of a reply.
+pub fn write_envelope(out: &mut Vec<u8>, envelope: &Envelope) {
+    let Envelope {
+        node,
+        forwarded_from,
+        read_policy,
+        idempotency,
+        session_token,
+        freshness,
+    } = envelope;
+    let mut writer = Writer(out);
+    writer.raw(r#"{"node":"#).text(node);
+    if let Some(node) = forwarded_from {
+        writer.raw(r#","forwarded_from":"#).text(node);
+    }
+    writer
+        .raw(r#","read_policy":""#)
+        .raw(read_policy.as_str())
+        .raw("\"");
+    if let Some(idempotency) = idempotency {
+        writer.raw(r#","idempotency":"#).serialized(idempotency);
+    }
+    if let Some(token) = session_token {
+        writer.raw(r#","session_token":"#).text(token);
+    }
+    if let Some(freshness) = freshness {
+        writer
+            .raw(r#","freshness":{"applied":"#)
+            .integer(freshness.applied);
+        writer
+            .raw(r#","staleness_ms":"#)
+            .integer(freshness.staleness_ms)
+            .raw("}");
+    }
+    writer.raw("}");
 }
 
 /// Appends one [`Response`].
@@ -54,6 +91,7 @@ impl Writer<'_> {
                 self.raw(r#"{"type":"batch","result":"#);
                 self.batch(result).raw("}")
             }
+            Response::Close => self.raw(r#"{"type":"close"}"#),
             other => self.serialized(other),
         }
     }
@@ -176,5 +214,24 @@ impl Writer<'_> {
     fn raw(&mut self, json: &str) -> &mut Self {
         self.0.extend_from_slice(json.as_bytes());
         self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_envelope_is_written_as_it_is_serialized() {
+        for json in [
+            r#"{"node":"a \"b\"","read_policy":"bounded_staleness"}"#,
+            r#"{"node":"a","forwarded_from":"b","read_policy":"strong","session_token":"t",
+                "idempotency":{"key":"k","request_hash":"00","status":"stored","reused":true},
+                "freshness":{"applied":7,"staleness_ms":18446744073709551615}}"#,
+        ] {
+            let (envelope, mut written) = (serde_json::from_str(json).expect("JSON"), Vec::new());
+            write_envelope(&mut written, &envelope);
+            assert_eq!(written, serde_json::to_vec(&envelope).expect("JSON"));
+        }
     }
 }

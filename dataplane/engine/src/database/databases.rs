@@ -35,7 +35,7 @@ pub struct Databases {
     options: Arc<Options>,
     tasks: TaskTracker,
     counters: Arc<Counters>,
-    open: Mutex<HashMap<Key, Arc<Database>>>,
+    open: Mutex<HashMap<Key, Arc<Database>, foldhash::fast::RandomState>>,
     views: OnceLock<Arc<Database>>,
     scoped_views: NodeViews,
     pub(super) past: PastViews,

@@ -40,6 +40,9 @@ pub(super) struct Unit {
     texts: u64,
     /// How long they take depends on the data.
     of_database: u64,
+    /// Its first statement, apart from a BEGIN, changes rows. No earlier run is needed to know that, so this
+    /// also covers texts with changing literals.
+    starts_with_write: bool,
 }
 
 impl Hints {
@@ -53,7 +56,9 @@ impl Hints {
     /// Names the unit by its database and texts.
     pub(super) fn unit(&self, database: DatabaseId, work: &impl Work) -> Unit {
         let (mut texts, mut left) = (0, HASHED_BYTES_MAX);
+        let mut starts_with_write = None;
         work.statements(&mut |sql| {
+            starts_with_write = starts_with_write.or_else(|| is_write(sql));
             let hashed = &sql.as_bytes()[..sql.len().min(left)];
             left -= hashed.len();
             texts = xxh3_64_with_seed(hashed, texts ^ sql.len() as u64);
@@ -61,11 +66,12 @@ impl Hints {
         Unit {
             texts,
             of_database: xxh3_64_with_seed(database.as_bytes(), texts),
+            starts_with_write: starts_with_write.unwrap_or(false),
         }
     }
 
     pub(super) fn writes(&self, unit: Unit) -> bool {
-        self.writes.get(&unit.texts).is_some()
+        unit.starts_with_write || self.writes.get(&unit.texts).is_some()
     }
 
     pub(super) fn note_write(&self, unit: Unit) {
@@ -89,9 +95,36 @@ impl Hints {
     }
 }
 
+/// Whether a statement changes rows, by its first word. `None` for a BEGIN.
+fn is_write(sql: &str) -> Option<bool> {
+    let sql = sql.trim_ascii_start().as_bytes();
+    let starts = |word: &str| {
+        sql.get(..word.len())
+            .is_some_and(|it| it.eq_ignore_ascii_case(word.as_bytes()))
+    };
+    (!starts("BEGIN")).then(|| {
+        ["INSERT ", "UPDATE ", "DELETE ", "REPLACE "]
+            .into_iter()
+            .any(starts)
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_unit_that_starts_with_a_write_needs_no_earlier_run() {
+        let writes = |texts: &[&str]| {
+            let (hints, work) = (Hints::new(), crate::node::tests::Script::new(texts));
+            hints.writes(hints.unit(DatabaseId::random(), &work))
+        };
+        assert!(writes(&["\n insert into t values (1)"]));
+        assert!(writes(&["BEGIN", "UPDATE t SET v = 2", "COMMIT"]));
+        assert!(!writes(&["BEGIN", "SELECT 1", "COMMIT"]));
+        // A temporary table needs no write lock.
+        assert!(!writes(&["CREATE TEMP TABLE t (v)", "INSERT INTO t VALUES (1)"]));
+    }
 
     #[test]
     fn only_the_prefix_of_a_long_text_is_examined() {
@@ -136,6 +169,7 @@ mod tests {
         Unit {
             texts: 1,
             of_database,
+            starts_with_write: false,
         }
     }
 }

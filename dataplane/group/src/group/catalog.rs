@@ -5,6 +5,7 @@ use super::database::{Database, State};
 use super::moves::{Destination, Moves};
 use super::objects::Objects;
 use super::parts::Parts;
+use foldhash::fast::RandomState;
 use orion_api::admin::{Durability, Timings};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_core::secret::Secret;
@@ -23,8 +24,8 @@ const VERSION_INDEX_MAX: u64 = 500_000;
 /// All databases of the group, tombstones included.
 #[derive(Debug, Default)]
 pub struct Catalog {
-    databases: RwLock<HashMap<DatabaseId, Arc<Database>>>,
-    names: RwLock<HashMap<DatabaseName, DatabaseId>>,
+    databases: RwLock<HashMap<DatabaseId, Arc<Database>, RandomState>>,
+    names: RwLock<HashMap<DatabaseName, DatabaseId, RandomState>>,
     /// All databases, sorted by [`place`].
     listed: RwLock<BTreeMap<String, Arc<Database>>>,
     /// The entries of `databases` that have given up their names. Periodic work on them must not scan all.
@@ -437,8 +438,8 @@ pub fn place(name: &DatabaseName, id: DatabaseId) -> String {
 }
 
 fn insert(
-    databases: &mut HashMap<DatabaseId, Arc<Database>>,
-    names: &mut HashMap<DatabaseName, DatabaseId>,
+    databases: &mut HashMap<DatabaseId, Arc<Database>, RandomState>,
+    names: &mut HashMap<DatabaseName, DatabaseId, RandomState>,
     listed: &mut BTreeMap<String, Arc<Database>>,
     database: Arc<Database>,
 ) -> bool {

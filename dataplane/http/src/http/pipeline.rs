@@ -15,7 +15,8 @@ use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderValue, Method, header};
 use orion_api::hrana::{
-    Batch, Condition, PipelineReply, PipelineRequest, Request as HranaRequest, Statement, write_outcomes,
+    Batch, Condition, PipelineReply, PipelineRequest, Request as HranaRequest, Statement, write_envelope,
+    write_outcomes,
 };
 use orion_core::contention;
 use orion_core::memory_pool::Reservation;
@@ -157,7 +158,7 @@ pub(super) async fn answer<D: Databases>(
             }
         }
         buffer.extend_from_slice(br#","orion":"#);
-        json(buffer, &envelope)?;
+        write_envelope(buffer, &envelope);
         buffer.push(b'}');
         Ok(())
     })

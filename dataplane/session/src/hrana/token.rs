@@ -12,6 +12,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use orion_api::{DatabaseId, Epoch, Version};
 use orion_core::secret::Secret;
 use orion_engine::database::Position;
+use std::cell::RefCell;
 
 const VERSION: u8 = 1;
 const BODY: usize = 33;
@@ -35,8 +36,24 @@ pub enum TokenError {
     OtherDatabase,
 }
 
+thread_local! {
+    /// The last token of this thread, with its key. Reads between two commits have the same token, and so do
+    /// the writes of one log entry. Signing costs a tenth of a point query.
+    static LAST: RefCell<Option<(Position, [u8; 32], String)>> = const { RefCell::new(None) };
+}
+
 /// The token for a position.
 pub fn encode(position: Position, key: &Secret) -> String {
+    let Some(bytes) = key.bytes() else {
+        return sign(position, key);
+    };
+    LAST.with_borrow_mut(|last| match last {
+        Some((at, of, token)) if (*at, *of) == (position, bytes) => token.clone(),
+        _ => last.insert((position, bytes, sign(position, key))).2.clone(),
+    })
+}
+
+fn sign(position: Position, key: &Secret) -> String {
     let mut bytes = [0; BYTES];
     bytes[0] = VERSION;
     bytes[1..17].copy_from_slice(position.database.as_bytes());
@@ -93,6 +110,23 @@ mod tests {
         let key = Secret::from_bytes([1; 32]);
         let text = encode(position(), &key);
         assert_eq!(decode(&text, position().database, &key), Ok(position()));
+    }
+
+    #[test]
+    fn a_token_is_reused_only_for_the_same_position_and_key() {
+        let (key, other) = (Secret::from_bytes([1; 32]), Secret::from_bytes([2; 32]));
+        let earlier = Position {
+            version: Version(1),
+            ..position()
+        };
+        for (position, key) in [
+            (position(), &key),
+            (position(), &key),
+            (earlier, &key),
+            (earlier, &other),
+        ] {
+            assert_eq!(encode(position, key), sign(position, key));
+        }
     }
 
     #[test]

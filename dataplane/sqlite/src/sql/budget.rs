@@ -172,7 +172,14 @@ impl Budget {
 /// size.
 pub fn reply_bytes(text: &str) -> u64 {
     let is_control = |byte: &u8| (*byte < 0x20) & !matches!(byte, b'\t' | b'\n' | b'\r');
-    (text.len() + 5 * text.bytes().filter(is_control).count()) as u64
+    // Unlike the count, this loop is vectorized.
+    let has_control = text.bytes().fold(false, |any, byte| any | is_control(&byte));
+    let controls = if has_control {
+        text.bytes().filter(is_control).count()
+    } else {
+        0
+    };
+    (text.len() + 5 * controls) as u64
 }
 
 /// Why the running statement was ended.

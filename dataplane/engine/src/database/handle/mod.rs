@@ -294,7 +294,7 @@ impl Database {
         let unit = self.hints.unit(self.entry.id, &work);
         // Ignore the hint for a read-only token. Each statement is checked separately, so another client's
         // use of the same text must not reject the whole unit.
-        let reads = options.access == Access::Read || !self.hints.writes(unit);
+        let reads = options.access == Access::Read || self.tables.get().is_some() || !self.hints.writes(unit);
         if options.access == Access::Write && (options.idempotency.is_some() || !reads) {
             // A follower need not catch up for a request that it forwards.
             self.check_leads()?;

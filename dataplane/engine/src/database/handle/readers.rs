@@ -26,7 +26,11 @@ pub(super) struct Reader {
 }
 
 pub(super) struct Readers {
-    idle: Mutex<Vec<Reader>>,
+    #[expect(
+        clippy::vec_box,
+        reason = "a reader is large, and is taken out for every request"
+    )]
+    idle: Mutex<Vec<Box<Reader>>>,
     queue: Arc<Queue>,
     options: Arc<Options>,
     counters: Arc<Counters>,
@@ -43,7 +47,7 @@ impl Readers {
     }
 
     /// Takes an idle reader, ready for a unit.
-    pub(super) fn take(&self) -> Option<Reader> {
+    pub(super) fn take(&self) -> Option<Box<Reader>> {
         let idle = self.idle.lock().pop();
         let mut reader = idle.filter(|reader| reader.limits == **self.queue.database.limits.load())?;
         reader.connection.begin_unit();
@@ -52,22 +56,22 @@ impl Readers {
     }
 
     /// Takes an idle reader or opens a new one. This may block.
-    pub(super) fn take_or_open(&self, tables: Option<&Arc<[Table]>>) -> Result<Reader, Error> {
+    pub(super) fn take_or_open(&self, tables: Option<&Arc<[Table]>>) -> Result<Box<Reader>, Error> {
         if let Some(reader) = self.take() {
             return Ok(reader);
         }
         let backend = ConnectionBackend::new(Arc::clone(&self.queue));
         let limits = **self.queue.database.limits.load();
-        Ok(Reader {
+        Ok(Box::new(Reader {
             connection: connect(&backend, &self.options, &limits, tables)?,
             backend,
             limits,
             _counted: Counted::new(&self.counters.readers),
-        })
+        }))
     }
 
     /// Returns a reader to the pool, if the pool is not full and the next unit could see no leftover state.
-    pub(super) fn give_back(&self, reader: Reader) {
+    pub(super) fn give_back(&self, reader: Box<Reader>) {
         let has_capacity = self.counters.readers.load(Ordering::Relaxed) <= self.options.readers_node_max;
         if has_capacity && reader.connection.is_shareable() {
             reader
