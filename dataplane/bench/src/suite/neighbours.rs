@@ -44,9 +44,8 @@ fn beside_each(suite: &Suite, place: &str, target: &Target) -> anyhow::Result<Ve
         lines.push(Line::new(
             &format!("{work}, beside {}", tenant.name()),
             format!(
-                "p99 {:.1} ×, and the neighbour keeps {:.0} % of {rate_alone:.0}/s: {}",
+                "p99 {:.1} ×, and the neighbour keeps {rate:.0} of {rate_alone:.0} requests a second: {}",
                 p99(&beside) / p99(&alone),
-                100.0 * rate / rate_alone,
                 summary(&beside)
             ),
             "p99 ≤ 2 ×",
