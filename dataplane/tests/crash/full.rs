@@ -6,6 +6,7 @@ use crate::oracle::{Oracle, Shape};
 use crate::server::{RunOptions, Server, TIMEOUT};
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
+use orion_api::{Code, Value};
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -47,30 +48,19 @@ async fn fills_and_heals(run_options: RunOptions<'_>) {
     let client = Client::new(&server.url, None)
         .expect("a client")
         .with_database("crash");
-    let count = async || {
-        let statement = Statement::new("SELECT count(*) FROM t");
-        client
-            .execute(statement, &SqlOptions::default())
-            .await
-            .expect("reads go on")
-            .rows
-    };
     for round in 0..3 {
         let filler = data.join("filler");
-        fill(&filler);
-        oracle.write_until_refused(&server, WRITERS).await;
-        let refused = client
-            .execute(Statement::new("CREATE TABLE never (a)"), &SqlOptions::default())
-            .await;
-        let refused = refused.expect_err("refused").code();
-        assert_eq!(refused, Some(orion_api::Code::Overloaded), "round {round}");
-        // Longer than local snapshots, materialization and the log's own retries wait.
-        let until = Instant::now() + Duration::from_secs(3);
-        let mut seen = count().await;
-        while Instant::now() < until {
-            let now = count().await;
-            assert_eq!(now, seen, "round {round}: nothing that was refused appears");
-            seen = now;
+        // The node deletes old segments, snapshots and objects at any time. It may then accept writes again
+        // in the space that it freed, so the disk is filled until the node has nothing left to delete.
+        for attempt in 0.. {
+            assert!(attempt < 10, "round {round}: a full disk accepts writes");
+            fill(&filler);
+            oracle.write_until_refused(&server, WRITERS).await;
+            if let Some(counts) = counts_while_refusing(&client, &format!("{round}_{attempt}")).await {
+                let is_constant = counts.iter().all(|count| *count == counts[0]);
+                assert!(is_constant, "round {round}: nothing that was refused appears");
+                break;
+            }
         }
         std::fs::remove_file(&filler).expect("removed");
         println!("round {round}: {}", usage(&data));
@@ -97,9 +87,31 @@ async fn fills_and_heals(run_options: RunOptions<'_>) {
     );
 }
 
-/// Writes until not a byte fits any more.
+/// Counts the rows again and again between two refused writes. Returns `None` if either write succeeded.
+async fn counts_while_refusing(client: &Client, attempt: &str) -> Option<Vec<Vec<Vec<Value>>>> {
+    let options = SqlOptions::default();
+    let refused = async |when: &str| {
+        let create = Statement::new(format!("CREATE TABLE {when}{attempt} (a)"));
+        let error = client.execute(create, &options).await.err()?;
+        assert_eq!(error.code(), Some(Code::Overloaded), "{attempt}: {error}");
+        Some(())
+    };
+    refused("before").await?;
+    // Longer than local snapshots, materialization and the log's own retries wait.
+    let until = Instant::now() + Duration::from_secs(3);
+    let mut counts = Vec::new();
+    while Instant::now() < until {
+        let count = client.execute(Statement::new("SELECT count(*) FROM t"), &options);
+        counts.push(count.await.expect("reads go on").rows);
+    }
+    refused("after").await?;
+    Some(counts)
+}
+
+/// Appends until not a byte fits any more.
 fn fill(path: &Path) {
-    let mut file = std::fs::File::create(path).expect("created");
+    let file = std::fs::File::options().create(true).append(true).open(path);
+    let mut file = file.expect("opened");
     for size in [1 << 20, 4096, 1] {
         let part = vec![1; size];
         loop {
