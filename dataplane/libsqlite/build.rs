@@ -1,10 +1,11 @@
-//! Compiles the source that `libsqlite3-sys` bundles, with the options that the server needs and with three
+//! Compiles the source that `libsqlite3-sys` bundles, with the options that the server needs and with these
 //! additions:
 //!
 //! - A counter of visited rows. SQLite's own option for this, `SQLITE_ENABLE_STMT_SCANSTATUS`, reads the
 //!   processor's clock twice for each instruction, and misses triggers and `count(*)`.
 //! - Reports to the authorizer of the uses of tables that SQLite leaves out.
 //! - Calls of the progress handler during long operations.
+//! - Larger blocks for the rollback journal in memory.
 //!
 //! The build fails if a new release of SQLite no longer has a line that an [`Addition`] names.
 //!
@@ -137,12 +138,15 @@ const LONG_OPERATIONS: [Addition; 13] = [
     ),
 ];
 
+/// The journal of a one-row insert has two pages. It takes one allocation instead of nine.
+const JOURNAL: [Addition; 1] = [("\n#define MEMJOURNAL_DFLT_FILECHUNKSIZE 1024", 1, " * 9")];
+
 fn main() {
     let folder =
         |name| PathBuf::from(env::var_os(name).expect("cargo and libsqlite3-sys name their folders"));
     let source = fs::read_to_string(folder("DEP_SQLITE3_INCLUDE").join("sqlite3.c"));
     let mut source = source.expect("libsqlite3-sys bundles SQLite's source");
-    for (text, times, addition) in [&USES_OF_TABLES[..], &VISITED_ROWS, &LONG_OPERATIONS].concat() {
+    for (text, times, addition) in [&USES_OF_TABLES[..], &VISITED_ROWS, &LONG_OPERATIONS, &JOURNAL].concat() {
         assert_eq!(
             source.matches(text).count(),
             times,
