@@ -19,12 +19,20 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// How long the leader has to answer.
 const ANSWER: Duration = Duration::from_secs(1);
 
 /// A replica with bounded-staleness reads is reconfirmed at this age, or at half of the bound.
 const RENEW: Duration = Duration::from_secs(1);
+
+/// While a request is in flight, a further one starts after a quarter of the last one's time, and no sooner than
+/// this. A read that is far from the leader would otherwise wait for the end of one round trip before its own.
+const OVERLAP_AFTER: Duration = Duration::from_millis(2);
+
+/// LIMIT: the requests in flight.
+const IN_FLIGHT_MAX: usize = 8;
 
 /// A follower's read-index requests to the leader.
 #[derive(Debug, Default)]
@@ -35,9 +43,30 @@ pub(super) struct ReadIndexes {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Whether a request is in flight. Reads that arrive later wait for the next request.
-    asking: bool,
+    /// The tasks that send requests, one at a time each. Reads that arrive later wait for the next request.
+    askers: usize,
+    /// When a further task may start.
+    overlaps_from: Option<Instant>,
+    /// The time that the last answer took.
+    round_trip: Duration,
     waiting: Vec<oneshot::Sender<Option<Confirmed>>>,
+}
+
+impl State {
+    /// Whether a read that arrives now starts a task.
+    fn starts_asker(&mut self, now: Instant) -> bool {
+        let may_overlap = self.askers < IN_FLIGHT_MAX && self.overlaps_from.is_some_and(|from| from <= now);
+        let starts = self.askers == 0 || may_overlap;
+        if starts {
+            self.askers += 1;
+            self.note_request(now);
+        }
+        starts
+    }
+
+    fn note_request(&mut self, now: Instant) {
+        self.overlaps_from = Some(now + OVERLAP_AFTER.max(self.round_trip / 4));
+    }
 }
 
 /// How fresh this replica is, according to the leader's responses. Under load the newest response is rarely
@@ -229,7 +258,7 @@ impl Group {
         let begins = {
             let state = &mut *self.read_indexes.state.lock();
             state.waiting.push(sender);
-            !std::mem::replace(&mut state.asking, true)
+            state.starts_asker(Instant::now())
         };
         if begins {
             let group = Arc::clone(self);
@@ -241,15 +270,20 @@ impl Group {
     /// Sends requests to the leader as long as reads are waiting.
     async fn answer_waiting(&self) {
         loop {
+            let began = Instant::now();
             let waiting = {
                 let state = &mut *self.read_indexes.state.lock();
                 if state.waiting.is_empty() {
-                    state.asking = false;
+                    state.askers -= 1;
                     return;
                 }
+                state.note_request(began);
                 std::mem::take(&mut state.waiting)
             };
             let confirmed = self.ask_leader(ReadIndex { by_quorum: false }).await;
+            if confirmed.is_some() {
+                self.read_indexes.state.lock().round_trip = began.elapsed();
+            }
             for sender in waiting {
                 // The receiver may have given up.
                 let _ = sender.send(confirmed);
@@ -276,6 +310,19 @@ impl Group {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn requests_overlap_only_when_they_are_slow() {
+        for (round_trip_ms, expected) in [(1, 1), (100, 4)] {
+            let (mut state, began) = (State::default(), Instant::now());
+            state.round_trip = Duration::from_millis(round_trip_ms);
+            let arrivals = (0..100).map(|read| began + state.round_trip * read / 100);
+            let started = Vec::from_iter(arrivals)
+                .into_iter()
+                .filter(|at| state.starts_asker(*at));
+            assert_eq!(started.count(), expected);
+        }
+    }
     use orion_core::clock::Clock;
 
     #[test]

@@ -581,9 +581,12 @@ fn concurrent_strong_reads_share_a_leadership_check() {
             tokio::time::sleep(Duration::from_millis(after_ms)).await;
             follower.group.catch_up(false).await.expect("confirmed");
         };
+        // The follower learns the round trip.
+        read(0).await;
         futures::future::join_all((0..40).map(read)).await;
-        // Not one: the answer to the first may be older than those who came after it.
-        assert_eq!(world.rng.newest().matches("sends ReadIndex").count(), 2);
+        // The answer to a request may be older than the reads that came after it. They share one request for
+        // each quarter of the round trip.
+        assert_eq!(world.rng.newest().matches("sends ReadIndex").count(), 1 + 4);
     });
 }
 
