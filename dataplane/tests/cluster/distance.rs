@@ -34,6 +34,7 @@ async fn hold_and_replace_the_leader(preset: &str, round_trip: Duration) {
             .flatten()
             .for_each(|rule| rule.latency = round_trip / 2)
     });
+    let mut medians = Vec::new();
     for (clients, seconds) in [(1, 3), (16, crate::tier::pick(5, 300))] {
         let end = after(seconds);
         let mut times = join_all((0..clients).map(|_| insert_until(node, end)))
@@ -46,7 +47,11 @@ async fn hold_and_replace_the_leader(preset: &str, round_trip: Duration) {
             times.len()
         );
         rows += times.len();
+        medians.push(times[times.len() / 2]);
     }
+    // Concurrent writes do not wait for each other's round trips. The constant allows for a busy machine.
+    let allowed = medians[0] + round_trip / 2 + Duration::from_millis(100);
+    assert!(medians[1] < allowed, "{round_trip:?}: {medians:?}");
     assert_eq!(node.group().await.expect("the group").term, term);
     let killed = Instant::now();
     cluster.nodes[leader].kill();

@@ -13,7 +13,8 @@ const TIME_MAX_TIMES: u32 = 20;
 /// Settings of all databases of the node; a database's own [`Limits`] win where they say something.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The maximum number of proposals in flight per database. One is synced while the next one is merged.
+    /// The usual maximum of proposals in flight per database. One is synced while the next one is merged. A
+    /// group that is far apart may have more small ones.
     pub flights_max: usize,
     /// The maximum size of an entry. A larger commit is chunked, so that it does not delay heartbeats.
     pub entry_bytes: u64,

@@ -13,7 +13,7 @@
 //! 4. The batch is proposed (`propose`) as one `entry` when fewer than `flights_max` proposals are in flight,
 //!    and either no request waits or the batch is large enough. Without peers, a second concurrent proposal
 //!    always needs a large enough batch. A small batch also waits for the other ready tasks of its event loop
-//!    (`group_commit`).
+//!    (`group_commit`). A congested group has fewer proposals in flight, and a distant one more (`pacing`).
 //! 5. Raft reports the outcome (`completion`). The waiting clients get their replies, the next batch is
 //!    proposed, and the driver continues.
 //!
@@ -26,6 +26,7 @@ mod entry;
 mod group_commit;
 mod keys;
 mod long_writes;
+mod pacing;
 mod pending_commits;
 mod propose;
 mod writer;
@@ -48,6 +49,7 @@ use long_writes::Storing;
 use orion_api::{Code, Version};
 use orion_group::group::{self, Group, Groups};
 use orion_sqlite::sql::Observer;
+use pacing::Pacing;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -84,7 +86,7 @@ pub(super) struct Queue {
     restored: watch::Sender<Option<Instant>>,
     /// Interrupts the holder of the write lock.
     holder: Running,
-    /// Runs large commits.
+    /// Runs large commits and timers.
     runtime: tokio::runtime::Handle,
 }
 
@@ -108,6 +110,7 @@ struct State {
     /// A driver is running or has been scheduled.
     is_driven: bool,
     first_pending: Option<Instant>,
+    pacing: Pacing,
     /// A group-commit window is open.
     is_window_open: bool,
     /// When the last request arrived from a contended event loop.
@@ -219,6 +222,7 @@ impl Queue {
                 commits: None,
                 is_driven: false,
                 first_pending: None,
+                pacing: Pacing::default(),
                 is_window_open: false,
                 last_write: None,
                 in_parts: None,

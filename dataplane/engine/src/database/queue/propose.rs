@@ -10,6 +10,7 @@
 
 use super::completion::{not_applied, not_proposed, outcome_to_result};
 use super::entry::Load;
+use super::pacing::FLIGHTS_MAX;
 use super::{Queue, State};
 use crate::database::chunked_commit::{Abandonment, ChunkedCommit};
 use crate::database::head::{Below, Head, InFlightProposal};
@@ -19,8 +20,9 @@ use orion_core::page::{Image, PageNo};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// The largest batch, in bytes of pages, whose entry Raft's thread may build. It takes tens of microseconds.
-pub(super) const LIGHT: u64 = 64 << 10;
+/// The largest batch, in bytes of pages, whose entry Raft's thread may build. It takes a fraction of a
+/// millisecond. Writes to random keys change a few bytes in two or three pages each, and 32 of them must fit.
+pub(super) const LIGHT: u64 = 384 << 10;
 
 /// A proposal whose entry has not been built yet.
 ///
@@ -42,7 +44,7 @@ impl Queue {
             || head.has_large()
     }
 
-    pub(super) fn prepare_proposal(&self, state: &mut State) -> Option<ProposalDraft> {
+    pub(super) fn prepare_proposal(self: &Arc<Self>, state: &mut State) -> Option<ProposalDraft> {
         self.rebase(&mut state.head);
         if state.head.failed.is_some() {
             let is_in_flight = state.head.in_flight.iter().any(|waiting| !waiting.completed);
@@ -53,7 +55,7 @@ impl Queue {
             }
             return None;
         }
-        if state.in_parts.is_some() || state.storing.is_some() {
+        if state.head.pending.is_none() || state.in_parts.is_some() || state.storing.is_some() {
             return None;
         }
         let in_flight_count = state
@@ -62,16 +64,7 @@ impl Queue {
             .iter()
             .filter(|waiting| !waiting.completed)
             .count();
-        // A single disk syncs entries one after the other, so a second small entry would only wait there and
-        // cost as much as a larger one. With peers, the disks and the network work in parallel.
-        let starts_sooner = in_flight_count == 0 || self.group.has_peers();
-        let is_due = (starts_sooner && !state.is_held() && (state.jobs.is_empty() || state.is_write_locked))
-            || state.head.pending_requests >= self.options.merge_requests
-            || self.is_full(&state.head)
-            || state
-                .first_pending
-                .is_some_and(|first| first.elapsed() >= self.options.merge_time);
-        if in_flight_count >= self.options.flights_max || !is_due {
+        if !self.is_due(state, in_flight_count) {
             return None;
         }
         // A stream may still hold the write lock. That is safe, because each of its commits is complete.
@@ -82,10 +75,32 @@ impl Queue {
             return None;
         }
         state.first_pending = None;
+        state.pacing.note_proposal(Instant::now());
         let requests = state.head.pending_requests;
         self.counters.entry_requests.observe(requests.max(1) as f64);
         let (proposed, below) = state.head.propose_pending(layer);
         Some(ProposalDraft { proposed, below })
+    }
+
+    /// Whether the pending batch should be proposed now.
+    fn is_due(self: &Arc<Self>, state: &mut State, in_flight_count: usize) -> bool {
+        let (head, has_peers) = (&state.head, self.group.has_peers());
+        let is_light = head.pending_bytes <= LIGHT;
+        let is_large = head.pending_requests >= self.options.merge_requests || self.is_full(head);
+        if in_flight_count > 0 && has_peers && is_light && !is_large && state.pacing.is_congested() {
+            return false;
+        }
+        // A single disk syncs entries one after the other, so a second small entry would only wait there and
+        // cost as much as a larger one. With peers, the disks and the network work in parallel.
+        let starts_sooner = in_flight_count == 0 || has_peers;
+        let is_complete = !state.is_held() && (state.jobs.is_empty() || state.is_write_locked);
+        let is_ready = (starts_sooner && is_complete)
+            || is_large
+            || (state.first_pending).is_some_and(|first| first.elapsed() >= self.options.merge_time);
+        let may_be_paced = has_peers && is_light && in_flight_count < FLIGHTS_MAX;
+        is_ready
+            && (in_flight_count < self.options.flights_max
+                || (may_be_paced && self.is_paced_entry_due(&mut state.pacing)))
     }
 
     /// Called periodically during a long request. Proposes the commits of earlier requests once they are due,
@@ -162,11 +177,12 @@ impl Queue {
         let (queue, proposed_at) = (Arc::clone(self), Instant::now());
         let proposed = self.group.propose_inline(proposal, move |outcome| {
             drop(images);
-            queue
-                .counters
-                .commit_seconds
-                .observe(proposed_at.elapsed().as_secs_f64());
-            queue.completed(version, outcome_to_result(&queue.group, outcome));
+            let (took, result) = (proposed_at.elapsed(), outcome_to_result(&queue.group, outcome));
+            queue.counters.commit_seconds.observe(took.as_secs_f64());
+            if result.is_ok() {
+                queue.state.lock().pacing.note_commit(took, proposed_at + took);
+            }
+            queue.completed(version, result);
         });
         if let Err(why) = proposed {
             self.completed(version, Err(not_proposed(&self.group, why)));

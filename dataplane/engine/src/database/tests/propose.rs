@@ -88,7 +88,7 @@ async fn the_writes_of_one_round_share_an_entry() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_writes_or_a_large_one_do_not_wait_for_their_round() {
-    for (sql, count) in [(INSERT, 32), ("INSERT INTO t (v) VALUES (zeroblob(100000))", 1)] {
+    for (sql, count) in [(INSERT, 32), ("INSERT INTO t (v) VALUES (zeroblob(400000))", 1)] {
         let dir = tempfile::tempdir().expect("a folder");
         let (setup, mut round) = Round::begin(dir.path(), sql).await;
         let before = setup.database.position().version;
