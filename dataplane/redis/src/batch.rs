@@ -15,7 +15,7 @@ use orion_session::{Abort, Procedure, Transaction};
 use std::sync::Arc;
 
 /// Up to this many commands may be quick enough to run inline.
-const SHORT_COMMANDS_MAX: usize = 16;
+pub(crate) const SHORT_COMMANDS_MAX: usize = 16;
 
 /// LIMIT: the memory that the parsed commands of a forwarded batch take. No connection builds a larger one.
 const MEMORY_MAX: usize = 128 << 20;
@@ -52,9 +52,13 @@ impl Batch {
         self.commands.iter().any(|command| command.spec.uses_lua())
     }
 
+    /// The size of its commands as they arrived.
+    pub(crate) fn bytes(&self) -> usize {
+        self.commands.iter().map(|command| command.request.length).sum()
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
-        let length: usize = self.commands.iter().map(|command| command.request.length).sum();
-        let mut body = BytesMut::with_capacity(length + 32);
+        let mut body = BytesMut::with_capacity(self.bytes() + 32);
         let mode: &[u8] = if self.expected.is_some() { b"exec" } else { b"run" };
         let version = [b'0' + self.version as u8];
         let mut head = vec![mode, &version, self.expected.as_deref().unwrap_or_default()];

@@ -22,7 +22,7 @@ mod waiters;
 
 pub use resp::{Malformed, Parser, Request};
 
-use connection::Connection;
+use connection::{Connection, Gatherings};
 use error::Error;
 use expiry::Sweeper;
 use futures::future::BoxFuture;
@@ -39,6 +39,7 @@ use waiters::Waiters;
 /// A node's Redis front end.
 pub struct Server {
     gateway: Gateway,
+    gatherings: Gatherings,
     hub: Arc<Hub>,
     members: Arc<Members>,
     proxies: Arc<pubsub::remote::Proxies>,
@@ -53,6 +54,7 @@ impl Server {
     pub fn start(gateway: Gateway, node: Arc<Node>, stop: CancellationToken) -> Arc<Server> {
         Arc::new(Server {
             gateway,
+            gatherings: Gatherings::default(),
             hub: Arc::default(),
             sweeper: Sweeper::new(Arc::clone(&node.databases), stop.clone()),
             members: Members::new(&node, stop),

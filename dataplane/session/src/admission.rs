@@ -239,11 +239,14 @@ impl<D: Databases> Sessions<D> {
         database: &D::Database,
         baton: Option<&str>,
     ) -> Result<Option<ConnectionPermit>, Error> {
+        let is_exempt = || baton.is_some_and(|baton| self.service.may_be_in_transaction(database, baton));
+        if crate::fair_queue::take_shed() && !is_exempt() {
+            let message = "this node is saturated, and this database has the longest queue; nothing was done; send fewer requests at once";
+            return Err(Error::new(Code::Quota, message));
+        }
         match self.requests.take(database.id()) {
             Ok(permit) => Ok(Some(permit)),
-            Err(_) if baton.is_some_and(|baton| self.service.may_be_in_transaction(database, baton)) => {
-                Ok(None)
-            }
+            Err(_) if is_exempt() => Ok(None),
             Err(_) => Err(Error::new(
                 Code::Overloaded,
                 "the database has too many requests in progress; nothing was done; send fewer at once",

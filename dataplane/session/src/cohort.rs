@@ -37,8 +37,9 @@ pub async fn stage<T>(mut work: Pin<&mut impl Future<Output = T>>) -> T {
     })
     .await;
     // A write that waited is woken together with the other writes of its log entry, so it need not yield.
-    if !has_waited {
-        let_others_catch_up().await;
+    match has_waited {
+        true => crate::fair_queue::resume().await,
+        false => let_others_catch_up().await,
     }
     done
 }

@@ -5,18 +5,24 @@
 //! connections would run a hundred short requests before each step of another database's request. The
 //! [`Scheduler`] divides time into *rounds*, from one poll of the sockets to the next. In each round, a
 //! database runs as many requests as fit into [`QUANTUM`], estimated from the cost of its recent requests.
-//! The others wait for the next round, which begins at once if the loop is otherwise idle. Longer requests
-//! are charged to the database's CPU quota instead (`database/throttle.rs` in `orion-engine`).
+//! The others wait for the next round, which begins at once if the loop is otherwise idle.
 //!
-//! Charging short requests to the CPU quota would throttle every busy database and leave cores idle. A
-//! separate task wakes the waiters, because a lock that they handed to each other could stay with a
+//! The time is charged to the database's [`Account`]. While a light database has a request, the others give
+//! way between their rounds, and their requests that have waited for a commit take another turn for their
+//! reply. Charging the time to the CPU quota (`database/throttle.rs` in `orion-engine`) would throttle every
+//! busy database and leave cores idle. If a queue grows beyond [`BACKLOG_MAX`] on a shared loop, its oldest
+//! requests are refused.
+//!
+//! A separate task wakes the waiters, because a lock that they handed to each other could stay with a
 //! connection that hyper does not poll.
 //!
 //! LIMIT: there is one [`Flow`] for each recently active database, and each connection queues at most one
-//! request. A forwarded request is not queued, because the forwarding node has queued it.
+//! request. The requests that other nodes forward share one scheduler.
 
+use crate::hrana::Target;
 use orion_api::DatabaseId;
 use orion_core::contention;
+use orion_engine::database::Account;
 use parking_lot::Mutex;
 use std::cell::Cell;
 use std::collections::{HashMap, VecDeque};
@@ -42,6 +48,9 @@ const SHARED_FOR: Duration = Duration::from_secs(10);
 /// The flow of a database that was idle for this long is removed.
 const KEPT_FOR: Duration = Duration::from_secs(1);
 
+/// A database that has more work than this in its queue is shed, if no other has more.
+const BACKLOG_MAX: Duration = Duration::from_millis(250);
+
 tokio::task_local! {
     static CONNECTION: Connection;
 }
@@ -61,13 +70,17 @@ struct State {
 /// The requests of one database.
 #[derive(Debug)]
 struct Flow {
+    /// `None` for the fake databases of tests.
+    account: Option<Arc<Account>>,
     /// The moving average of a request's cost.
     cost: Duration,
     /// The time used in this round, including the excess from the previous round.
     used: Duration,
     asked_at: Instant,
     /// The queued requests. [`Scheduler::usher`] runs while there are any.
-    waiting: VecDeque<oneshot::Sender<()>>,
+    waiting: VecDeque<oneshot::Sender<Call>>,
+    /// The same for requests that have only their reply left. They go first.
+    resuming: VecDeque<oneshot::Sender<Call>>,
 }
 
 /// Measures the cost of requests: all the time that the connection's task runs until its next request,
@@ -76,6 +89,7 @@ struct Connection {
     scheduler: Scheduler,
     /// The last request, if the loop was shared when it arrived.
     request: Cell<Option<Request>>,
+    is_shed: Cell<bool>,
 }
 
 #[derive(Clone, Copy)]
@@ -91,12 +105,46 @@ enum Admission {
     /// Proceed: the database has the loop to itself.
     Uncontended,
     GoOn,
-    Wait(oneshot::Receiver<()>),
+    Wait(oneshot::Receiver<Call>),
+}
+
+/// How a queued request is to go on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Call {
+    Run,
+    Shed,
 }
 
 /// Waits until the current connection's request may proceed.
-pub async fn line_up(database: DatabaseId) {
-    if let Ok(Admission::Wait(call)) = CONNECTION.try_with(|connection| connection.begin(database)) {
+pub async fn line_up(database: &impl Target) {
+    wait_for_turn(database.id(), database.account()).await;
+}
+
+async fn wait_for_turn(database: DatabaseId, account: Option<&Arc<Account>>) {
+    let admission = CONNECTION.try_with(|connection| connection.begin(database, account));
+    if let Ok(Admission::Wait(call)) = admission
+        && call.await == Ok(Call::Shed)
+    {
+        CONNECTION.with(|connection| {
+            connection.is_shed.set(true);
+            // A refused request says nothing about the cost of the others.
+            connection.request.set(None);
+        });
+    }
+}
+
+/// Whether the current connection's request should be refused, to shorten its database's queue. True at
+/// most once for each request.
+pub(crate) fn take_shed() -> bool {
+    CONNECTION.try_with(|connection| connection.is_shed.take()) == Ok(true)
+}
+
+/// Waits until the current connection's request may go on after a wait. One commit ends the waits of many
+/// requests at once, and a light database's reply would be written after all of theirs.
+pub async fn resume() {
+    let call =
+        CONNECTION.try_with(|connection| connection.scheduler.resume(connection.request.get()?.database));
+    if let Ok(Some(call)) = call {
         // The sender is dropped only when the loop stops.
         let _ = call.await;
     }
@@ -104,7 +152,7 @@ pub async fn line_up(database: DatabaseId) {
 
 impl Scheduler {
     /// Runs a connection whose requests this scheduler admits.
-    pub async fn serve(self, mut serving: Pin<&mut impl Future<Output = ()>>) {
+    pub async fn serve<T>(self, mut serving: Pin<&mut impl Future<Output = T>>) -> T {
         let timed = poll_fn(|context| {
             CONNECTION.with(|connection| {
                 connection.note(|request| request.since = Instant::now());
@@ -116,56 +164,83 @@ impl Scheduler {
         let connection = Connection {
             scheduler: self,
             request: Cell::new(None),
+            is_shed: Cell::new(false),
         };
-        CONNECTION.scope(connection, timed).await;
+        CONNECTION.scope(connection, timed).await
     }
 
-    fn admit(&self, database: DatabaseId, now: Instant) -> Admission {
+    fn admit(&self, database: DatabaseId, account: Option<&Arc<Account>>, now: Instant) -> Admission {
         let state = &mut *self.0.lock();
-        if !state.is_shared(database, now) {
+        if !state.is_shared(database, now) && !account.is_some_and(|it| it.has_neighbours(now)) {
             return Admission::Uncontended;
         }
         state.sweep(now);
-        let flow = state.flows.entry(database).or_insert_with(|| Flow::new(now));
+        let flow = state
+            .flows
+            .entry(database)
+            .or_insert_with(|| Flow::new(account.cloned(), now));
+        let call = self.take_turn(database, flow, (flow.cost, now), |flow| &mut flow.waiting);
+        call.map_or(Admission::GoOn, Admission::Wait)
+    }
+
+    fn resume(&self, database: DatabaseId) -> Option<oneshot::Receiver<Call>> {
+        let state = &mut *self.0.lock();
+        let flow = state.flows.get_mut(&database)?;
+        let now = Instant::now();
+        if flow.account.as_ref().is_some_and(|it| !it.is_preceded(now)) {
+            return None;
+        }
+        self.take_turn(database, flow, (flow.reply_cost(), now), |flow| {
+            &mut flow.resuming
+        })
+    }
+
+    /// Takes `cost` of the current round. If that is used up, joins one of the flow's queues instead.
+    fn take_turn(
+        &self,
+        database: DatabaseId,
+        flow: &mut Flow,
+        (cost, now): (Duration, Instant),
+        queue: fn(&mut Flow) -> &mut VecDeque<oneshot::Sender<Call>>,
+    ) -> Option<oneshot::Receiver<Call>> {
         if now > std::mem::replace(&mut flow.asked_at, now) + PAUSE {
             flow.used = Duration::ZERO;
         }
-        if flow.waiting.is_empty() {
+        if !flow.has_queue() {
             if flow.used < QUANTUM {
-                flow.used += flow.cost;
-                return Admission::GoOn;
+                flow.used += cost;
+                return None;
             }
-            tokio::spawn(self.clone().usher(database));
+            tokio::spawn(self.clone().usher(database, flow.account.clone()));
         }
         let (calls, call) = oneshot::channel();
-        flow.waiting.push_back(calls);
-        Admission::Wait(call)
+        queue(flow).push_back(calls);
+        Some(call)
     }
 
     /// Wakes the queued requests of a database, round by round.
     ///
     /// INVARIANT: it never waits for a woken request, because a connection whose client does not read may not
     /// be polled for a long time. Tested by `a_woken_request_that_does_not_run_blocks_no_other`.
-    async fn usher(self, database: DatabaseId) {
+    async fn usher(self, database: DatabaseId, account: Option<Arc<Account>>) {
         loop {
             // Goes on after the runtime has polled for events.
             tokio::task::yield_now().await;
-            if !self
-                .0
-                .lock()
-                .flows
-                .get_mut(&database)
-                .is_some_and(Flow::begin_round)
-            {
+            if let Some(account) = &account {
+                account.give_way();
+            }
+            if !self.0.lock().begin_round(database) {
                 return;
             }
         }
     }
 
-    fn note_cost(&self, database: DatabaseId, took: Duration) {
+    fn note_cost(&self, database: DatabaseId, took: Duration, now: Instant) {
         if let Some(flow) = self.0.lock().flows.get_mut(&database) {
             // Cap the sample, because preemption of the thread makes any request look long.
-            flow.cost = (flow.cost * 7 + took.min(QUANTUM * 2)) / 8;
+            let took = took.min(QUANTUM * 2);
+            flow.cost = (flow.cost * 7 + took) / 8;
+            flow.account.iter().for_each(|account| account.charge(took, now));
         }
     }
 }
@@ -180,50 +255,83 @@ impl State {
         now < *shared_until
     }
 
+    /// Returns whether requests of the database are still waiting.
+    fn begin_round(&mut self, database: DatabaseId) -> bool {
+        let backlog = self.flows.get(&database).map_or(Duration::ZERO, Flow::backlog);
+        let sheds = backlog > BACKLOG_MAX
+            && self.flows.len() > 1
+            && self.flows.values().all(|flow| flow.backlog() <= backlog);
+        (self.flows.get_mut(&database)).is_some_and(|flow| flow.begin_round(sheds))
+    }
+
     fn sweep(&mut self, now: Instant) {
         if self.swept_at.is_none_or(|at| now > at + KEPT_FOR) {
             self.swept_at = Some(now);
             self.flows
-                .retain(|_, flow| !flow.waiting.is_empty() || now < flow.asked_at + KEPT_FOR);
+                .retain(|_, flow| flow.has_queue() || now < flow.asked_at + KEPT_FOR);
         }
     }
 }
 
 impl Flow {
-    fn new(now: Instant) -> Flow {
+    fn new(account: Option<Arc<Account>>, now: Instant) -> Flow {
         Flow {
+            account,
             cost: COST_FIRST,
             used: Duration::ZERO,
             asked_at: now,
             waiting: VecDeque::new(),
+            resuming: VecDeque::new(),
         }
     }
 
+    fn has_queue(&self) -> bool {
+        !self.waiting.is_empty() || !self.resuming.is_empty()
+    }
+
+    /// The part of a request's cost that comes after its wait.
+    fn reply_cost(&self) -> Duration {
+        self.cost / 2
+    }
+
+    /// The time that the queued requests will need.
+    fn backlog(&self) -> Duration {
+        self.cost * self.waiting.len() as u32
+    }
+
     /// Wakes as many requests as fit into a new round. Returns whether others are still waiting.
-    fn begin_round(&mut self) -> bool {
+    fn begin_round(&mut self, sheds: bool) -> bool {
         self.used = self.used.saturating_sub(QUANTUM);
-        while self.used < QUANTUM
-            && let Some(calls) = self.waiting.pop_front()
-        {
+        while self.used < QUANTUM {
+            let (cost, reply_cost, is_too_long) =
+                (self.cost, self.reply_cost(), self.backlog() > BACKLOG_MAX);
+            let (queue, call, cost) = match self.resuming.is_empty() {
+                false => (&mut self.resuming, Call::Run, reply_cost),
+                // A refusal takes its turn too, so that a client that retries at once cannot fill the loop.
+                true if sheds && is_too_long => (&mut self.waiting, Call::Shed, COST_FIRST),
+                true => (&mut self.waiting, Call::Run, cost),
+            };
+            let Some(calls) = queue.pop_front() else { break };
             // A cancelled request costs nothing.
-            if calls.send(()).is_ok() {
-                self.used += self.cost;
+            if calls.send(call).is_ok() {
+                self.used += cost;
             }
         }
-        !self.waiting.is_empty()
+        self.has_queue()
     }
 }
 
 impl Connection {
-    fn begin(&self, database: DatabaseId) -> Admission {
+    fn begin(&self, database: DatabaseId, account: Option<&Arc<Account>>) -> Admission {
         let now = Instant::now();
+        self.is_shed.set(false);
         if let Some(last) = self.request.take() {
             self.scheduler
-                .note_cost(last.database, last.took + (now - last.since));
+                .note_cost(last.database, last.took + (now - last.since), now);
         }
         let admission = match contention::is_uncontended() {
             true => Admission::Uncontended,
-            false => self.scheduler.admit(database, now),
+            false => self.scheduler.admit(database, account, now),
         };
         if !matches!(admission, Admission::Uncontended) {
             self.request.set(Some(Request {
@@ -246,7 +354,7 @@ impl Connection {
 impl Drop for Connection {
     fn drop(&mut self) {
         if let Some(last) = self.request.take() {
-            self.scheduler.note_cost(last.database, last.took);
+            self.scheduler.note_cost(last.database, last.took, Instant::now());
         }
     }
 }
@@ -265,7 +373,7 @@ mod tests {
             database,
             Flow {
                 cost,
-                ..Flow::new(now)
+                ..Flow::new(None, now)
             },
         );
         drop(state);
@@ -273,10 +381,10 @@ mod tests {
     }
 
     /// Admits `count` simultaneous requests of this cost, and returns the queued ones.
-    fn arrive(count: usize, cost: Duration) -> Vec<oneshot::Receiver<()>> {
+    fn arrive(count: usize, cost: Duration) -> Vec<oneshot::Receiver<Call>> {
         let now = Instant::now();
         let (scheduler, database) = sharing(cost, now);
-        let waits = |_| match scheduler.admit(database, now) {
+        let waits = |_| match scheduler.admit(database, None, now) {
             Admission::Wait(call) => Some(call),
             Admission::Uncontended | Admission::GoOn => None,
         };
@@ -291,7 +399,7 @@ mod tests {
             while !waiting.is_empty() {
                 waiting.remove(0).await.expect("it is called");
                 for mut call in waiting.drain(..of_round - 1) {
-                    assert_eq!(call.try_recv(), Ok(()), "{cost:?}");
+                    assert_eq!(call.try_recv(), Ok(Call::Run), "{cost:?}");
                 }
                 assert!(waiting.iter().all(|call| call.is_empty()), "{cost:?}");
             }
@@ -300,11 +408,11 @@ mod tests {
 
     #[test]
     fn a_rounds_excess_is_deducted_from_the_next_rounds() {
-        let mut flow = Flow::new(Instant::now());
+        let mut flow = Flow::new(None, Instant::now());
         flow.cost = QUANTUM * 3 / 4;
         let (calls, _waiting): (VecDeque<_>, Vec<_>) = (0..100).map(|_| oneshot::channel()).unzip();
         flow.waiting = calls;
-        assert!((0..30).all(|_| flow.begin_round()));
+        assert!((0..30).all(|_| flow.begin_round(false)));
         assert_eq!(flow.waiting.len(), 60);
     }
 
@@ -312,7 +420,7 @@ mod tests {
     async fn a_woken_request_that_does_not_run_blocks_no_other() {
         let mut waiting = arrive(100, QUANTUM);
         let last = waiting.pop().expect("it waits");
-        assert_eq!(last.await, Ok(()));
+        assert_eq!(last.await, Ok(Call::Run));
     }
 
     #[tokio::test]
@@ -321,7 +429,53 @@ mod tests {
         let mut last = waiting.pop().expect("it waits");
         waiting.truncate(1);
         waiting.remove(0).await.expect("it is called");
-        assert_eq!(last.try_recv(), Ok(()));
+        assert_eq!(last.try_recv(), Ok(Call::Run));
+    }
+
+    #[tokio::test]
+    async fn replies_take_turns_too_and_go_before_new_requests() {
+        let (scheduler, database) = sharing(QUANTUM, Instant::now() + KEPT_FOR);
+        let later = Instant::now() + KEPT_FOR;
+        assert!(matches!(scheduler.admit(database, None, later), Admission::GoOn));
+        let Admission::Wait(mut request) = scheduler.admit(database, None, later) else {
+            panic!("the round is used up");
+        };
+        let mut replies = [(); 3].map(|()| scheduler.resume(database).expect("it waits"));
+        assert!(scheduler.0.lock().begin_round(database));
+        assert_eq!(
+            replies.each_mut().map(|call| call.try_recv().is_ok()),
+            [true, true, false]
+        );
+        assert!(request.try_recv().is_err());
+    }
+
+    #[test]
+    fn only_the_longest_queue_is_shed_and_only_beside_another_database() {
+        let most = BACKLOG_MAX.div_duration_f64(QUANTUM) as usize;
+        for (queues, shed) in [
+            (vec![most + 5], 0),
+            (vec![most, 0], 0),
+            (vec![most + 5, most + 9], 0),
+            (vec![most + 5, 0], 5),
+        ] {
+            let (mut state, mut calls) = (State::default(), Vec::new());
+            let ids = Vec::from_iter(queues.iter().map(|_| DatabaseId::random()));
+            for (id, length) in ids.iter().zip(&queues) {
+                let mut flow = Flow::new(None, Instant::now());
+                let receivers: Vec<_>;
+                (flow.waiting, receivers) = (0..*length).map(|_| oneshot::channel()).unzip();
+                flow.cost = QUANTUM;
+                calls.extend(receivers);
+                state.flows.insert(*id, flow);
+            }
+            while state.begin_round(ids[0]) {}
+            let refused = calls.iter_mut().filter_map(|call| call.try_recv().ok());
+            assert_eq!(
+                refused.filter(|call| *call == Call::Shed).count(),
+                shed,
+                "{queues:?}"
+            );
+        }
     }
 
     #[test]
@@ -330,7 +484,7 @@ mod tests {
         let (scheduler, database) = sharing(QUANTUM * 2, now);
         for _ in 0..100 {
             now += PAUSE * 2;
-            assert!(matches!(scheduler.admit(database, now), Admission::GoOn));
+            assert!(matches!(scheduler.admit(database, None, now), Admission::GoOn));
         }
     }
 
@@ -338,8 +492,12 @@ mod tests {
     fn flows_exist_only_on_a_shared_loop_and_for_recently_active_databases() {
         let (scheduler, now) = (Scheduler::default(), Instant::now());
         let (one, other) = (DatabaseId::random(), DatabaseId::random());
-        let is_uncontended =
-            |database, after| matches!(scheduler.admit(database, now + after), Admission::Uncontended);
+        let is_uncontended = |database, after| {
+            matches!(
+                scheduler.admit(database, None, now + after),
+                Admission::Uncontended
+            )
+        };
         assert!(is_uncontended(one, Duration::ZERO));
         assert!(!is_uncontended(other, Duration::ZERO));
         assert!(!is_uncontended(one, Duration::ZERO));
@@ -354,12 +512,12 @@ mod tests {
         for (requests, work) in [(1, QUANTUM), (2, QUANTUM), (1, QUANTUM * 100)] {
             let (scheduler, database) = sharing(Duration::ZERO, Instant::now());
             let serving = async {
-                line_up(database).await;
+                wait_for_turn(database, None).await;
                 tokio::task::yield_now().await;
                 let until = Instant::now() + work;
                 while Instant::now() < until {}
                 for _ in 1..requests {
-                    line_up(database).await;
+                    wait_for_turn(database, None).await;
                 }
             };
             scheduler.clone().serve(pin!(serving)).await;

@@ -84,7 +84,9 @@ impl Session {
         route: &'static str,
         body: Bytes,
     ) -> Result<(Bytes, Reservation), Error> {
-        self.0.call(procedure, self, route, body).await
+        (self.0)
+            .call(procedure, self, route, body.len() as u64, || body)
+            .await
     }
 
     /// Posts `body` to `route` on the node that `error` points to.

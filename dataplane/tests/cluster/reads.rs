@@ -327,3 +327,38 @@ async fn followers_answer_reads_themselves_and_forward_writes_in_one_hop() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_on_a_follower_are_throttled_for_a_neighbour_whose_writes_it_only_forwards() {
+    const LONG: &str =
+        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100000) SELECT max(i) FROM n";
+    let dir = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(dir.path(), 3).await;
+    let follower = &cluster.nodes[(cluster.wait_for_leader().await + 1) % 3];
+    follower.db(&["create", "busy"]).await;
+    let urls = std::slice::from_ref(&follower.url);
+    surely(urls, "CREATE TABLE t (v)").await;
+    // The quota applies for a second after that statement was tried as a read.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let (busy, until) = (at(&follower.url).with_database("busy"), Instant::now() + TIMEOUT);
+    let options = SqlOptions::default();
+    let write = async {
+        loop {
+            surely(urls, "INSERT INTO t VALUES (1)").await;
+        }
+    };
+    let read = async {
+        let never = "orion_sql_heavy_rest_microseconds_total 0";
+        let metrics = async || at(&follower.url).text("/metrics").await.expect("metrics");
+        assert!(metrics().await.lines().any(|line| line == never));
+        while metrics().await.lines().any(|line| line == never) {
+            assert!(Instant::now() < until, "the reads are not throttled");
+            let reads = (0..8).map(|_| ask(&busy, Statement::new(LONG), &options));
+            futures::future::join_all(reads).await;
+        }
+    };
+    tokio::select! {
+        () = read => {}
+        () = write => {}
+    }
+}

@@ -200,7 +200,13 @@ impl ConnectionBackend {
         let done = work();
         // SQLite does not call the progress handler during one long operation, so charge the remainder.
         self.throttle();
-        *self.meter.lock() = None;
+        let (now, account) = (Instant::now(), &self.queue.throttle.account);
+        let rest = self.meter.lock().take().map(|meter| meter.rest(now));
+        account.charge(rest.unwrap_or_default(), now);
+        // The next writer waits for the holder of the write lock.
+        if !self.holds_write_lock() {
+            account.give_way();
+        }
         done
     }
 
@@ -216,6 +222,7 @@ impl ConnectionBackend {
         };
         let debt = self.queue.throttle.charge(used, Instant::now());
         if debt.is_zero() {
+            self.queue.throttle.account.give_way();
             return;
         }
         let mut most = self.queue.statement_time() / 2;

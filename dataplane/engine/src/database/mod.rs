@@ -4,6 +4,7 @@
 //! (`threads`) → the transaction's pages (`backend`, `head`) → one entry (`queue`) → Raft →
 //! `Queue::completed` → reply.
 
+mod account;
 mod answer;
 mod backend;
 mod chunked_commit;
@@ -37,6 +38,7 @@ mod view_scope;
 mod wait_queue;
 mod work;
 
+pub use account::Account;
 pub use counters::{CodeLabel, Counters};
 pub use databases::Databases;
 pub use deprecated::Elsewhere;

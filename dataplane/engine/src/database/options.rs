@@ -40,6 +40,8 @@ pub struct RequestOptions {
     pub admission: Admission,
     /// Bytes of the body that it came in, which its database pays for.
     pub body_bytes: u64,
+    /// The number of clients' requests that the unit combines, for usage.
+    pub requests: u32,
     /// The region that the request comes from, as its client or a proxy names it.
     pub region: Option<Arc<str>>,
     /// Which rows of the system views the token may see.
@@ -54,8 +56,8 @@ pub struct RequestOptions {
     pub audit: Option<Audit>,
 }
 
-/// Receives the writes of a unit when it ends, and whether its client gets a reply. Without a reply, they may or
-/// may not have been committed.
+/// Receives the writes of a unit when it ends, and whether its client gets a reply. Without a reply, they may
+/// or may not have been committed.
 #[derive(Clone)]
 pub struct Audit(pub Arc<Report>);
 
@@ -112,6 +114,7 @@ impl Default for RequestOptions {
             access: Access::Write,
             admission: Admission::Within,
             body_bytes: 0,
+            requests: 1,
             region: None,
             view_scope: ViewScope::Database,
             allowance: None,

@@ -162,6 +162,7 @@ impl Stream {
         work: Box<dyn Work>,
         options: &'a RequestOptions,
     ) -> BoxFuture<'a, WorkResult<Scoped>> {
+        (self.database.queue.throttle).note_activity(Instant::now());
         let work = self.database.scoped(work, options);
         let count = |result: &WorkResult<Scoped>| match result {
             Ok(_) => self.slot.lock().answered += 1,

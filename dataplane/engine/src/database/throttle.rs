@@ -4,10 +4,11 @@
 //! thread of the process stalls. So a database that is over its quota sleeps.
 //!
 //! A [`Throttle`] is charged for the CPU time of statements on SQL threads, and a fixed price for large
-//! request bodies, results and commits. Short requests are free: the event loops serve them round robin by
-//! database. The quota applies only while at least two databases are active ([`Contention`]), so a database
-//! that is alone on its node can use every core.
+//! request bodies, results and commits. Short requests are charged only to the [`Account`]: the event loops
+//! serve them round robin by database. The quota applies only while at least two databases are active
+//! ([`Contention`]), so a database that is alone on its node can use every core.
 
+use super::account::Account;
 use orion_core::clock::thread_time_about;
 use orion_core::token_bucket::TokenBucket;
 use std::sync::Arc;
@@ -44,6 +45,8 @@ pub(crate) struct Contention {
     last_active: AtomicU64,
     /// Milliseconds after `origin` until which the node is contended.
     until_ms: AtomicU64,
+    /// Milliseconds after `origin` until which a light request has precedence.
+    pub(super) light_until: AtomicU64,
 }
 
 impl Default for Contention {
@@ -53,11 +56,22 @@ impl Default for Contention {
             next_id: AtomicU64::new(1),
             last_active: AtomicU64::new(0),
             until_ms: AtomicU64::new(0),
+            light_until: AtomicU64::new(0),
         }
     }
 }
 
 impl Contention {
+    /// The milliseconds since the node started.
+    pub(super) fn millis(&self, now: Instant) -> u64 {
+        let elapsed = now.saturating_duration_since(self.origin);
+        elapsed.as_secs() * 1000 + u64::from(elapsed.subsec_millis())
+    }
+
+    pub(super) fn is_contended(&self, now: Instant) -> bool {
+        self.until_ms.load(Relaxed) > self.millis(now)
+    }
+
     /// Records activity of the throttle `id`. Returns whether the node is contended.
     fn note_active(&self, id: u64, now: Instant) -> bool {
         let elapsed = now.saturating_duration_since(self.origin);
@@ -83,6 +97,7 @@ pub(super) struct Throttle {
     cores: f64,
     bucket: TokenBucket,
     contention: Arc<Contention>,
+    pub(super) account: Arc<Account>,
     /// The requests, and the charged microseconds, since [`Throttle::take_usage`].
     usage: [AtomicU64; 2],
 }
@@ -93,6 +108,7 @@ impl Throttle {
             id: contention.next_id.fetch_add(1, Relaxed),
             cores,
             bucket: TokenBucket::new(BURST, DEBT_MAX),
+            account: Arc::new(Account::new(Arc::clone(&contention))),
             contention,
             usage: Default::default(),
         }
@@ -104,31 +120,47 @@ impl Throttle {
         (requests, Duration::from_micros(micros))
     }
 
-    /// Records a request of this database, which makes the quotas of the other databases apply.
+    /// Counts a request that runs on this node.
     pub(super) fn note_request(&self) {
         self.usage[0].fetch_add(1, Relaxed);
-        self.contention.note_active(self.id, Instant::now());
+    }
+
+    /// Records that the database has a request, even one that this node only forwards. That makes the quotas
+    /// of the other databases apply.
+    pub(super) fn note_activity(&self, now: Instant) {
+        self.contention.note_active(self.id, now);
+        self.account.note_request(now);
     }
 
     /// Charges for CPU time. Returns how long the caller should sleep.
     pub(super) fn charge(&self, cpu: Duration, now: Instant) -> Duration {
-        if !cpu.is_zero() {
-            self.usage[1].fetch_add(cpu.as_micros() as u64, Relaxed);
-        }
-        match self.cores > 0.0 && !cpu.is_zero() && self.contention.note_active(self.id, now) {
+        self.usage[1].fetch_add(cpu.as_micros() as u64, Relaxed);
+        self.account.charge(cpu, now);
+        let debt = match self.cores > 0.0 && self.contention.note_active(self.id, now) {
             true => self.bucket.take(cpu.div_f64(self.cores), now),
             false => Duration::ZERO,
+        };
+        if !debt.is_zero() {
+            self.account.stay_heavy_until(now + debt);
         }
+        debt
     }
 
     /// Charges for a request body or a result. Returns how long the caller should sleep.
     pub(super) fn charge_transfer(&self, bytes: u64) -> Duration {
-        self.charge(cost(bytes, TRANSFER_COST), Instant::now())
+        self.charge_bytes(bytes, TRANSFER_COST)
     }
 
     /// Charges for the pages of a commit. The database sleeps at the end of its next slice.
     pub(super) fn charge_commit(&self, bytes: u64) {
-        self.charge(cost(bytes, COMMIT_COST), Instant::now());
+        self.charge_bytes(bytes, COMMIT_COST);
+    }
+
+    fn charge_bytes(&self, bytes: u64, per_mib: Duration) -> Duration {
+        match cost(bytes, per_mib) {
+            Duration::ZERO => Duration::ZERO,
+            cpu => self.charge(cpu, Instant::now()),
+        }
     }
 }
 
@@ -153,6 +185,11 @@ impl CpuMeter {
             // Short tasks follow each other closely, so a recent reading saves a system call.
             began: (now, thread_time_about(now, SLICE / 4)),
         }
+    }
+
+    /// The time since the current slice began, up to its length.
+    pub(super) fn rest(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(self.began.0).min(SLICE)
     }
 
     /// If the task has computed for a whole slice, returns the CPU time and begins the next slice.
@@ -195,7 +232,7 @@ mod tests {
     #[test]
     fn a_quota_of_zero_is_off() {
         let ([busy, other], now) = (two_databases(0.0), Instant::now());
-        other.note_request();
+        other.note_activity(now);
         assert_eq!(busy.charge(5000 * MS, now), Duration::ZERO);
     }
 

@@ -92,6 +92,7 @@ impl DatabaseViews {
             }),
             metered: meter.map(|meter| Metered {
                 meter,
+                requests: options.requests,
                 counts: Counts::default(),
                 cpu: Duration::ZERO,
             }),
@@ -131,6 +132,7 @@ impl Drop for Audited {
 /// again. Tested by `usage_equals_what_the_clients_did_across_a_change_of_leader_and_a_move`.
 struct Metered {
     meter: Arc<Meter>,
+    requests: u32,
     counts: Counts,
     cpu: Duration,
 }
@@ -150,7 +152,10 @@ impl Metered {
         self.counts.rows_read += effort.rows_read;
         self.counts.rows_written += effort.rows_written;
         // The rest of such a unit counts the request.
-        self.counts.requests = u64::from(progress != Progress::NeedsOwnConnection);
+        self.counts.requests = match progress {
+            Progress::NeedsOwnConnection => 0,
+            _ => self.requests.into(),
+        };
         progress
     }
 }

@@ -23,9 +23,12 @@ use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, header};
 use orion_session::Gateway;
+use orion_session::fair_queue::Scheduler;
 use orion_session::forward::{Attempts, Leaders, Relays};
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
+use tower::{ServiceExt, service_fn};
 
 /// Dispatches the requests of all connections.
 pub struct Dispatcher<D: Databases> {
@@ -116,6 +119,33 @@ impl<D: Databases> Dispatcher<D> {
             Some(replay) => self.forward(&parts, &replay, response).await,
             None => response,
         })
+    }
+
+    /// The routes for the requests that other nodes forward. Those are never forwarded again, and wait in a
+    /// fair queue of their own.
+    pub(super) fn for_peers(self: &Arc<Self>) -> Router {
+        let (dispatcher, scheduler) = (Arc::clone(self), Scheduler::default());
+        Router::new().fallback_service(service_fn(move |request| {
+            let (dispatcher, scheduler) = (Arc::clone(&dispatcher), scheduler.clone());
+            async move { Ok(scheduler.serve(pin!(dispatcher.forwarded(request))).await) }
+        }))
+    }
+
+    async fn forwarded(&self, request: Request<Body>) -> Response {
+        let (parts, body) = request.into_parts();
+        let Some(name) =
+            pipeline::path_of(&parts.method, parts.uri.path()).filter(|_| self.observer.is_none())
+        else {
+            let Ok(response) = self
+                .here
+                .routes
+                .clone()
+                .oneshot(Request::from_parts(parts, body))
+                .await;
+            return response;
+        };
+        let answer = pipeline::answer(&self.http, name, &parts, &mut Arrival::of(&parts, body)).await;
+        answer.unwrap_or_else(IntoResponse::into_response)
     }
 
     /// Opens a WebSocket, or handles a request through the router and forwards it if necessary.

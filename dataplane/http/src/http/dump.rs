@@ -19,7 +19,7 @@ pub(super) async fn run<D: Databases>(
 ) -> Result<Response, HttpError> {
     let (parts, _) = request.into_parts();
     let admitted = http.admit(&parts, path.as_deref()).await?;
-    fair_queue::line_up(admitted.database.id()).await;
+    fair_queue::line_up(&admitted.database).await;
     let query = url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
     let patterns = Vec::from_iter(
         query

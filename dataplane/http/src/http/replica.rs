@@ -96,7 +96,7 @@ impl Replicas {
         let Path(segments) = path.map_err(|why| HttpError::new(Code::InvalidRequest, why.body_text()))?;
         let name = Some(segments.database.as_str()).filter(|name| *name != UNNAMED);
         let admitted = self.http.admit(parts, name).await?;
-        fair_queue::line_up(admitted.database.id()).await;
+        fair_queue::line_up(&admitted.database).await;
         Ok((admitted, segments))
     }
 

@@ -43,10 +43,10 @@ impl Server {
         if let Some(observer) = gateway.observer() {
             router = Arc::new(Observer(Arc::clone(observer))).instrument(router);
         }
-        if let Some(peers) = node.peers() {
-            peers.set_router(router.clone());
-        }
         let dispatcher = Dispatcher::with_gateway(http, router, gateway);
+        if let Some(peers) = node.peers() {
+            peers.set_router(dispatcher.for_peers());
+        }
         loopback.connect(&dispatcher);
         let certificate = port.certificate;
         let listener = Listener {

@@ -246,7 +246,7 @@ impl<D: Databases> Http<D> {
         };
         (admitted.body_reservation, admitted.asked.options.body_bytes) = (reservation, bytes.len() as u64);
         // Queue only after the body has arrived. Otherwise requests with late bodies would all run at once.
-        fair_queue::line_up(admitted.database.id()).await;
+        fair_queue::line_up(&admitted.database).await;
         let understand = || {
             contention::block_in_place_if(bytes.len() > LARGE_BYTES, || {
                 understand(&mut admitted.asked, &bytes)

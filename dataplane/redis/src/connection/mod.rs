@@ -3,6 +3,7 @@
 //! Nothing watches the socket while a batch runs, so a batch ends even if its client hangs up.
 
 mod blocking;
+mod combine;
 mod control;
 mod introspection;
 mod login;
@@ -10,6 +11,7 @@ mod pipeline;
 mod subscriptions;
 mod transaction;
 
+pub(crate) use combine::Gatherings;
 pub(crate) use control::{COMMANDS, Control, check_index};
 pub(crate) use introspection::time;
 

@@ -8,7 +8,7 @@ use crate::routes;
 use orion_api::{Code, Kind};
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::Access;
-use orion_session::Procedure;
+use orion_session::{Procedure, Session};
 
 /// LIMIT: the memory of the commands that share a commit, which makes about a thousand small ones. Other
 /// writers wait while they run.
@@ -47,6 +47,14 @@ impl Connection {
         let Pending { commands, memory } = std::mem::take(&mut self.pending);
         let mut reservation = self.socket.new_reservation();
         reservation.cover(memory as u64);
+        if let [only] = &commands[..]
+            && let Some(answer) = self.combine(only).await
+        {
+            return match answer {
+                Ok((reply, _reservation)) => self.write(&reply).await,
+                Err(error) => self.reply(Err(error)).await,
+            };
+        }
         let mut batches = vec![Batch::new(commands, self.version)];
         while let Some(batch) = batches.pop() {
             match self.call(batch.clone()).await {
@@ -70,24 +78,25 @@ impl Connection {
     }
 
     /// Runs a batch here or on the leader, and checks the watched keys in the same transaction.
-    pub(super) async fn call(&mut self, mut batch: Batch) -> Result<(Replies, Reservation), Error> {
+    pub(super) async fn call(&mut self, batch: Batch) -> Result<(Replies, Reservation), Error> {
+        let session = self.session().await?.clone();
+        self.call_on(&session, batch).await
+    }
+
+    pub(super) async fn call_on(
+        &mut self,
+        session: &Session,
+        mut batch: Batch,
+    ) -> Result<(Replies, Reservation), Error> {
         batch.watched = self
             .watch
             .as_ref()
             .map_or_else(Vec::new, |watch| watch.keys.clone());
-        let server = std::sync::Arc::clone(&self.server);
-        let session = self.session().await?;
+        let (local, bytes) = (batch.clone().at(&self.server.hub), batch.bytes() as u64);
         let called = session
-            .call(
-                batch.clone().at(&server.hub),
-                &*server,
-                routes::BATCH,
-                batch.encode(),
-            )
+            .call(local, &*self.server, routes::BATCH, bytes, || batch.encode())
             .await;
-        if self.database_name.is_none()
-            && let Some(session) = &self.session
-        {
+        if self.database_name.is_none() {
             let authorized = Box::pin(session.authorize()).await;
             self.database_name = authorized.ok().map(|it| it.database().name().to_owned());
         }
@@ -114,7 +123,7 @@ impl Connection {
 }
 
 /// Whether the error means that nothing was applied, and that other commands could succeed.
-fn may_be_of_one_command(error: &Error) -> bool {
+pub(super) fn may_be_of_one_command(error: &Error) -> bool {
     use Kind::{Conflict, Forbidden, Invalid, Quota, Timeout, TooLarge};
     error.code() != Some(Code::Moved)
         && matches!(

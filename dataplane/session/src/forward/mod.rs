@@ -256,6 +256,7 @@ impl Forwarder {
                 ControlFlow::Break(last) => break last,
             }
         };
+        crate::fair_queue::resume().await;
         let verdict = A::verdict(&reply);
         if let Some(leaders) = self.leaders.as_ref().filter(|_| verdict.is_server_error()) {
             leaders.count_failure();

@@ -5,7 +5,7 @@ use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, DatabaseId, Moment, NodeId, Version};
 use orion_core::entry::TokenKeys;
 use orion_core::secret::Secret;
-use orion_engine::database::{self, Access, Error, ForwardTo, RequestOptions, Work, WorkResult};
+use orion_engine::database::{self, Access, Account, Error, ForwardTo, RequestOptions, Work, WorkResult};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,6 +58,11 @@ pub trait Target: Clone + Send + Sync + 'static {
     /// The id and the secret of each other database that has had its name on this node.
     fn predecessors(&self) -> Vec<(DatabaseId, Secret)> {
         Vec::new()
+    }
+
+    /// What it has recently used of the node's cores.
+    fn account(&self) -> Option<&Arc<Account>> {
+        None
     }
 
     /// Charges a body or a result of this size to the CPU quota, and waits if the database is over quota.
@@ -140,6 +145,10 @@ pub trait Databases: Send + Sync + 'static {
 
 impl Target for Arc<database::Database> {
     type Stream = database::Stream;
+
+    fn account(&self) -> Option<&Arc<Account>> {
+        Some(database::Database::account(self))
+    }
 
     fn id(&self) -> DatabaseId {
         database::Database::id(self)

@@ -21,7 +21,8 @@ use crate::{
 use bytes::Bytes;
 use futures::FutureExt;
 use orion_api::hrana::{Error, Outcome, PipelineRequest, ReadPolicy, Request};
-use orion_api::{Code, DatabaseId};
+use orion_api::{Code, DatabaseId, Moment};
+use orion_core::contention;
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::{self, Allowance, ForwardTo, Position, Purpose};
 use parking_lot::Mutex;
@@ -150,6 +151,7 @@ impl<D: Databases> Gateway<D> {
             database: None,
             follows_moves: true,
             fetches_rows: false,
+            requests: 1,
         }
     }
 }
@@ -174,6 +176,8 @@ pub struct Session<D: Databases = NodeDatabases> {
     follows_moves: bool,
     /// Whether results may have [`MoreRows`].
     fetches_rows: bool,
+    /// The number of clients' requests that each of its requests combines.
+    requests: u32,
 }
 
 impl<D: Databases> Clone for Session<D> {
@@ -317,8 +321,9 @@ impl<D: Databases> Session<D> {
     /// Completes the options of a request of `bytes` bytes, and waits in the fair queue.
     async fn line_up(&self, admitted: &mut Admitted<D::Database>, bytes: u64) {
         let (database, options) = (admitted.database.id(), &mut admitted.options);
-        fair_queue::line_up(database).await;
+        fair_queue::line_up(&admitted.database).await;
         (options.body_bytes, options.fetches_rows) = (bytes, self.fetches_rows);
+        options.requests = self.requests;
         if options.read_policy == ReadPolicy::Session {
             let seen = self
                 .connection
@@ -383,21 +388,53 @@ impl Session {
         })
     }
 
-    /// Runs a procedure that was parsed from `body`, and returns its output with the memory for it.
+    /// Returns the database, if a request of this session may be combined with those of other sessions that
+    /// have the same token. It may not if it would be forwarded, limited or reported by itself, or if it
+    /// depends on what the session has seen. This waits in the fair queue.
+    pub async fn combinable(&self) -> Option<DatabaseId> {
+        if contention::is_uncontended() || self.gateway.observer().is_some() {
+            return None;
+        }
+        let Admitted {
+            database,
+            name,
+            options,
+            ..
+        } = self.admit(Purpose::default()).await.ok()?;
+        let is_plain = options.read_policy == ReadPolicy::Strong
+            && database.remote_leader().is_none()
+            && !database.has_rate_limit()
+            && Moment::split(&name).1.is_none();
+        if is_plain {
+            fair_queue::line_up(&database).await;
+        }
+        // A request that is shed queues again by itself, so that the refusal does not reach the others.
+        (is_plain && !fair_queue::take_shed()).then(|| database.id())
+    }
+
+    /// Returns a session whose requests each count as this many in the database's usage.
+    pub fn combining(&self, requests: u32) -> Session {
+        Session {
+            requests,
+            ..self.clone()
+        }
+    }
+
+    /// Runs a procedure that was parsed from `bytes` bytes, and returns its output with the memory for it.
     ///
-    /// If it belongs on another node, `body` goes to `route` of the `endpoints` there, which must run the
-    /// same procedure.
+    /// If it belongs on another node, the result of `encode` goes to `route` of the `endpoints` there, which
+    /// must run the same procedure.
     pub async fn call<P>(
         &self,
         procedure: P,
         endpoints: &dyn Endpoints,
         route: &'static str,
-        body: Bytes,
+        bytes: u64,
+        encode: impl FnOnce() -> Bytes + Send,
     ) -> Result<(Bytes, Reservation), Error>
     where
         P: Procedure<Output: Into<Bytes>>,
     {
-        let bytes = body.len() as u64;
         let here = async {
             let mut authorized = self.authorize().await?;
             self.line_up(&mut authorized.admitted, bytes).await;
@@ -408,7 +445,7 @@ impl Session {
         let anywhere = async {
             match here.await {
                 Ok(reply) => Ok(reply),
-                Err(error) => self.forward(error, endpoints, route, body).await,
+                Err(error) => self.forward(error, endpoints, route, encode()).await,
             }
         };
         self.observed("request", anywhere).await

@@ -24,6 +24,9 @@ const CREATE: &str = "CREATE TABLE IF NOT EXISTS sale (
 const ADD_ONCE: &str = "if #redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1]) == 0 then
     redis.call('XADD', KEYS[1], ARGV[1], 'n', ARGV[2]) end return 1";
 
+/// The members that each write adds to a set, on a connection each.
+const PARTS: usize = 4;
+
 #[derive(Clone, Copy)]
 pub struct Ports {
     postgres: u16,
@@ -82,6 +85,16 @@ pub async fn write_to(world: &mut World, database: &Database) {
         (replies == "+OK; :1").then_some(()).ok_or(replies)
     })
     .await;
+    // Single commands that arrive together share a transaction.
+    let add = async |part| {
+        let member = format!("{row}.{part}");
+        eventually("the member is added", async || {
+            let replies = ports.redis(database, &["SADD", "parts", &member]).await;
+            replies.starts_with("+OK; :").then_some(()).ok_or(replies)
+        })
+        .await
+    };
+    futures::future::join_all((0..PARTS).map(add)).await;
     let sql = format!(
         "BEGIN; {CREATE}; INSERT INTO sale (n, note) VALUES ({row}, '{POSTGRES_MARKER}') ON CONFLICT DO NOTHING;
          INSERT INTO ledger (n) SELECT {row} EXCEPT SELECT n FROM ledger; COMMIT"
@@ -109,7 +122,12 @@ pub async fn check(server: &Server, database: &Database, rows: &[i64]) {
         "{database}"
     );
     let entries = server.ports.redis(database, &["XRANGE", "sales", "-", "+"]).await;
+    let parts = server.ports.redis(database, &["SMEMBERS", "parts"]).await;
     for row in rows {
+        assert!(
+            (0..PARTS).all(|part| parts.contains(&format!("{row}.{part}"))),
+            "{database} lacks a part of {row}: {parts}"
+        );
         assert!(
             entries.contains(&format!("{row}-0")),
             "{database} lacks {row}: {entries}"

@@ -4,8 +4,9 @@ use super::*;
 use crate::authority::{Authority, write};
 use crate::moves::{name, wait_for_format};
 use crate::running::output_of;
+use futures::future::join_all;
 use orion::auth::{Claims, SigningKey};
-use orion_api::admin::{ChangeDatabase, CreateDatabase, OperationId, StartMove, TokenKeys};
+use orion_api::admin::{ChangeDatabase, CreateDatabase, GetUsage, OperationId, StartMove, TokenKeys};
 use orion_api::client::Client;
 
 pub const TOKENS: &str =
@@ -51,6 +52,51 @@ async fn nothing_runs_without_a_token_that_allows_it() {
     let mut unauthenticated = site.connect().await;
     unauthenticated.write(b"*2\r\n$4\r\nAUTH\r\n$100000\r\n").await;
     unauthenticated.ends_with("larger than the limit").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_of_many_connections_share_transactions_but_no_rights_or_errors() {
+    const ROUNDS: usize = 30;
+    const EACH: usize = 8;
+    let site = &Site::start(&format!("{TOKENS}limits: {{result_bytes: 4MiB}}")).await;
+    let admin = Client::new(&site.server.url(), Some("token-that-writes".into())).expect("a client");
+    (admin.create_database(&CreateDatabase::named(name("other"))).await).expect("created");
+    let repeat = async |login: &str, command: &str| {
+        let clients = (0..EACH).map(async |_| {
+            let (mut redis, mut replies) = (site.connect().await, Vec::new());
+            redis.check(&format!("AUTH {login}"), "+OK").await;
+            for _ in 0..ROUNDS {
+                replies.push(redis.run(command).await);
+            }
+            replies
+        });
+        join_all(clients).await.concat()
+    };
+    let writer = "app token-that-writes";
+    let (mut here, mut there, read, refused, failed) = tokio::join!(
+        repeat(writer, "INCR n"),
+        repeat("other token-that-writes", "INCR n"),
+        repeat(writer, "GET missing"),
+        repeat("app token-that-reads", "INCR n"),
+        repeat(writer, "SETRANGE a 500000000 x"),
+    );
+    for counted in [&mut here, &mut there] {
+        counted.sort_by_key(|reply| (reply.len(), reply.clone()));
+        assert_eq!(
+            *counted,
+            Vec::from_iter((1..=EACH * ROUNDS).map(|n| format!(":{n}")))
+        );
+    }
+    for (replies, expected) in [
+        (read, "$-1"),
+        (refused, "-NOPERM"),
+        (failed, "-RESPONSE_TOO_LARGE"),
+    ] {
+        assert_eq!(replies, vec![expected; EACH * ROUNDS]);
+    }
+    // The search for expired keys is no request.
+    let usage = admin.usage(&name("other"), GetUsage::default()).await;
+    assert_eq!(usage.expect("the usage").total.requests, (EACH * ROUNDS) as u64);
 }
 
 #[tokio::test(flavor = "multi_thread")]

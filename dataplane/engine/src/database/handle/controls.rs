@@ -19,6 +19,12 @@ impl Database {
         })
     }
 
+    /// Whether the database has a limit on its requests a second.
+    pub fn has_rate_limit(&self) -> bool {
+        let controls = self.present().controls.load();
+        (controls.as_deref()).is_some_and(|it| it.quotas.requests_per_second.is_some())
+    }
+
     /// Fails if writes are blocked, or the month's rows have been written.
     pub(in crate::database) fn check_writes(&self, options: &RequestOptions) -> Result<(), Error> {
         self.with_controls(options, |controls| {

@@ -289,7 +289,7 @@ impl Database {
     }
 
     async fn run_uncounted(&self, mut work: Scoped, options: &RequestOptions) -> WorkResult<Scoped> {
-        self.touch();
+        self.queue.throttle.note_activity(self.touch());
         self.check_served()?;
         let unit = self.hints.unit(self.entry.id, &work);
         // Ignore the hint for a read-only token. Each statement is checked separately, so another client's
@@ -375,6 +375,11 @@ impl Database {
         }
     }
 
+    /// What the database has recently used of the node's cores.
+    pub fn account(&self) -> &Arc<super::Account> {
+        &self.queue.throttle.account
+    }
+
     /// Charges the CPU quota for a request body or a result, and waits if the database is over its quota.
     ///
     /// LIMIT: the wait is at most a fifth of a transaction's idle timeout, which runs while a reply and the
@@ -426,8 +431,11 @@ impl Database {
         ))
     }
 
-    fn touch(&self) {
-        *self.used.lock() = Instant::now();
+    /// Records a use of the database, and returns its time.
+    fn touch(&self) -> Instant {
+        let now = Instant::now();
+        *self.used.lock() = now;
+        now
     }
 
     /// Whether the database has been unused for `time` and nothing is running.

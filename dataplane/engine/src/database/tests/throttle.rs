@@ -41,7 +41,7 @@ impl TwoDatabases {
 
     /// Runs `work` right after a request of the other database, and returns how long the throttle slept.
     async fn beside_other(&self, work: impl Future) -> Duration {
-        self.other.queue.throttle.note_request();
+        self.other.queue.throttle.note_activity(Instant::now());
         let before = self.slept();
         work.await;
         self.slept() - before
@@ -91,7 +91,7 @@ async fn many_short_statements_are_throttled_like_a_long_one() {
     // One sleep at the end of the request could not be longer than the largest debt.
     let keep_active = async {
         while node.slept() <= DEBT_MAX {
-            node.other.queue.throttle.note_request();
+            node.other.queue.throttle.note_activity(Instant::now());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };

@@ -112,7 +112,7 @@ async fn admit<D: Databases>(
 ) -> Result<(Admitted<D::Database>, Parameters), HttpError> {
     let admitted = http.admit(parts, path).await?;
     admitted.asked.refuse_key()?;
-    fair_queue::line_up(admitted.database.id()).await;
+    fair_queue::line_up(&admitted.database).await;
     Ok((admitted, Parameters::of(parts)?))
 }
 
