@@ -59,7 +59,7 @@ async fn commands_of_many_connections_share_transactions_but_no_rights_or_errors
     const ROUNDS: usize = 30;
     const EACH: usize = 8;
     let site = &Site::start(&format!("{TOKENS}limits: {{result_bytes: 4MiB}}")).await;
-    let admin = Client::new(&site.server.url(), Some("token-that-writes".into())).expect("a client");
+    let admin = Client::new(&site.server.url(), Some("token-that-writes")).expect("a client");
     (admin.create_database(&CreateDatabase::named(name("other"))).await).expect("created");
     let repeat = async |login: &str, command: &str| {
         let clients = (0..EACH).map(async |_| {
