@@ -5,6 +5,7 @@
 //!   processor's clock twice for each instruction, and misses triggers and `count(*)`.
 //! - Reports to the authorizer of the uses of tables that SQLite leaves out.
 //! - Calls of the progress handler during long operations.
+//! - Functions and table functions that are registered when a statement first names them.
 //! - Larger blocks for the rollback journal in memory.
 //!
 //! The build fails if a new release of SQLite no longer has a line that an [`Addition`] names.
@@ -138,6 +139,34 @@ const LONG_OPERATIONS: [Addition; 13] = [
     ),
 ];
 
+/// Each registered function takes memory in its connection, so most are registered on demand.
+const ON_DEMAND: [Addition; 4] = [
+    (
+        "\n  int nVdbeExec;",
+        1,
+        " int nClientExec; int (*xNeeded)(sqlite3*, const char*, int);",
+    ),
+    (
+        "\n  /* If the createFlag parameter is true and the search did not reveal an",
+        1,
+        " */ if( !createFlag && !pBest && orionAddFunction(db, zName) ) \
+            return sqlite3FindFunction(db, zName, nArg, enc, 0); /*",
+    ),
+    (
+        "\n      Module *pMod = (Module*)sqlite3HashFind(&db->aModule, zName);",
+        1,
+        " if( !pMod && orionAsk(db, zName, ASK_MODULE) ) pMod = sqlite3HashFind(&db->aModule, zName);",
+    ),
+    // A window function with a fixed frame takes that of `lag` or of `ntile`.
+    (
+        "\n      for(i=0; i<ArraySize(aUp); i++){",
+        1,
+        " if( aUp[i].zFunc==lagName || aUp[i].zFunc==ntileName ) \
+            if( orionAsk(db, pFunc->zName, ASK_FRAME)==(aUp[i].zFunc==lagName ? 1 : 2) ) \
+              aUp[i].zFunc = pFunc->zName;",
+    ),
+];
+
 /// The journal of a one-row insert has two pages. It takes one allocation instead of nine.
 const JOURNAL: [Addition; 1] = [("\n#define MEMJOURNAL_DFLT_FILECHUNKSIZE 1024", 1, " * 9")];
 
@@ -146,7 +175,15 @@ fn main() {
         |name| PathBuf::from(env::var_os(name).expect("cargo and libsqlite3-sys name their folders"));
     let source = fs::read_to_string(folder("DEP_SQLITE3_INCLUDE").join("sqlite3.c"));
     let mut source = source.expect("libsqlite3-sys bundles SQLite's source");
-    for (text, times, addition) in [&USES_OF_TABLES[..], &VISITED_ROWS, &LONG_OPERATIONS, &JOURNAL].concat() {
+    for (text, times, addition) in [
+        &USES_OF_TABLES[..],
+        &VISITED_ROWS,
+        &LONG_OPERATIONS,
+        &ON_DEMAND,
+        &JOURNAL,
+    ]
+    .concat()
+    {
         assert_eq!(
             source.matches(text).count(),
             times,

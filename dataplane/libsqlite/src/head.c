@@ -20,6 +20,13 @@
 /* A result of jsonMergePatch() that SQLite does not use. */
 #define JSON_MERGE_OVER 99
 
+/* The questions of orion_on_demand(), as in lib.rs. */
+#define ASK_FUNCTION 0
+#define ASK_MODULE 1
+#define ASK_FRAME 2
+
 struct sqlite3;
+static int orionAsk(struct sqlite3*, const char*, int);
+static int orionAddFunction(struct sqlite3*, const char*);
 static int orionIsOver(struct sqlite3*);
 static int orionFts5IsOver(void*, int);

@@ -2,7 +2,7 @@
 
 #![allow(unsafe_code, reason = "declarations of C functions")]
 
-use std::ffi::c_int;
+use std::ffi::{c_char, c_int};
 
 /// A code for the authorizer: a FROM clause names this table. SQLite itself reports no read of the columns in
 /// a USING clause.
@@ -11,7 +11,30 @@ pub const USES_TABLE: c_int = 100;
 /// A code for the authorizer: a write may delete rows of this table, by REPLACE or as a command to a module.
 pub const MAY_DELETE: c_int = 101;
 
+/// Asks to register the function with a name. The answer is 1 if there is one, and else 0.
+pub const ASK_FUNCTION: c_int = 0;
+
+/// The same for a table function.
+pub const ASK_MODULE: c_int = 1;
+
+/// Asks for the fixed frame of a window function: 0 for none, 1 for the rows up to the current one, and 2 for
+/// those from it on.
+pub const ASK_FRAME: c_int = 2;
+
+/// Answers a question about a name.
+pub type OnDemand = unsafe extern "C" fn(*mut libsqlite3_sys::sqlite3, *const c_char, c_int) -> c_int;
+
 unsafe extern "C" {
+    /// Sets the callback for the names of functions that the connection does not know.
+    pub fn orion_on_demand(db: *mut libsqlite3_sys::sqlite3, callback: OnDemand);
+
+    /// Counts steps of a running function, and calls the progress handler now and then. Returns whether the
+    /// statement must end.
+    pub fn orion_is_over(db: *mut libsqlite3_sys::sqlite3, steps: u64) -> c_int;
+
+    /// While this is on, a statement that the running function prepares does not count as nested.
+    pub fn orion_prepare_for_client(db: *mut libsqlite3_sys::sqlite3, is_on: c_int);
+
     /// Whether the statement that is being prepared is one that SQLite or a module runs for another statement.
     /// Triggers and the actions of foreign keys are parts of their statement.
     pub fn orion_is_nested(db: *mut libsqlite3_sys::sqlite3) -> c_int;

@@ -3,7 +3,7 @@
 use crate::numeric::Numeric;
 use crate::raw::{self, IntoValue, raw};
 use crate::time::{DAY, Interval, Local, POSTGRES_EPOCH};
-use crate::{Base, Error, Raw, Result, Shape, Type, Value, Zone, array, cast, state, text};
+use crate::{Base, Error, Raw, Result, Shape, Type, Value, Zone, array, cast, shapes, state, text};
 use uuid::Uuid;
 
 /// The first byte of a `jsonb`.
@@ -30,6 +30,7 @@ pub fn input(bytes: &[u8], ty: Type) -> Result<Value> {
         Base::Float4 => f64::from(f32::from_bits(signed(bytes) as u32)).into_value(),
         Base::Float8 => f64::from_bits(signed(bytes) as u64).into_value(),
         Base::Bytea => bytes.to_vec().into_value(),
+        _ if base.is_shape() => shapes::convert(Raw::Blob(bytes), base),
         Base::Date => Local::new(signed(bytes).checked_mul(DAY).and_then(from_epoch))?.to_value(base),
         Base::Time if !(0..=DAY).contains(&signed(bytes)) => Err(invalid()),
         Base::Time => Local(signed(bytes)).to_value(base),
@@ -135,6 +136,7 @@ fn output(value: Raw<'_>, ty: Type, out: &mut Vec<u8>) -> Result<()> {
         }
         Base::Numeric => Numeric::read(value)?.to_binary(out),
         Base::Bytea => out.extend(raw::bytes(value)?),
+        _ if base.is_shape() => out.extend(shapes::read(value)?.to_ewkb()),
         Base::Uuid => out.extend(text::read_uuid(value)?.as_bytes()),
         Base::Char => out.push(raw::bytes(value)?.first().copied().unwrap_or(0)),
         _ => {

@@ -4,7 +4,7 @@ use crate::json::Jsonb;
 use crate::numeric::{Numeric, Rounding};
 use crate::raw::{self, IntoValue, raw};
 use crate::time::{Interval, Local};
-use crate::{Base, Error, Raw, Result, Shape, Type, Value, Zone, array, state, text};
+use crate::{Base, Error, Raw, Result, Shape, Type, Value, Zone, array, shapes, state, text};
 
 /// Where a conversion is allowed. Each context also allows those of the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +49,8 @@ pub fn context(from: Type, to: Type) -> Option<Context> {
             Assignment
         }
         (Some(Json), Some(Jsonb)) | (Some(Jsonb), Some(Json)) => Assignment,
+        (Some(Geometry), Some(Geography | Bytea)) | (Some(Text | Bytea), Some(Geometry)) => Implicit,
+        (Some(Geography), Some(Geometry | Bytea)) | (Some(Bytea), Some(Geography)) => Explicit,
         (Some(Bool), Some(Int4)) | (Some(Int4), Some(Bool)) => Explicit,
         (Some(Jsonb), Some(to)) if to.is_number() || to == Bool => Explicit,
         _ if is_string(to) => Assignment,
@@ -178,6 +180,8 @@ fn convert_scalar(value: Raw<'_>, from: Base, to: Base, zone: &Zone) -> Result<V
                 to.ty().sql_name()
             ))),
         },
+        _ if to.is_shape() => shapes::convert(value, to),
+        (_, Base::Bytea) if from.is_shape() => shapes::read(value)?.to_ewkb().into_value(),
         (Bpchar, _) if to.is_string() => {
             text::input(raw::string(value)?.trim_end_matches(' '), to.ty(), zone)
         }
@@ -207,6 +211,7 @@ fn fit(value: Value, ty: Type, context: Context) -> Result<Value> {
             }
             Ok(Value::Text(text))
         }
+        (value, _) if ty.base.is_shape() => shapes::fit(raw(&value), ty),
         (value, _) if ty.base == Base::Numeric => Numeric::read(raw(&value))?.fit(ty)?.into_value(),
         (value, _) if ty.base.is_temporal() => Local::read(raw(&value), ty.base)?
             .rounded(ty.modifier, ty.base)

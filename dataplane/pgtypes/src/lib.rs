@@ -9,7 +9,7 @@
 //! | `numeric` | exact decimal text with its scale. Columns store an integer or a float instead. |
 //! | dates and times | text, as `2024-03-01 10:00:00.500`. `timestamptz` is in UTC. |
 //! | arrays | a JSON array. Elements that are not integers are strings. |
-//! | `bytea` | a blob |
+//! | `bytea`, `geometry` and `geography` | a blob |
 //! | all others | PostgreSQL's text format |
 //!
 //! [`text`] and [`binary`] convert from and to the formats of the wire. [`install`] gives a SQLite connection
@@ -23,6 +23,7 @@ pub mod functions;
 mod json;
 mod numeric;
 mod raw;
+mod shapes;
 pub mod signature;
 mod sqlite;
 pub mod text;
@@ -33,7 +34,7 @@ pub use error::{Error, Result, state};
 pub use orion_api::Value;
 pub use raw::{Raw, raw};
 pub use sqlite::{Fingerprint, install};
-pub use time::{Zone, timestamp_of_micros};
+pub use time::{Interval, Local, Zone, timestamp_of_micros};
 pub use types::{Base, Category, Shape, Type};
 
 use orion_libsqlite as _;

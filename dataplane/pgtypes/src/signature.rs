@@ -5,11 +5,12 @@
 
 use crate::{Base, Type};
 
-const FAMILIES: [(char, &[&str]); 4] = [
+const FAMILIES: [(char, &[&str]); 5] = [
     ('I', &["int2", "int4", "int8"]),
     ('F', &["float4", "float8"]),
     ('S', &["timestamp", "timestamptz"]),
     ('J', &["json", "jsonb"]),
+    ('G', &["geometry", "geography"]),
 ];
 
 /// The type of a parameter or a result.

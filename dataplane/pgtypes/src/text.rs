@@ -4,7 +4,7 @@ use crate::json::{Jsonb, Level};
 use crate::numeric::Numeric;
 use crate::raw::{self, IntoValue};
 use crate::time::{Interval, Local, format_offset};
-use crate::{Base, Error, Raw, Result, Type, Value, Zone, array, cast, state};
+use crate::{Base, Error, Raw, Result, Type, Value, Zone, array, cast, shapes, state};
 use std::borrow::Cow;
 use std::fmt::{Display, LowerExp, Write};
 use std::num::IntErrorKind;
@@ -61,6 +61,7 @@ pub fn input(text: &str, ty: Type, zone: &Zone) -> Result<Value> {
         Base::Name => text[..text.floor_char_boundary(NAME_BYTES_MAX)].into_value(),
         Base::Char => text[..text.floor_char_boundary(1)].into_value(),
         Base::Bytea => bytes(text).ok_or_else(invalid)?.into_value(),
+        _ if base.is_shape() => shapes::convert(Raw::Text(text.as_bytes()), base),
         _ if base.is_temporal() => Local::parse(text, base, zone)?.to_value(base),
         Base::Interval => Interval::parse(text)?.into_value(),
         Base::Uuid => uuid(text).ok_or_else(invalid)?.to_string().into_value(),
@@ -83,6 +84,7 @@ pub fn output<'a>(value: Raw<'a>, ty: Type, zone: &Zone) -> Result<Cow<'a, str>>
         (Base::Float4, _) => float(raw::float(value)? as f32, 6).into(),
         (Base::Float8, _) => float(raw::float(value)?, 15).into(),
         (Base::Bytea, _) | (Base::Dynamic, Raw::Blob(_)) => format!("\\x{}", hex(raw::bytes(value)?)).into(),
+        _ if base.is_shape() => hex(&shapes::read(value)?.to_ewkb()).to_ascii_uppercase().into(),
         (Base::Timestamptz, _) => {
             let utc = Local::read(value, base)?;
             let local = Local::new(Some(zone.to_local(utc).0))?;

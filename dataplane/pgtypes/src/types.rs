@@ -1,5 +1,6 @@
 //! The types, with their names and oids.
 
+use crate::shapes;
 use std::fmt::{self, Display};
 
 /// A type without its modifier and its array brackets. The order is that of `INFO`.
@@ -32,6 +33,8 @@ pub enum Base {
     Uuid,
     Json,
     Jsonb,
+    Geometry,
+    Geography,
     Record,
     /// A string literal, a NULL or a parameter that has not met its type yet.
     Unknown,
@@ -59,7 +62,7 @@ pub enum Category {
 struct Info(Base, &'static str, &'static str, u32, u32, i16, Category);
 
 #[rustfmt::skip]
-static INFO: [Info; 29] = [
+static INFO: [Info; 31] = [
     Info(Base::Bool, "bool", "boolean", 16, 1000, 1, Category::Boolean),
     Info(Base::Int2, "int2", "smallint", 21, 1005, 2, Category::Numeric),
     Info(Base::Int4, "int4", "integer", 23, 1007, 4, Category::Numeric),
@@ -86,6 +89,9 @@ static INFO: [Info; 29] = [
     Info(Base::Uuid, "uuid", "uuid", 2950, 2951, 16, Category::Other),
     Info(Base::Json, "json", "json", 114, 199, -1, Category::Other),
     Info(Base::Jsonb, "jsonb", "jsonb", 3802, 3807, -1, Category::Other),
+    // PostGIS has no fixed oids. These are in the range that PostgreSQL leaves to forks.
+    Info(Base::Geometry, "geometry", "geometry", 9001, 9002, -1, Category::Other),
+    Info(Base::Geography, "geography", "geography", 9003, 9004, -1, Category::Other),
     Info(Base::Record, "record", "record", 2249, 2287, -1, Category::Pseudo),
     Info(Base::Unknown, "unknown", "unknown", 705, 0, -2, Category::Unknown),
     Info(Base::Dynamic, "untyped", "untyped", 25, 1009, -1, Category::Pseudo),
@@ -177,6 +183,11 @@ impl Base {
         self.info().6 == Category::DateTime
     }
 
+    /// Whether it is PostGIS's `geometry` or `geography`.
+    pub fn is_shape(self) -> bool {
+        matches!(self, Base::Geometry | Base::Geography)
+    }
+
     /// Whether its working form is an integer.
     pub fn is_whole(self) -> bool {
         self == Base::Bool || self.is_integer() || self.is_oid()
@@ -205,6 +216,20 @@ impl Type {
         if let Some(element) = element.or(lower.strip_prefix('_')) {
             let is_nested = element.ends_with(']') || element.ends_with(" array") || element.starts_with('_');
             return Type::parse(Some(element).filter(|_| !is_nested)?)?.array();
+        }
+        if let Some((name @ ("geometry" | "geography"), arguments)) =
+            lower.split_once('(').map(|(name, rest)| (name.trim_end(), rest))
+        {
+            let base = if name == "geometry" {
+                Base::Geometry
+            } else {
+                Base::Geography
+            };
+            let modifier = shapes::modifier(base, arguments.strip_suffix(')')?)?;
+            return Some(Type {
+                modifier,
+                ..base.ty()
+            });
         }
         let (name, arguments) = match lower.split_once('(') {
             Some((before, rest)) => {
@@ -376,6 +401,7 @@ impl Type {
 
     fn arguments(self) -> String {
         match (self.length(), self.precision()) {
+            _ if self.base.is_shape() && self.modifier >= 0 => shapes::arguments(self.modifier),
             (Some(length), _) => format!("({length})"),
             (_, Some((precision, scale))) => format!("({precision},{scale})"),
             _ if self.modifier >= 0 => format!("({})", self.modifier),
@@ -410,6 +436,8 @@ mod tests {
             "numeric(10,2)",
             "timestamp(3) with time zone",
             "char",
+            "geometry(Point, 4326)",
+            "geography(Polygon)",
         ];
         let modified = modified.map(|name| Type::parse(name).expect(name));
         for ty in Type::all().chain(modified) {

@@ -273,10 +273,49 @@ fn every_relation_of_the_catalog_can_be_read() {
     }
 }
 
+/// Stands in for an aggregate of `orion-functions` in a statement that is only prepared.
+struct Uncalled;
+
+impl rusqlite::functions::Aggregate<(), i64> for Uncalled {
+    fn init(&self, _: &mut rusqlite::functions::Context<'_>) -> rusqlite::Result<()> {
+        Err(rusqlite::Error::InvalidQuery)
+    }
+
+    fn step(&self, _: &mut rusqlite::functions::Context<'_>, (): &mut ()) -> rusqlite::Result<()> {
+        Err(rusqlite::Error::InvalidQuery)
+    }
+
+    fn finalize(&self, _: &mut rusqlite::functions::Context<'_>, _: Option<()>) -> rusqlite::Result<i64> {
+        Err(rusqlite::Error::InvalidQuery)
+    }
+}
+
+impl rusqlite::functions::WindowAggregate<(), i64> for Uncalled {
+    fn value(&self, _: Option<&mut ()>) -> rusqlite::Result<i64> {
+        Err(rusqlite::Error::InvalidQuery)
+    }
+
+    fn inverse(&self, _: &mut rusqlite::functions::Context<'_>, (): &mut ()) -> rusqlite::Result<()> {
+        Err(rusqlite::Error::InvalidQuery)
+    }
+}
+
 #[test]
 fn every_function_can_be_called_with_the_types_of_its_signature() {
     use orion_pgtypes::signature::Pattern;
     let shop = shop();
+    for (name, function) in orion_functions::functions() {
+        for count in function.arguments.clone().map(|count| count as i32) {
+            let flags = rusqlite::functions::FunctionFlags::default();
+            let registered = match function.body {
+                orion_functions::Body::Scalar(_) => {
+                    shop.0.create_scalar_function(name, count, flags, |_| Ok(0))
+                }
+                _ => shop.0.create_window_function(name, count, flags, Uncalled),
+            };
+            registered.expect(name);
+        }
+    }
     let argument = |pattern| match pattern {
         Pattern::Exact(ty) => format!("NULL::{ty}"),
         Pattern::Array => "NULL::int[]".to_owned(),
@@ -285,7 +324,7 @@ fn every_function_can_be_called_with_the_types_of_its_signature() {
     for (signature, needs_window) in
         crate::analyze::signatures().filter(|(it, _)| it.name.starts_with(char::is_alphabetic))
     {
-        let patterns = (0..5)
+        let patterns = (0..6)
             .find_map(|count| signature.parameters(count))
             .expect("it takes few arguments");
         let arguments = crate::sql::list(patterns.map(argument)).replace("NULL::int4", "1");

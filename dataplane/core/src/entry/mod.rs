@@ -84,6 +84,9 @@ pub const CHANGE_FEED_FORMAT: u32 = 5;
 /// The first level at which a schema may call the functions of PostgreSQL's dialect.
 pub const POSTGRES_DIALECT_FORMAT: u32 = 6;
 
+/// The first level at which every leader updates spatial indexes and approximate vector indexes.
+pub const SHADOW_INDEX_FORMAT: u32 = 6;
+
 /// A command that is proposed to Raft or read from its log.
 #[derive(Clone)]
 pub struct Proposal {

@@ -8,8 +8,10 @@ use std::fmt::{self, Display};
 
 const DAYS_PER_MONTH: f64 = 30.0;
 
+/// PostgreSQL's `interval`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Interval {
+#[allow(missing_docs, reason = "the fields are named by their units")]
+pub struct Interval {
     pub months: i32,
     pub days: i32,
     pub micros: i64,
@@ -51,14 +53,14 @@ fn overflow() -> Error {
 
 impl Interval {
     /// The full name of a unit, or the name itself.
-    pub fn unit_name(name: &str) -> &str {
+    pub(crate) fn unit_name(name: &str) -> &str {
         UNITS
             .iter()
             .find(|(names, _)| names.contains(&name))
             .map_or(name, |(names, _)| names[0])
     }
 
-    pub fn new(months: i128, days: i128, micros: i128) -> Result<Interval> {
+    pub(crate) fn new(months: i128, days: i128, micros: i128) -> Result<Interval> {
         match (months.try_into(), days.try_into(), micros.try_into()) {
             (Ok(months), Ok(days), Ok(micros)) => Ok(Interval { months, days, micros }),
             _ => Err(overflow()),
@@ -66,11 +68,11 @@ impl Interval {
     }
 
     /// The time between two timestamps, with whole days apart.
-    pub fn of_micros(micros: i64) -> Result<Interval> {
+    pub(crate) fn of_micros(micros: i64) -> Result<Interval> {
         Interval::new(0, (micros / DAY).into(), (micros % DAY).into())
     }
 
-    pub fn read(value: Raw<'_>) -> Result<Interval> {
+    pub(crate) fn read(value: Raw<'_>) -> Result<Interval> {
         raw::string(value)
             .and_then(Interval::parse)
             .map_err(|_| raw::mismatch(value, "interval"))
@@ -188,23 +190,23 @@ impl Interval {
     }
 
     /// The length by which intervals are compared: a month counts as 30 days.
-    pub fn length(self) -> i128 {
+    pub(crate) fn length(self) -> i128 {
         let (months, days, micros) = self.parts();
         (months * 30 + days) * i128::from(DAY) + micros
     }
 
-    pub fn plus(self, other: Interval) -> Result<Interval> {
+    pub(crate) fn plus(self, other: Interval) -> Result<Interval> {
         let (left, right) = (self.parts(), other.parts());
         Interval::new(left.0 + right.0, left.1 + right.1, left.2 + right.2)
     }
 
-    pub fn negated(self) -> Result<Interval> {
+    pub(crate) fn negated(self) -> Result<Interval> {
         let (months, days, micros) = self.parts();
         Interval::new(-months, -days, -micros)
     }
 
     /// Multiplies or divides each part. Fractions of months go to the days, and those of days to the time.
-    pub fn scaled(self, scale: &dyn Fn(f64) -> f64) -> Result<Interval> {
+    pub(crate) fn scaled(self, scale: &dyn Fn(f64) -> f64) -> Result<Interval> {
         let to_micro = |number: f64| (number * 1e6).round_ties_even() / 1e6;
         let (months, days) = (scale(self.months.into()), scale(self.days.into()));
         let spare_days = to_micro(months.fract() * DAYS_PER_MONTH);

@@ -6,7 +6,7 @@
 mod interval;
 mod zone;
 
-pub(crate) use interval::Interval;
+pub use interval::Interval;
 pub use zone::Zone;
 pub(crate) use zone::format_offset;
 
@@ -32,7 +32,7 @@ const RANGE: RangeInclusive<i64> = (1 - UNIX_DAY) * DAY..=2_932_897 * DAY - 1;
 
 /// A timestamp as microseconds since 1970. A date is its midnight, and a time of day is on the first day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Local(pub i64);
+pub struct Local(pub i64);
 
 /// The working form of a timestamp that is given as microseconds since 1970.
 pub fn timestamp_of_micros(micros: i64) -> Value {
@@ -45,6 +45,7 @@ pub(crate) fn out_of_range() -> Error {
 }
 
 impl Local {
+    /// Fails for `None`, and outside the years 1 to 9999.
     pub fn new(micros: Option<i64>) -> Result<Local> {
         micros
             .filter(|micros| RANGE.contains(micros))
@@ -52,11 +53,12 @@ impl Local {
             .ok_or_else(out_of_range)
     }
 
+    /// The midnight at the start of a date.
     pub fn of_date(date: NaiveDate) -> Local {
         Local((i64::from(date.num_days_from_ce()) - UNIX_DAY) * DAY)
     }
 
-    pub fn of_parts(year: i64, month: i64, day: i64) -> Result<Local> {
+    pub(crate) fn of_parts(year: i64, month: i64, day: i64) -> Result<Local> {
         let date = || {
             NaiveDate::from_ymd_opt(
                 year.try_into().ok()?,
@@ -71,15 +73,17 @@ impl Local {
         Local::new(Some(Local::of_date(date().ok_or_else(invalid)?).0))
     }
 
+    /// Its date.
     pub fn date(self) -> NaiveDate {
         NaiveDate::from_num_days_from_ce_opt((self.0.div_euclid(DAY) + UNIX_DAY) as i32).unwrap_or_default()
     }
 
+    /// The microseconds since its midnight.
     pub fn time_of_day(self) -> i64 {
         self.0.rem_euclid(DAY)
     }
 
-    pub fn midnight(self) -> Local {
+    pub(crate) fn midnight(self) -> Local {
         Local(self.0 - self.time_of_day())
     }
 

@@ -44,7 +44,7 @@ impl Zone {
     }
 
     /// Reads a zone in a statement. PostgreSQL takes a name such as CET for a fixed offset there.
-    pub(crate) fn of_text(name: &str) -> Result<Zone> {
+    pub fn of_text(name: &str) -> Result<Zone> {
         match Zone::named(name) {
             Ok(zone) if name.contains('/') || matches!(zone.rules, Rules::Fixed(_)) => Ok(zone),
             _ => Err(unknown(name)),
@@ -111,14 +111,15 @@ impl Zone {
     }
 
     /// The seconds that the zone is ahead of UTC at an instant.
-    pub(crate) fn offset_at(&self, utc: Local) -> i32 {
+    pub fn offset_at(&self, utc: Local) -> i32 {
         match &self.rules {
             Rules::Fixed(seconds) => *seconds,
             Rules::Named(rules) => rules.to_offset(instant(utc)).seconds(),
         }
     }
 
-    pub(crate) fn to_local(&self, utc: Local) -> Local {
+    /// What its clocks show at an instant.
+    pub fn to_local(&self, utc: Local) -> Local {
         Local(utc.0 + i64::from(self.offset_at(utc)) * SECOND)
     }
 

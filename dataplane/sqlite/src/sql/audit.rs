@@ -65,10 +65,8 @@ impl Connection {
             return;
         }
         let (mut tables, has_more_tables) = self.policy.names_of(source.facts);
-        match source.change {
-            Some(SchemaChange::AlterColumn(alter)) => tables = vec![alter.table().to_owned()],
-            Some(SchemaChange::CreateVectorIndex(index)) => tables = vec![index.table().to_owned()],
-            Some(SchemaChange::SwitchFeed(_)) | None => {}
+        if let Some(table) = source.change.and_then(SchemaChange::table) {
+            tables = vec![table.to_owned()];
         }
         let in_transaction = !self.is_autocommit();
         let earlier = self

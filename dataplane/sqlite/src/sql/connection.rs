@@ -21,6 +21,7 @@ use super::result::{Description, Effort, Parameter, StatementResult};
 use super::rights::Rights;
 use super::savepoints::Savepoints;
 use super::schema_change::SchemaChange;
+use super::shadow_index::Known;
 use super::statement::{Source, Wanted, column_bytes, columns, too_large};
 use super::system_views::Views;
 use super::write_lock::Opening;
@@ -43,6 +44,9 @@ const OPERATIONS_BETWEEN_CHECKS: i32 = 1000;
 pub struct Connection {
     /// It has prepared statements, so it must be dropped before `inner`.
     pub(super) feed: Feed,
+    pub(super) shadow_indexes: Known,
+    /// Its statements are prepared with the hook for changed rows.
+    pub(super) reports_rows: Cell<bool>,
     pub(super) inner: rusqlite::Connection,
     pub(super) link: Arc<Link>,
     pub(super) policy: Arc<Policy>,
@@ -122,6 +126,8 @@ impl Connection {
         let policy = Policy::new(Arc::clone(&link));
         let mut connection = Connection {
             feed: Feed::default(),
+            shadow_indexes: Known::default(),
+            reports_rows: Cell::new(false),
             inner: opened,
             policy,
             watch: Watch::new(),
@@ -655,6 +661,7 @@ impl Connection {
             self.policy.begin_internal();
             self.watch.disarm();
             self.feed.forget();
+            self.shadow_indexes.forget();
             vfs::reset_cache(&self.inner)?;
             schema::forget(&self.inner)
         })

@@ -13,6 +13,7 @@
 
 use super::arguments::borrowed;
 use super::pieces::{self, Pieces};
+use super::shadow_index::PREFIX;
 use super::statement::row_bytes;
 use super::vector::{VectorIndex, libsql_file};
 use super::{Args, Budget, Code, Connection, Error, Value, words};
@@ -315,7 +316,8 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
         let tables = format!(
             "SELECT l.name, s.sql FROM sqlite_schema s JOIN pragma_table_list l ON l.name = s.name
              WHERE l.schema = 'main' AND s.type = 'table' AND l.type = ? AND ({})
-               AND s.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND s.sql != '{}' ORDER BY s.rowid",
+               AND s.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND s.sql != '{}' AND s.name NOT GLOB '{PREFIX}*'
+             ORDER BY s.rowid",
             self.chosen.as_deref().unwrap_or("1"),
             // The change feed is history, and holds rows that were deleted.
             super::change_feed::DEFINITION

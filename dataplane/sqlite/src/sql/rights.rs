@@ -30,12 +30,24 @@ const PUBLIC: &[&str] = &[
     "pragma_table_info",
     "pragma_table_list",
     "pragma_table_xinfo",
+    "spatial_nearest",
+    "spatial_within",
     "sqlite_master",
     "sqlite_sequence",
     "sqlite_stat1",
     "sqlite_temp_master",
     "vector_top_k",
 ];
+
+/// The table functions of `orion-functions` prepare their queries with the token's rights.
+fn is_public(table: &str) -> bool {
+    let functions = orion_functions::table_functions().map(|function| function.name);
+    PUBLIC
+        .iter()
+        .copied()
+        .chain(functions)
+        .any(|it| it.eq_ignore_ascii_case(table))
+}
 
 /// A pragma that does nothing, and fails unless the token may read the table in its argument.
 pub(super) const MAY_READ: &str = "orion_may_read";
@@ -109,7 +121,7 @@ impl Rights {
                 code: USES_TABLE,
                 arg1: Some(table),
                 ..
-            } => match PUBLIC.iter().any(|it| it.eq_ignore_ascii_case(table)) {
+            } => match is_public(table) {
                 true => Ok(()),
                 false => on(DataRead, table),
             },
@@ -211,8 +223,7 @@ impl Connection {
             Some(SchemaChange::AlterColumn(alter)) => {
                 check(SchemaUpdate, Some(alter.table())).and(check(DataRead, Some(alter.table())))
             }
-            Some(SchemaChange::CreateVectorIndex(index)) => check(SchemaUpdate, Some(index.table())),
-            Some(SchemaChange::SwitchFeed(_)) => check(SchemaUpdate, None),
+            Some(change) => check(SchemaUpdate, change.table()),
             None if facts.is_pragma && writes && facts.written == 0 => check(SchemaUpdate, None),
             None => Ok(()),
         };

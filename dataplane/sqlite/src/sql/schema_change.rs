@@ -12,6 +12,8 @@ use super::change_feed::Switch;
 use super::connection::Connection;
 use super::error::refusal;
 use super::facts::Facts;
+use super::keyed_index::KeyedIndex;
+use super::spatial;
 use super::vector::VectorIndex;
 
 /// A change of the schema that stock SQLite has no statement for.
@@ -19,6 +21,8 @@ use super::vector::VectorIndex;
 pub(super) enum SchemaChange {
     AlterColumn(AlterColumn),
     CreateVectorIndex(VectorIndex),
+    /// The index, and its statement.
+    CreateSpatialIndex(KeyedIndex, String),
     SwitchFeed(Switch),
 }
 
@@ -37,6 +41,24 @@ impl SchemaChange {
         }
     }
 
+    /// The table whose definition it changes.
+    pub(super) fn table(&self) -> Option<&str> {
+        match self {
+            SchemaChange::AlterColumn(alter) => Some(alter.table()),
+            SchemaChange::CreateVectorIndex(index) => Some(index.table()),
+            SchemaChange::CreateSpatialIndex(index, _) => Some(&index.table),
+            SchemaChange::SwitchFeed(_) => None,
+        }
+    }
+
+    pub(super) fn adds_shadow_index(&self) -> bool {
+        match self {
+            SchemaChange::CreateVectorIndex(index) => index.is_approximate,
+            SchemaChange::CreateSpatialIndex(..) => true,
+            SchemaChange::AlterColumn(_) | SchemaChange::SwitchFeed(_) => false,
+        }
+    }
+
     /// Makes the change. The caller rolls back after an error.
     pub(super) fn apply(&self, sqlite: &rusqlite::Connection) -> rusqlite::Result<()> {
         // A query takes the snapshot and reloads an outdated schema. The pragmas that follow would not.
@@ -44,6 +66,7 @@ impl SchemaChange {
         match self {
             SchemaChange::AlterColumn(alter) => alter.apply(sqlite),
             SchemaChange::CreateVectorIndex(index) => index.create(sqlite),
+            SchemaChange::CreateSpatialIndex(index, statement) => spatial::create(sqlite, index, statement),
             SchemaChange::SwitchFeed(switch) => switch.apply(sqlite),
         }
     }

@@ -160,6 +160,7 @@ impl Connection {
             self.has_analyzed.set(false);
             self.rebuild.reset();
             self.feed.begin_transaction();
+            self.shadow_indexes.begin_transaction();
             self.is_to_write.set(false);
             self.savepoints.borrow_mut().begin(facts);
         }
@@ -201,7 +202,7 @@ impl Connection {
                     }
                 };
                 let step = || match is_write {
-                    true => self.recording_changes(sql, step),
+                    true => self.updating_shadow_indexes(sql, change, || self.recording_changes(sql, step)),
                     false => step(),
                 };
                 let step = || self.sparing_references(facts, targets.dropped.as_deref(), step);

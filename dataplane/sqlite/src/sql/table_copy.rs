@@ -226,6 +226,7 @@ fn tables(sqlite: &Connection) -> Result<Vec<Table>> {
         let name = name_in(row, "name")?;
         if name_in(row, "type")? == "table"
             && !name.starts_with("sqlite_")
+            && !name.starts_with(super::shadow_index::PREFIX)
             && !SERVER_TABLES.contains(&name.as_str())
         {
             names.push((name_in(row, "schema")?, name));

@@ -28,8 +28,8 @@
 //! INVARIANT: no panic unwinds into SQLite. A panic becomes an error and poisons the connection.
 //!
 //! `main_file`, `spill`, `temp_file`, `scratch`, `pragma`, `quota` and `link` are safe code and make the
-//! decisions. `ffi`, `allocator`, `control`, `counters`, `function`, `heap`, `matches`, `preupdate`,
-//! `private_file`, `private_statement`, `table` and `table_function` use the C interface, and are the only
+//! decisions. `ffi`, `allocator`, `control`, `counters`, `function`, `heap`, `matches`, `on_demand`,
+//! `preupdate`, `private_file`, `private_statement`, `table` and `table_function` use the C interface, and are the only
 //! unsafe code of the product.
 
 mod allocator;
@@ -44,6 +44,7 @@ mod main_file;
 mod matches;
 #[cfg(any(test, feature = "testing"))]
 pub mod memory;
+mod on_demand;
 mod pragma;
 mod preupdate;
 mod private_file;
@@ -70,6 +71,7 @@ pub use link::{Fault, Link, Settings};
 pub(crate) use main_file::code_of_refusal;
 #[allow(deprecated, reason = "released API")]
 pub use matches::{Auxiliary, FoundRow, Match, add_auxiliaries};
+pub(crate) use on_demand::{Caller, add_functions_on_demand};
 pub use orion_core::backend::{Backend, Batch, ReadError, Refusal, SpilledPages, View};
 pub(crate) use preupdate::{Operation, RowChange, Side, enable_row_reports, reporting_rows};
 pub(crate) use private_file::open_private;
@@ -79,7 +81,7 @@ pub use registry::open;
 pub(crate) use scratch::ScratchFile;
 pub(crate) use table::remove_table;
 pub use table::{Rows, Table, add_table};
-pub(crate) use table_function::{TableFunction, Values, add_table_function};
+pub(crate) use table_function::{TableBody, TableFunction, Values, add_table_function};
 pub(crate) use temp_file::failed as scratch_failed;
 
 /// Starts SQLite with the VFS and the heap limit. It must be called before any other use of SQLite in the

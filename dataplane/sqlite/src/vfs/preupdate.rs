@@ -87,39 +87,56 @@ struct Hook<'a> {
     on_row: &'a mut dyn FnMut(&RowChange<'_>) -> rusqlite::Result<()>,
     /// The first failure. A hook cannot fail its statement.
     outcome: rusqlite::Result<()>,
+    /// The hook of an enclosing [`reporting_rows`], or null.
+    outer: *mut c_void,
 }
 
 /// Makes the statements that are prepared from now on report every row. Without a hook at that time, SQLite
 /// compiles `DELETE FROM t` into one operation.
 pub(crate) fn enable_row_reports(connection: &Connection) {
-    // SAFETY: the handle is open, and `report` ignores calls without data.
-    unsafe { ffi::sqlite3_preupdate_hook(connection.handle(), Some(report), ptr::null_mut()) };
+    // SAFETY: the handle is open, and `report` ignores calls without data. Present data stays.
+    unsafe { set_hook(connection, set_hook(connection, ptr::null_mut())) };
+}
+
+/// Returns the data that the hook had before.
+///
+/// # Safety
+/// `data` is null, or a [`Hook`] that lives until it is replaced.
+unsafe fn set_hook(connection: &Connection, data: *mut c_void) -> *mut c_void {
+    // SAFETY: the handle is open as long as the connection is borrowed.
+    unsafe { ffi::sqlite3_preupdate_hook(connection.handle(), Some(report), data) }
 }
 
 /// Runs `work`, and calls `on_row` for each row that it changes, until `on_row` fails. Returns the result of
-/// `work` and that failure. Any commit during `work` is refused.
+/// `work` and that failure. Any commit during `work` is refused. Calls may nest.
 pub(crate) fn reporting_rows<T>(
     connection: &Connection,
     on_row: &mut dyn FnMut(&RowChange<'_>) -> rusqlite::Result<()>,
     work: impl FnOnce() -> T,
 ) -> (T, rusqlite::Result<()>) {
-    struct Unhook<'c>(&'c Connection);
+    struct Unhook<'c>(&'c Connection, *mut c_void);
     impl Drop for Unhook<'_> {
         fn drop(&mut self) {
-            enable_row_reports(self.0);
-            // SAFETY: the handle is open as long as the connection is borrowed.
-            unsafe { ffi::sqlite3_commit_hook(self.0.handle(), None, ptr::null_mut()) };
+            // SAFETY: the handle is open as long as the connection is borrowed, and the outer hook outlives this one.
+            unsafe {
+                set_hook(self.0, self.1);
+                if self.1.is_null() {
+                    ffi::sqlite3_commit_hook(self.0.handle(), None, ptr::null_mut());
+                }
+            }
         }
     }
 
     let mut hook = Hook {
         on_row,
         outcome: Ok(()),
+        // SAFETY: the data is null.
+        outer: unsafe { set_hook(connection, ptr::null_mut()) },
     };
-    let unhook = Unhook(connection);
+    let unhook = Unhook(connection, hook.outer);
     // SAFETY: `unhook` removes the pointer before `hook` is used again or dropped, also after a panic.
     unsafe {
-        ffi::sqlite3_preupdate_hook(connection.handle(), Some(report), (&raw mut hook).cast());
+        set_hook(connection, (&raw mut hook).cast());
         ffi::sqlite3_commit_hook(connection.handle(), Some(refuse_commit), ptr::null_mut());
     }
     let done = work();
@@ -132,7 +149,7 @@ extern "C" fn refuse_commit(_: *mut c_void) -> c_int {
 }
 
 unsafe extern "C" fn report(
-    hook: *mut c_void,
+    mut data: *mut c_void,
     db: *mut ffi::sqlite3,
     operation: c_int,
     schema: *const c_char,
@@ -140,18 +157,11 @@ unsafe extern "C" fn report(
     old_rowid: i64,
     new_rowid: i64,
 ) {
-    // SAFETY: the data is null or the `Hook` of a running `reporting_rows`, and calls do not nest. SQLite
-    // passes names that end with a NUL.
-    let (hook, schema, table) = unsafe {
-        (
-            hook.cast::<Hook<'_>>().as_mut(),
-            CStr::from_ptr(schema),
-            CStr::from_ptr(table),
-        )
-    };
-    let Some(hook) = hook.filter(|hook| hook.outcome.is_ok() && schema == c"main") else {
+    // SAFETY: SQLite passes names that end with a NUL.
+    let (schema, table) = unsafe { (CStr::from_ptr(schema), CStr::from_ptr(table)) };
+    if schema != c"main" {
         return;
-    };
+    }
     let change = RowChange {
         db,
         operation: match operation {
@@ -162,6 +172,12 @@ unsafe extern "C" fn report(
         table: table.to_bytes(),
         rowids: [old_rowid, new_rowid],
     };
-    let reported = catch_unwind(AssertUnwindSafe(|| (hook.on_row)(&change)));
-    hook.outcome = reported.unwrap_or_else(|_| Err(failure(ffi::SQLITE_INTERNAL)));
+    // SAFETY: the data is null or the `Hook` of a running `reporting_rows`, and no hook changes a row.
+    while let Some(hook) = unsafe { data.cast::<Hook<'_>>().as_mut() } {
+        if hook.outcome.is_ok() {
+            let reported = catch_unwind(AssertUnwindSafe(|| (hook.on_row)(&change)));
+            hook.outcome = reported.unwrap_or_else(|_| Err(failure(ffi::SQLITE_INTERNAL)));
+        }
+        data = hook.outer;
+    }
 }

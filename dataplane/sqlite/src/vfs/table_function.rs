@@ -1,4 +1,4 @@
-//! Table-valued functions with one result column, such as `generate_series`.
+//! Table-valued functions, such as `generate_series`.
 //!
 //! SQLite models such a function as an eponymous virtual table whose hidden columns are the arguments. This
 //! module does the planning and the cursor, and a [`TableFunction`] supplies the values in safe code.
@@ -7,34 +7,94 @@
 
 #![allow(unsafe_code, reason = "rusqlite's traits of virtual tables are unsafe")]
 
-use rusqlite::types::Value;
+use super::Caller;
+use orion_functions::{Call, Rows};
+use rusqlite::types::{Value, ValueRef};
 use rusqlite::vtab::{
     Context, Filters, IndexConstraintOp, IndexInfo, Module, VTab, VTabConfig, VTabConnection, VTabCursor,
     sqlite3_vtab, sqlite3_vtab_cursor,
 };
 use rusqlite::{Connection, Error, Result, ffi};
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::ffi::{CStr, CString, c_int};
 
-/// The result of a [`TableFunction`].
+/// LIMIT: the calls of one function within each other.
+const DEPTH_MAX: u8 = 3;
+
+/// The result of a [`TableFunction`]: the values of its rows, one row after the other.
 pub(crate) type Values = Box<dyn Iterator<Item = Value>>;
 
 /// A table-valued function. Views and triggers may use it, so it must have no side effects.
+#[derive(Clone, Copy)]
 pub(crate) struct TableFunction {
     pub(crate) name: &'static str,
-    /// The name of the result column.
-    pub(crate) column: &'static str,
+    /// The names of the result columns.
+    pub(crate) columns: &'static [&'static str],
     pub(crate) parameters: &'static [&'static str],
     /// How many of the parameters, from the left, need an argument.
     pub(crate) required: usize,
-    /// The planner's estimate for the number of rows.
+    /// The planner's estimates for the number of rows, and for the cost of one call.
     pub(crate) estimated_rows: i64,
+    pub(crate) estimated_cost: f64,
+    pub(crate) body: TableBody,
+}
+
+/// What computes the rows of a [`TableFunction`].
+#[derive(Clone, Copy)]
+pub(crate) enum TableBody {
     /// Receives the calling connection and an argument for each parameter, or `None` if it was omitted.
-    pub(crate) call: fn(&Connection, &[Option<Value>]) -> Result<Values>,
+    Plain(fn(&Connection, &[Option<Value>]) -> Result<Values>),
+    /// A function of `orion-functions`.
+    Hosted(fn(&Call<'_>) -> orion_functions::Result<Rows>),
+}
+
+impl From<&orion_functions::TableFunction> for TableFunction {
+    fn from(function: &orion_functions::TableFunction) -> TableFunction {
+        TableFunction {
+            name: function.name,
+            columns: function.columns,
+            parameters: function.parameters,
+            required: function.required,
+            estimated_rows: 1000,
+            // A join must not call it again for each row of another table.
+            estimated_cost: 1e9,
+            body: TableBody::Hosted(function.call),
+        }
+    }
+}
+
+impl TableFunction {
+    fn call(&self, connection: &Connection, arguments: &[Option<Value>]) -> Result<Values> {
+        let body = match self.body {
+            TableBody::Plain(body) => return body(connection, arguments),
+            TableBody::Hosted(body) => body,
+        };
+        let arguments = Vec::from_iter(
+            arguments
+                .iter()
+                .map(|it| it.as_ref().map_or(ValueRef::Null, ValueRef::from)),
+        );
+        if arguments[..self.required].contains(&ValueRef::Null) {
+            return Ok(Box::new(std::iter::empty()));
+        }
+        let caller = Caller::on(connection);
+        let rows = caller.with(self.name, &arguments, body)?;
+        Ok(caller.into_held().with(rows.flatten()))
+    }
+}
+
+impl super::Held {
+    /// Keeps the memory counted for as long as a cursor has the values.
+    pub(crate) fn with(self, values: impl Iterator<Item = Value> + 'static) -> Values {
+        Box::new(values.inspect(move |_| {
+            let _keeps = &self;
+        }))
+    }
 }
 
 /// Registers the function on a connection. A table of the database with the same name takes precedence.
-pub(crate) fn add_table_function(connection: &Connection, function: &'static TableFunction) -> Result<()> {
+pub(crate) fn add_table_function(connection: &Connection, function: TableFunction) -> Result<()> {
     const MODULE: Module<Connected> = Module::eponymous_only_module();
     connection.create_module(function.name, &MODULE, Some(function))
 }
@@ -43,8 +103,10 @@ pub(crate) fn add_table_function(connection: &Connection, function: &'static Tab
 struct Connected {
     /// Must be first.
     base: sqlite3_vtab,
-    function: &'static TableFunction,
+    function: TableFunction,
     db: *mut ffi::sqlite3,
+    /// Its calls that are running. One that reads a view can cause another.
+    depth: Cell<u8>,
 }
 
 // SAFETY: the pointers are SQLite's, and are used only on the thread that currently runs the connection.
@@ -52,7 +114,7 @@ unsafe impl Send for Connected {}
 
 // SAFETY: `repr(C)` with SQLite's struct first.
 unsafe impl VTab for Connected {
-    type Aux = &'static TableFunction;
+    type Aux = TableFunction;
     type Cursor<'a> = Cursor<'a>;
 
     fn connect(
@@ -66,10 +128,14 @@ unsafe impl VTab for Connected {
         let function = *aux.ok_or_else(|| Error::ModuleError("the module has no function".to_owned()))?;
         connection.config(VTabConfig::Innocuous)?;
         let parameters = function.parameters.join(" HIDDEN, ");
-        let declaration = format!("CREATE TABLE x({}, {parameters} HIDDEN)", function.column);
+        let declaration = format!(
+            "CREATE TABLE x({}, {parameters} HIDDEN)",
+            function.columns.join(", ")
+        );
         let connected = Connected {
             base: sqlite3_vtab::default(),
             function,
+            depth: Cell::new(0),
             // SAFETY: only the address is taken here.
             db: unsafe { connection.handle() },
         };
@@ -81,7 +147,7 @@ unsafe impl VTab for Connected {
         let (mut given, mut count) = (0, 0);
         for (place, parameter) in self.function.parameters.iter().enumerate() {
             let equalities = info.constraints().enumerate().filter(|(_, constraint)| {
-                usize::try_from(constraint.column()) == Ok(place + 1)
+                usize::try_from(constraint.column()) == Ok(place + self.function.columns.len())
                     && constraint.operator() == IndexConstraintOp::SQLITE_INDEX_CONSTRAINT_EQ
             });
             let best = equalities
@@ -106,7 +172,7 @@ unsafe impl VTab for Connected {
             }
         }
         info.set_idx_num(given);
-        info.set_estimated_cost(1.0);
+        info.set_estimated_cost(self.function.estimated_cost);
         info.set_estimated_rows(self.function.estimated_rows);
         Ok(true)
     }
@@ -117,7 +183,7 @@ unsafe impl VTab for Connected {
             table: self,
             arguments: Vec::new(),
             values: Box::new(std::iter::empty()),
-            current: None,
+            current: Vec::new(),
             position: 0,
         })
     }
@@ -130,7 +196,7 @@ struct Cursor<'a> {
     table: &'a Connected,
     arguments: Vec<Option<Value>>,
     values: Values,
-    current: Option<Value>,
+    current: Vec<Value>,
     position: i64,
 }
 
@@ -149,33 +215,45 @@ unsafe impl VTabCursor for Cursor<'_> {
         // SAFETY: SQLite calls this on the thread that runs the open connection. The wrapper does not close
         // the handle, and is dropped before the call returns.
         let connection = unsafe { Connection::from_handle(self.table.db) }?;
-        self.values = (function.call)(&connection, &self.arguments)?;
+        let depth = self.table.depth.get();
+        if depth == DEPTH_MAX {
+            return Err(Error::ModuleError(format!(
+                "{}() reads a view that calls it again",
+                function.name
+            )));
+        }
+        self.table.depth.set(depth + 1);
+        let values = function.call(&connection, &self.arguments);
+        self.table.depth.set(depth);
+        self.values = values?;
         self.position = 0;
         self.next()
     }
 
     fn next(&mut self) -> Result<()> {
-        self.current = self.values.next();
+        self.current.clear();
+        self.current
+            .extend(self.values.by_ref().take(self.table.function.columns.len()));
         self.position += 1;
         Ok(())
     }
 
     fn eof(&self) -> bool {
-        self.current.is_none()
+        self.current.is_empty()
     }
 
     fn column(&self, context: &mut Context, index: c_int) -> Result<()> {
-        let value = match usize::try_from(index - 1) {
-            Ok(place) => self.arguments.get(place).and_then(Option::as_ref),
-            Err(_) => self.current.as_ref(),
+        let value = match (index as usize).checked_sub(self.table.function.columns.len()) {
+            Some(place) => self.arguments.get(place).and_then(Option::as_ref),
+            None => self.current.get(index as usize),
         };
         context.set_result(value.unwrap_or(&Value::Null))
     }
 
-    /// An integer value is its own rowid. Queries for libSQL join on the rowid of `vector_top_k`.
+    /// An only column of integers is its own rowid. Queries for libSQL join on the rowid of `vector_top_k`.
     fn rowid(&self) -> Result<i64> {
-        Ok(match self.current {
-            Some(Value::Integer(value)) => value,
+        Ok(match self.current[..] {
+            [Value::Integer(value)] => value,
             _ => self.position,
         })
     }

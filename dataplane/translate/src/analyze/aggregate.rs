@@ -270,7 +270,9 @@ impl Analyzer<'_> {
                     format_args!("window function {name} requires an OVER clause"),
                 ));
             }
-            (Kind::Window, Some(offset)) if !matches!(offset, Some(Value::Integer(0..))) => {
+            (Kind::Window, Some(offset))
+                if name != "interpolate" && !matches!(offset, Some(Value::Integer(0..))) =>
+            {
                 return Err(Error::unsupported(format_args!(
                     "an offset of {name}() that is negative or no constant"
                 )));

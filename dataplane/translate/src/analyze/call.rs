@@ -64,9 +64,13 @@ impl Analyzer<'_> {
             FunctionArguments::Subquery(_) => return Err(unsupported("the call", function)),
             FunctionArguments::List(list) => list,
         };
-        let kind = overload::DEFINITIONS
-            .get(&name)
-            .map(|definitions| definitions[0].kind);
+        // The number of arguments tells an aggregate from a function of the same name.
+        let kind = overload::DEFINITIONS.get(&name).map(|definitions| {
+            let fitting = definitions
+                .iter()
+                .find(|it| it.signature.parameters(list.args.len()).is_some());
+            fitting.unwrap_or(&definitions[0]).kind
+        });
         if matches!(kind, Some(Kind::Aggregate | Kind::Summary | Kind::Window)) {
             return self.aggregate(&name, function, list);
         }

@@ -1,6 +1,7 @@
 //! The FROM clause: tables, views, subqueries, functions and joins.
 
 use super::call::{Expansion, function_name, plain_arguments, zipped};
+use super::overload::{DEFINITIONS, Kind};
 use super::query::{columns_of, leaves, rebuild, rename};
 use super::scope::{Relation, Scope, only};
 use super::{Analyzer, Destination, Field, Rows, Typed};
@@ -8,7 +9,7 @@ use crate::reader::{self, Reader, name_of, parts_of, unsupported};
 use crate::schema::{Column, Table};
 use crate::sql::{list, quoted, unless};
 use crate::{Argument, catalog};
-use orion_pgtypes::{Base, Error, Result, state};
+use orion_pgtypes::{Base, Error, Result, Type, state};
 use sqlparser::ast::{Expr, Join, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableWithJoins};
 use std::sync::Arc;
 
@@ -250,9 +251,7 @@ impl Analyzer<'_> {
     ) -> Result<Source> {
         let (arguments, alias) = (self.exprs(arguments)?, self.new_alias());
         let is_whole = |value: &Typed| value.ty.base.is_integer() || value.ty.is(Base::Unknown);
-        let returns_rows = super::overload::DEFINITIONS
-            .get(name)
-            .is_some_and(|it| it[0].kind == super::overload::Kind::Rows);
+        let kind = DEFINITIONS.get(name).map(|it| it[0].kind);
         let (sql, mut columns) =
             if name == "generate_series" && !is_numbered && arguments.iter().all(is_whole) {
                 // SQLite's own function needs no memory for a long series.
@@ -270,7 +269,9 @@ impl Analyzer<'_> {
                     format!("generate_series({})", list(arguments.iter().map(|it| &it.sql))),
                     vec![Field::new("", value)],
                 )
-            } else if !returns_rows {
+            } else if kind == Some(Kind::Table) && !is_numbered {
+                self.table_function(name, arguments, &alias)?
+            } else if kind != Some(Kind::Rows) {
                 let value = self.call(name, arguments)?;
                 if value.ty.is(Base::Dynamic) {
                     return Err(super::compare::untyped());
@@ -316,6 +317,31 @@ impl Analyzer<'_> {
             )
         }));
         Ok((format!("{sql} AS {alias}"), relation(name, columns)))
+    }
+
+    /// The call of one of SQLite's table functions, and its columns.
+    fn table_function(
+        &mut self,
+        name: &str,
+        arguments: Vec<Typed>,
+        alias: &str,
+    ) -> Result<(String, Vec<Field>)> {
+        let (choice, arguments) = self.resolve(name, arguments)?;
+        let column = |column: &str| {
+            let (name, ty) = column.split_once(' ').expect("a column has a type");
+            let ty = match ty.strip_prefix("like $").and_then(|it| it.parse::<usize>().ok()) {
+                // A literal can be narrower than the nodes that it leads to.
+                Some(number) if choice.parameters[number - 1].base.is_integer() => Base::Int8.ty(),
+                Some(number) => choice.parameters[number - 1].plain(),
+                None => Type::parse(ty).expect("the type is known"),
+            };
+            Field::new(name, Typed::new(format!("{alias}.{name}"), ty))
+        };
+        let columns = choice.definition.body.split(", ").map(column).collect();
+        Ok((
+            format!("{name}({})", list(arguments.iter().map(|it| &it.sql))),
+            columns,
+        ))
     }
 
     fn table(&mut self, path: &[String]) -> Result<Source> {

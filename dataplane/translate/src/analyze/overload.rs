@@ -19,6 +19,7 @@ pub(super) enum Kind {
     Summary,
     Window,
     Rows,
+    Table,
     Refused,
 }
 
@@ -36,6 +37,7 @@ pub(super) static DEFINITIONS: LazyLock<BTreeMap<String, Vec<Definition>>> = Laz
         ("summary", Kind::Summary),
         ("window", Kind::Window),
         ("rows", Kind::Rows),
+        ("table", Kind::Table),
         ("refused", Kind::Refused),
     ];
     let mut all: Vec<_> = functions::signatures()
@@ -43,6 +45,7 @@ pub(super) static DEFINITIONS: LazyLock<BTreeMap<String, Vec<Definition>>> = Laz
         .collect();
     let text = [
         include_str!("functions.txt"),
+        include_str!("extensions.txt"),
         include_str!("../catalog/functions.txt"),
     ]
     .concat()
@@ -213,12 +216,12 @@ pub(super) fn choose(name: &str, types: &[Type]) -> Result<Choice> {
     }
 }
 
-/// The signatures that are not refused, each with whether it needs OVER.
+/// The signatures that are not refused, each with whether it needs OVER. Those of table functions are left out.
 #[cfg(test)]
 pub(crate) fn signatures() -> impl Iterator<Item = (&'static Signature, bool)> {
     let definitions = DEFINITIONS
         .values()
         .flatten()
-        .filter(|it| it.kind != Kind::Refused);
+        .filter(|it| !matches!(it.kind, Kind::Refused | Kind::Table));
     definitions.map(|it| (&it.signature, it.kind == Kind::Window))
 }

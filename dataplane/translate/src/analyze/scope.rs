@@ -36,6 +36,8 @@ pub(super) struct Relation {
     pub columns: Vec<Field>,
     /// The name in SQLite of the table that it is.
     pub table: Option<String>,
+    /// The SQL of the table's rowid, by which a spatial search names its rows.
+    pub rowid: Option<String>,
     /// Set once an outer join can make it NULL: the SQL of a column that is NULL only then, if it has one.
     pub witness: Option<Option<String>>,
 }
@@ -155,9 +157,19 @@ impl Analyzer<'_> {
             return Err(missing());
         };
         for scope in self.scopes.iter_mut().rev() {
+            let rowid;
             let found = match qualifier.last().map(|table| scope.relation(table)) {
                 None => only(&scope.columns[scope.hidden.1..], name)?,
-                Some(Some(relation)) => Some(only(&relation.columns, name)?.ok_or_else(missing)?),
+                Some(Some(relation)) => {
+                    let sql = relation.rowid.clone().filter(|_| name == "rowid");
+                    rowid =
+                        sql.map(|sql| Field::new("rowid", Typed::new(sql, orion_pgtypes::Base::Int8.ty())));
+                    Some(
+                        only(&relation.columns, name)?
+                            .or(rowid.as_ref())
+                            .ok_or_else(missing)?,
+                    )
+                }
                 Some(None) => None,
             };
             if let Some(field) = found.cloned() {
@@ -210,6 +222,7 @@ impl Analyzer<'_> {
             name: self.schema.split(&table.name).1.to_owned(),
             columns: columns.iter().map(field).collect(),
             table: Some(table.name.clone()),
+            rowid: table.view.is_none().then(|| format!("{prefix}rowid")),
             witness: None,
         }
     }

@@ -11,8 +11,20 @@ use crate::sql::{list, quoted};
 use orion_pgtypes::{Base, Error, Result, state};
 use sqlparser::ast::Expr;
 
-/// SQLite has only B-trees. The method and the operator class of an index change no result.
+/// Each is a B-tree, except a `gist` index on one geometry. The method and the operator class of an index change no result.
 const METHODS: [&str; 6] = ["btree", "hash", "gin", "gist", "spgist", "brin"];
+
+/// The extensions whose main functions are built in.
+const EXTENSIONS: [&str; 3] = ["postgis", "fuzzystrmatch", "unaccent"];
+
+/// CREATE EXTENSION changes nothing.
+pub(super) fn extension(reader: &mut Reader) -> Result<&'static str> {
+    reader.take("IF NOT EXISTS");
+    match reader.name()? {
+        name if EXTENSIONS.contains(&name.as_str()) => Ok("CREATE EXTENSION"),
+        name => Err(Error::unsupported(format_args!("the extension {name}"))),
+    }
+}
 
 fn name_columns(rows: &mut Rows, names: &[String]) -> Result<()> {
     if names.len() > rows.items.len() || rows.items.is_empty() {
@@ -157,18 +169,29 @@ impl Change<'_> {
         reader.expect("ON")?;
         reader.take("ONLY");
         let mut draft = self.draft(self.schema.table(&reader.path()?)?)?;
-        if reader.take("USING") && reader.take_any(&METHODS).is_none() {
+        let method = reader.take("USING").then(|| reader.take_any(&METHODS));
+        if method == Some(None) {
             return Err(Error::unsupported(format_args!(
                 "the index method {}",
                 reader.name()?
             )));
         }
         reader.expect("(")?;
-        let (parts, labels): (Vec<Part>, Vec<String>) = reader
+        let (mut parts, labels): (Vec<Part>, Vec<String>) = reader
             .list(&mut |reader| self.index_item(reader, &draft.table))?
             .into_iter()
             .unzip();
         reader.expect(")")?;
+        if let (Some(Some("gist" | "spgist")), [only]) = (method, &mut parts[..])
+            && let Some(position) = only.column().and_then(|name| draft.table.position(&name))
+            && draft.table.columns[position]
+                .ty
+                .scalar()
+                .is_some_and(Base::is_shape)
+        {
+            let key = crate::reader::read(&format!("spatial_idx({})", only.sql), Reader::expr)?;
+            *only = self.index_part(&draft.table, &key)?;
+        }
         if reader.take("INCLUDE") {
             reader.names()?;
         }

@@ -42,7 +42,7 @@ struct Draft {
 /// Reads the rest of a statement, and returns its tag. The analyzer is that of the client's statement.
 type Handler = fn(&mut Change<'_>, &mut Reader, &mut Analyzer<'_>) -> Result<&'static str>;
 
-const HANDLERS: [(&str, Handler); 24] = [
+const HANDLERS: [(&str, Handler); 25] = [
     ("CREATE TABLE", |change, reader, analyzer| {
         change.create_table(reader, analyzer, false)
     }),
@@ -68,6 +68,7 @@ const HANDLERS: [(&str, Handler); 24] = [
         change.create_view(reader, true)
     }),
     ("CREATE SCHEMA", |change, reader, _| change.create_schema(reader)),
+    ("CREATE EXTENSION", |_, reader, _| create::extension(reader)),
     ("ALTER TABLE", |change, reader, _| change.alter_table(reader)),
     ("ALTER INDEX", |change, reader, _| change.alter_index(reader)),
     ("DROP TABLE", |change, reader, _| {

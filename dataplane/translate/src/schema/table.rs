@@ -19,7 +19,9 @@ pub(crate) const ACTIONS: [(&str, char); 5] = [
 ];
 
 /// A declared type of SQLite has the first of these that it contains.
-const DECLARED: [(&[&str], Base); 14] = [
+const DECLARED: [(&[&str], Base); 16] = [
+    (&["GEOMETRY"], Base::Geometry),
+    (&["GEOGRAPHY"], Base::Geography),
     (&["INTERVAL", "POINT", "[", "_BLOB"], Base::Dynamic),
     (&["INT"], Base::Int8),
     (&["TEXT", "CHAR", "CLOB"], Base::Text),
@@ -313,7 +315,7 @@ impl Column {
                 ty.plain().to_string().to_ascii_uppercase()
             }
             Some(Base::Numeric) => ty.to_string().to_ascii_uppercase(),
-            Some(Base::Bytea) => "BLOB".to_owned(),
+            Some(Base::Bytea | Base::Geometry | Base::Geography) => "BLOB".to_owned(),
             _ => "TEXT".to_owned(),
         };
         Column {

@@ -21,14 +21,13 @@ mod switch;
 pub(super) use switch::{DEFINITION, QUERY, Switch, TABLE, changes_the_log};
 
 use super::connection::Connection;
-use super::dialect::tokens;
+use super::row_changes::{Effect, Stepped, Undo};
 use super::schema;
 use super::statement::failure;
 use crate::vfs::{self, PrivateStatement, RowChange};
 use events::{Events, Tables};
 use log::Log;
-use rusqlite::config::DbConfig;
-use rusqlite::{ErrorCode, ffi};
+use rusqlite::ffi;
 use std::cell::{Cell, RefCell};
 
 /// What a connection knows about its database's feed.
@@ -73,35 +72,6 @@ struct Recorder {
     is_switched_off: bool,
 }
 
-/// Which events a statement can cause.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Effect {
-    Rows,
-    /// The rows that an ALTER rewrites are not reported, because its statement reproduces them.
-    Schema,
-    /// A DROP TABLE runs the actions of foreign keys.
-    RowsAndSchema,
-}
-
-impl Effect {
-    fn of(sql: &str) -> Option<Effect> {
-        let verb = tokens::of_statement(sql).next()?;
-        let is = |verbs: &[&str]| verbs.iter().any(|it| verb.is(it));
-        if is(&["ANALYZE", "PRAGMA", "REINDEX", "VACUUM"]) {
-            None
-        } else if is(&["ALTER", "CREATE"]) {
-            Some(Effect::Schema)
-        } else if is(&["DROP"]) {
-            Some(Effect::RowsAndSchema)
-        } else {
-            Some(Effect::Rows)
-        }
-    }
-}
-
-/// The result of a statement. `Ok(None)` means that it was abandoned because its rows were too large.
-type Stepped<T> = rusqlite::Result<Option<T>>;
-
 impl Connection {
     /// Runs the write `sql` by `step`, and records its changes if the feed is on.
     pub(super) fn recording_changes<T>(&self, sql: &str, step: impl FnOnce() -> Stepped<T>) -> Stepped<T> {
@@ -114,19 +84,9 @@ impl Connection {
         let Some(mut recorder) = self.take_recorder()? else {
             return step();
         };
-        let was_open = !self.is_autocommit();
-        let result = match self.record(&mut recorder, effect, sql, step) {
-            Ok(kept) => kept,
-            Err(cause) => {
-                let is_interrupted = |error: &rusqlite::Error| {
-                    error.sqlite_error_code() == Some(ErrorCode::OperationInterrupted)
-                };
-                // SQLite too rolls back the whole transaction of a write that is interrupted.
-                let keeps_transaction = was_open && !cause.as_ref().is_none_or(is_interrupted);
-                let undone = self.undo_savepoint("orion_change_feed", keeps_transaction);
-                undone.and(cause.map_or(Ok(None), Err))
-            }
-        };
+        let result = self.undoing("orion_change_feed", || {
+            self.record(&mut recorder, effect, sql, step)
+        });
         if !recorder.is_switched_off {
             self.feed.recorder.replace(Some(recorder));
         }
@@ -149,11 +109,8 @@ impl Connection {
             self.feed.off_at_cookie.set(cookie);
             return Ok(None);
         }
+        self.enable_row_reports()?;
         self.internally(|sqlite| {
-            vfs::enable_row_reports(sqlite);
-            // Changing any option expires the statements that were prepared without the hook.
-            sqlite.set_db_config(DbConfig::SQLITE_DBCONFIG_TRIGGER_EQP, true)?;
-            sqlite.set_db_config(DbConfig::SQLITE_DBCONFIG_TRIGGER_EQP, false)?;
             Ok(Some(Box::new(Recorder {
                 savepoint: PrivateStatement::prepare(sqlite, c"SAVEPOINT orion_change_feed")?,
                 release: PrivateStatement::prepare(sqlite, c"RELEASE orion_change_feed")?,
@@ -181,7 +138,7 @@ impl Connection {
         effect: Effect,
         sql: &str,
         step: impl FnOnce() -> Stepped<T>,
-    ) -> Result<Stepped<T>, Option<rusqlite::Error>> {
+    ) -> Result<Stepped<T>, Undo> {
         self.internally(|_| recorder.savepoint.run(&[], None))?;
         self.follow_schema(recorder, effect)?;
         let before = match effect == Effect::Rows || recorder.is_switched_off {
@@ -195,13 +152,7 @@ impl Connection {
             None => Ok(()),
         };
         let (stepped, reported) = vfs::reporting_rows(&self.inner, &mut on_row, step);
-        let stepped = match stepped {
-            Ok(None) => return Err(None),
-            Err(error) if effect != Effect::Rows || !self.keeps_earlier_rows(&error) => {
-                return Err(Some(error));
-            }
-            stepped => stepped,
-        };
+        let stepped = self.kept(effect, stepped)?;
         reported?;
         self.internally(|sqlite| {
             if let Some(before) = before {
@@ -238,23 +189,5 @@ impl Connection {
             recorder.tables = Some(self.internally(Tables::read)?);
         }
         Ok(())
-    }
-
-    /// Whether `error` is a conflict under ON CONFLICT FAIL, which keeps the rows before it.
-    fn keeps_earlier_rows(&self, error: &rusqlite::Error) -> bool {
-        const RESOLVABLE: [i32; 7] = [
-            ffi::SQLITE_CONSTRAINT,
-            ffi::SQLITE_CONSTRAINT_CHECK,
-            ffi::SQLITE_CONSTRAINT_NOTNULL,
-            ffi::SQLITE_CONSTRAINT_PRIMARYKEY,
-            ffi::SQLITE_CONSTRAINT_ROWID,
-            ffi::SQLITE_CONSTRAINT_TRIGGER,
-            ffi::SQLITE_CONSTRAINT_UNIQUE,
-        ];
-        let code = error.sqlite_error().map(|error| error.extended_code.get());
-        // ABORT and ROLLBACK reset the count.
-        code.is_some_and(|code| RESOLVABLE.contains(&code))
-            && self.inner.changes() > 0
-            && !self.is_autocommit()
     }
 }

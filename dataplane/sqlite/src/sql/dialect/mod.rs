@@ -9,6 +9,7 @@ use super::Error;
 use super::alter_column::AlterColumn;
 use super::change_feed::{self, Switch};
 use super::schema_change::SchemaChange;
+use super::spatial;
 use super::vector::VectorIndex;
 use tokens::Token;
 
@@ -55,7 +56,11 @@ pub(super) fn translate(sql: &str) -> Result<Option<Translation>, Error> {
     } else if first.is("ALTER") {
         AlterColumn::parse(sql)?.map(SchemaChange::AlterColumn)
     } else if first.is("CREATE") && next_is(&["INDEX", "UNIQUE"]) == Some(true) {
-        VectorIndex::parse(sql)?.map(SchemaChange::CreateVectorIndex)
+        let statement = || sql[..tokens::statement_length(sql)].to_owned();
+        match spatial::KEY.parse(sql)? {
+            Some(index) => Some(SchemaChange::CreateSpatialIndex(index, statement())),
+            None => VectorIndex::parse(sql)?.map(SchemaChange::CreateVectorIndex),
+        }
     } else if first.is("PRAGMA") && next_is(&["change_feed"]) == Some(true) {
         match Switch::parse(tokens)? {
             Some(switch) => Some(SchemaChange::SwitchFeed(switch)),
@@ -95,7 +100,9 @@ pub(super) fn unsupported_feature(sql: &str) -> Option<&'static str> {
     } else if verb.is("CREATE") && has_pair("RANDOM", "ROWID") {
         Some("libSQL's RANDOM ROWID is not supported; use an ordinary rowid, or a key with DEFAULT (uuid7())")
     } else if verb.is("CREATE") && object.is("INDEX") && outermost().any(|token| token.is("USING")) {
-        Some("libSQL's CREATE INDEX ... USING is not supported; index libsql_vector_idx(column) instead")
+        Some(
+            "libSQL's CREATE INDEX ... USING is not supported; index libsql_vector_idx(column) or spatial_idx(column) instead",
+        )
     } else {
         None
     }

@@ -1,7 +1,8 @@
 //! The SQL functions that every connection gets.
 //!
 //! `regexp`, `series`, `uuids` and the module `vector` add the functions that libSQL has beyond SQLite's.
-//! `orion-pgtypes` adds those of PostgreSQL's dialect.
+//! `orion-pgtypes` adds those of PostgreSQL's dialect, and `orion-functions` those for places, time series,
+//! graphs and text.
 //!
 //! SQLite checks for an interrupt only between operations, and one function call is one operation. A few
 //! built-in functions are replaced, with the same results:
@@ -22,7 +23,7 @@ mod series;
 mod uuids;
 
 use super::budget::Watch;
-use super::vector;
+use super::{spatial, vector};
 use crate::vfs::{self, Answers, Call, Failure, Function, IsOver, Reads};
 use rusqlite::Connection;
 use std::sync::Arc;
@@ -68,8 +69,15 @@ fn add_libsql_functions(connection: &Connection, is_over: &Arc<IsOver>) -> rusql
         vfs::add_function(connection, function, is_over)?;
     }
     orion_pgtypes::install(connection)?;
-    vfs::add_table_function(connection, &series::GENERATE_SERIES)?;
-    vfs::add_table_function(connection, &vector::TOP_K)
+    for function in [
+        series::GENERATE_SERIES,
+        vector::TOP_K,
+        spatial::WITHIN,
+        spatial::NEAREST,
+    ] {
+        vfs::add_table_function(connection, function)?;
+    }
+    vfs::add_functions_on_demand(connection)
 }
 
 fn is_over(watch: &Arc<Watch>) -> Arc<IsOver> {

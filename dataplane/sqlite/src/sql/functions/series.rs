@@ -4,17 +4,18 @@
 //! rusqlite's version is not used: it overflows near the limits of an integer, and rejects the floats that
 //! JavaScript clients send for numbers.
 
-use crate::vfs::{TableFunction, Values};
+use crate::vfs::{TableBody, TableFunction, Values};
 use rusqlite::Connection;
 use rusqlite::types::Value;
 
 pub(super) static GENERATE_SERIES: TableFunction = TableFunction {
     name: "generate_series",
-    column: "value",
+    columns: &["value"],
     parameters: &["start", "stop", "step"],
     required: 1,
     estimated_rows: 1000,
-    call: series,
+    estimated_cost: 1.0,
+    body: TableBody::Plain(series),
 };
 
 const DEFAULTS: [i64; 3] = [0, u32::MAX as i64, 1];

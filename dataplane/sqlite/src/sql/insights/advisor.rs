@@ -6,6 +6,7 @@
 //! LIMIT: the copy has no statistics, because a new index would lack them and lose every comparison. So the
 //! advisor does not know how selective a column is.
 
+use crate::sql::vector::VectorIndex;
 use crate::sql::{ScriptRunner, quoted};
 use crate::vfs::is_keyword;
 use parking_lot::Mutex;
@@ -85,6 +86,23 @@ pub fn advise(schema: &[String], statements: &[&str]) -> rusqlite::Result<Vec<Ad
             .map(improvement)
             .collect::<rusqlite::Result<_>>()?;
         Ok(Advice { create, improves })
+    });
+    advice.collect()
+}
+
+/// The exact vector indexes among the CREATE statements of `schema` that could be approximate. Each comes as the
+/// name of its table, and the advice to replace it.
+pub fn advise_on_vectors(schema: &[String]) -> Vec<(String, Advice)> {
+    let definitions = schema.iter().filter(|it| it.starts_with("CREATE INDEX "));
+    let indexes = definitions.filter_map(|it| VectorIndex::parse(it).ok().flatten());
+    let advice = indexes.filter_map(|index| {
+        let improves = vec![Improvement {
+            statement: format!("vector_top_k('{}', ...)", index.definition.name),
+            before: vec![format!("SCAN {}", index.table())],
+            after: vec!["SEARCH the nearest lists, which can miss a few of the nearest rows".to_owned()],
+        }];
+        let (table, create) = (index.table().to_owned(), index.replacement()?);
+        Some((table, Advice { create, improves }))
     });
     advice.collect()
 }

@@ -10,7 +10,7 @@ mod advisor;
 mod normalize;
 mod profile;
 
-pub use advisor::{Advice, Improvement, advise};
+pub use advisor::{Advice, Improvement, advise, advise_on_vectors};
 pub use profile::Profile;
 
 use super::connection::Connection;

@@ -1,5 +1,6 @@
 //! Tests of the SQL layer, each on an in-memory database.
 
+mod added_functions;
 mod alter_column;
 mod change_feed;
 mod denied;
@@ -19,6 +20,7 @@ mod properties;
 mod random;
 mod rebuild;
 mod results;
+mod shadow_indexes;
 mod speed;
 mod system_views;
 mod transactions;

@@ -9,7 +9,7 @@ use super::format::{Element, Vector};
 
 /// How the distance is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Metric {
+pub(in crate::sql) enum Metric {
     /// One minus the cosine of the angle. For 1-bit vectors it is the Hamming distance, as in libSQL.
     Cosine,
     /// The Euclidean distance.

@@ -6,6 +6,7 @@
 //! graph is dropped.
 
 use super::VectorIndex;
+use crate::sql::shadow_index::ShadowIndex;
 use crate::sql::structure::{add_definitions, check_pages, open_for_check};
 use crate::sql::{FileError, LocalFile, quoted};
 use rusqlite::config::DbConfig;
@@ -15,7 +16,8 @@ use rusqlite::{Connection, OpenFlags};
 pub(in crate::sql) const GRAPHS: &str = "libsql_vector_meta_shadow";
 
 impl LocalFile<'_> {
-    /// Converts libSQL's vector indexes in place, and leaves any other file as it is. Call it before
+    /// Converts libSQL's vector indexes in place, and builds all shadow indexes again, because another program
+    /// may have changed their tables. It leaves any other file as it is. Call it before
     /// [`LocalFile::check`], and only on a disposable copy: a failure can leave the file
     /// damaged. The work ends early once `is_cancelled`.
     pub fn convert_vector_indexes(
@@ -23,13 +25,13 @@ impl LocalFile<'_> {
         is_cancelled: impl FnMut() -> bool + Clone + Send + 'static,
     ) -> Result<(), FileError> {
         let found = open_for_check(self, is_cancelled.clone())
-            .and_then(|file| Ok((VectorIndex::all(&file, "main")?, file)));
+            .and_then(|file| Ok((VectorIndex::all(&file, "main")?, ShadowIndex::all(&file)?, file)));
         // The check that follows says what is wrong with a file whose schema cannot be read.
-        let Ok((mut indexes, file)) = found else {
+        let Ok((mut indexes, shadowed, file)) = found else {
             return Ok(());
         };
         indexes.retain(|index| index.column_type.is_none());
-        if indexes.is_empty() {
+        if indexes.is_empty() && shadowed.is_empty() {
             return Ok(());
         }
         // A write to a damaged file could hide the damage from the later check.
@@ -45,6 +47,9 @@ impl LocalFile<'_> {
         for index in indexes {
             index.drop_from(&file)?;
             index.create(&file)?;
+        }
+        for index in ShadowIndex::all(&file)? {
+            index.build(&file)?;
         }
         Ok(file.execute_batch("COMMIT")?)
     }

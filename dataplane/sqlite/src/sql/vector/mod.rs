@@ -1,21 +1,27 @@
 //! libSQL's vectors on stock SQLite.
 //!
 //! A vector is a blob in libSQL's `format`, or a `text` such as `[1, 2]`. The SQL `functions` convert between
-//! them and compute a `distance`. A vector `index` stores no vectors, and `top_k` answers by an exact scan of
-//! the table. `libsql_file` converts the indexes of a file that libSQL made.
+//! them and compute a `distance`. An exact `index` stores no vectors, and `top_k` answers by a scan of the
+//! table. An approximate one keeps `codes` of them in `lists`, of which a search reads the `nearest`.
+//! `libsql_file` converts the indexes of a file that libSQL made.
 
+mod codes;
 mod distance;
 mod format;
 mod functions;
 mod index;
 pub(super) mod libsql_file;
+mod lists;
+mod nearest;
 mod text;
 mod top_k;
 
+pub(super) use codes::Space;
 #[cfg(any(test, feature = "testing"))]
 pub(super) use format::{Element, Vector};
 pub(super) use functions::FUNCTIONS;
 pub(super) use index::VectorIndex;
+pub(super) use lists::Lists;
 pub(super) use top_k::TOP_K;
 
 use crate::vfs::Failure;

@@ -1,29 +1,30 @@
 //! `vector_top_k(index, vector, k)`: the keys of the `k` rows that are nearest to a vector, nearest first.
 //!
-//! The search is exact, and linear in the number of rows. It is a query on the calling connection, so it sees
-//! the statement's snapshot and runs within its limits. SQLite's sorter keeps only `k` rows.
+//! The search runs queries on the calling connection, so it sees the statement's snapshot and stays within its
+//! limits. An exact search is linear in the number of rows, of which SQLite's sorter keeps only `k`.
 
 use super::distance::Metric;
 use super::format::{Element, Vector};
-use super::{VectorError, VectorIndex};
+use super::{VectorError, VectorIndex, nearest};
 use crate::sql::error::refusal;
 use crate::sql::quoted;
 use crate::sql::table_info::TableInfo;
-use crate::vfs::{Held, TableFunction, Values};
+use crate::vfs::{Held, TableBody, TableFunction, Values};
 use rusqlite::types::Value;
 use rusqlite::{Connection, ffi};
 
 pub(in crate::sql) static TOP_K: TableFunction = TableFunction {
     name: "vector_top_k",
-    column: "id",
-    parameters: &["idx", "vector", "k"],
+    columns: &["id"],
+    parameters: &["idx", "vector", "k", "ivf_probes"],
     required: 3,
     estimated_rows: 10,
-    call: top_k,
+    estimated_cost: 1.0,
+    body: TableBody::Plain(top_k),
 };
 
 fn top_k(sqlite: &Connection, arguments: &[Option<Value>]) -> rusqlite::Result<Values> {
-    let [Some(Value::Text(name)), Some(vector), Some(count)] = arguments else {
+    let [Some(Value::Text(name)), Some(vector), Some(count), probes] = arguments else {
         return Err(refusal(
             "the first argument of vector_top_k() must be the name of an index",
         ));
@@ -34,22 +35,31 @@ fn top_k(sqlite: &Connection, arguments: &[Option<Value>]) -> rusqlite::Result<V
         _ => Err(VectorError::NotVector),
     };
     let vector = vector.map_err(refusal)?;
-    let count = match *count {
-        Value::Integer(count @ 0..) => count,
-        Value::Real(count) if count >= 0.0 && count.fract() == 0.0 => count as i64,
-        _ => {
-            return Err(refusal(
-                "the third argument of vector_top_k() must be a non-negative integer",
-            ));
-        }
-    };
+    let count = whole(count)
+        .ok_or_else(|| refusal("the third argument of vector_top_k() must be a non-negative integer"))?;
+    let probes = probes.as_ref().map(|probes| {
+        let probes = whole(probes).filter(|it| *it > 0).map(|it| it as usize);
+        probes.ok_or_else(|| refusal("the fourth argument of vector_top_k() must be a positive integer"))
+    });
+    let probes = probes.transpose()?;
     let (schema, index) = find_index(sqlite, name)?;
     sqlite.pragma_update(None, crate::sql::rights::MAY_READ, index.table())?;
     if let Some(column_type) = index.column_type {
         column_type.check(&vector).map_err(refusal)?;
     }
+    if let Some(keys) = nearest::search(sqlite, &index, &vector, count as usize, probes.or(index.probes))? {
+        return collect(keys.into_iter().map(|key| Ok(key.into())));
+    }
     let mut search = sqlite.prepare(&search_query(sqlite, schema, &index)?)?;
     collect(search.query_map((vector.to_blob(), count), |row| row.get(0))?)
+}
+
+fn whole(value: &Value) -> Option<i64> {
+    match *value {
+        Value::Integer(number @ 0..) => Some(number),
+        Value::Real(number) if number >= 0.0 && number.fract() == 0.0 => Some(number as i64),
+        _ => None,
+    }
 }
 
 /// Finds an index by its name, which may begin with that of its schema.
@@ -58,16 +68,16 @@ fn find_index<'a>(sqlite: &Connection, full_name: &'a str) -> rusqlite::Result<(
     let qualified = full_name.split_once('.').filter(|(schema, _)| is_schema(schema));
     let (schema, name) = qualified.unwrap_or(("main", full_name));
     let mut indexes = VectorIndex::all(sqlite, schema)?.into_iter();
-    let index = indexes.find(|index| index.name.eq_ignore_ascii_case(name));
+    let index = indexes.find(|index| index.definition.name.eq_ignore_ascii_case(name));
     let index = index.ok_or_else(|| refusal(format!("no such vector index: {full_name:.200}")))?;
     Ok((schema, index))
 }
 
 /// The query for the keys. Its parameters are the vector and the number of rows.
 fn search_query(sqlite: &Connection, schema: &str, index: &VectorIndex) -> rusqlite::Result<String> {
-    let table = TableInfo::of(sqlite, schema, &index.table)?;
-    let (key, column) = (table.row_key()?, quoted(&index.column));
-    let condition = index.condition.as_deref().unwrap_or("1");
+    let table = TableInfo::of(sqlite, schema, index.table())?;
+    let (key, column) = (table.row_key()?, quoted(&index.definition.column));
+    let condition = index.definition.condition.as_deref().unwrap_or("1");
     let distance = match index.metric {
         Metric::Cosine => "vector_distance_cos",
         Metric::L2 => "vector_distance_l2",
@@ -97,7 +107,5 @@ fn collect(rows: impl Iterator<Item = rusqlite::Result<Value>>) -> rusqlite::Res
         }
         keys.push(key);
     }
-    Ok(Box::new(keys.into_iter().inspect(move |_| {
-        let _keeps = &held;
-    })))
+    Ok(held.with(keys.into_iter()))
 }

@@ -1,0 +1,69 @@
+//! PostGIS's types `geometry` and `geography`. Their working form is the blob that `orion-geometry` stores.
+
+use crate::raw::{self, IntoValue};
+use crate::{Base, Error, Raw, Result, Type, Value, state};
+use orion_geometry::{Kind, Shape, Space};
+
+/// Reads the arguments of a type, as in `point, 4326`. The encoding is PostGIS's.
+pub(crate) fn modifier(base: Base, arguments: &str) -> Option<i32> {
+    let default = if base == Base::Geography { "4326" } else { "0" };
+    let (kind, srid) = arguments.split_once(',').unwrap_or((arguments, default));
+    let kind = match kind.trim().trim_matches(['\'', '"']) {
+        "geometry" => 0,
+        name => Kind::named(name)? as i32,
+    };
+    let srid = srid
+        .trim()
+        .parse::<i32>()
+        .ok()
+        .filter(|it| (-1..=999_999).contains(it))?
+        .max(0);
+    (base == Base::Geometry || srid == 4326).then_some(srid << 8 | kind << 2)
+}
+
+/// The type and the SRID that a modifier demands.
+fn demands(modifier: i32) -> (Option<Kind>, i32) {
+    (Kind::numbered(modifier.cast_unsigned() >> 2 & 63), modifier >> 8)
+}
+
+pub(crate) fn arguments(modifier: i32) -> String {
+    let (kind, srid) = demands(modifier);
+    match (kind.map_or("Geometry", Kind::name), srid) {
+        (kind, 0) => format!("({kind})"),
+        (kind, srid) => format!("({kind},{srid})"),
+    }
+}
+
+/// Reads a value in any form that the functions take.
+pub(crate) fn read(value: Raw<'_>) -> Result<Shape> {
+    match value {
+        Raw::Blob(bytes) => Shape::from_wkb(bytes).map_err(Error::invalid_argument),
+        Raw::Text(_) => Shape::from_text(raw::string(value)?).map_err(Error::invalid_argument),
+        _ => Err(raw::mismatch(value, "geometry")),
+    }
+}
+
+/// Converts such a value to the working form of a type.
+pub(crate) fn convert(value: Raw<'_>, to: Base) -> Result<Value> {
+    let space = if to == Base::Geography {
+        Space::Globe
+    } else {
+        Space::Plane
+    };
+    let shape = read(value)?.into_space(space).map_err(Error::invalid_argument)?;
+    shape.to_stored().into_value()
+}
+
+/// Checks a value against the modifier of its type. A value without an SRID gets that of the type.
+pub(crate) fn fit(value: Raw<'_>, ty: Type) -> Result<Value> {
+    let (mut shape, (kind, srid)) = (read(value)?, demands(ty.modifier));
+    if shape.srid() == 0 {
+        shape = shape.with_srid(srid.into()).map_err(Error::invalid_argument)?;
+    }
+    if kind.is_some_and(|kind| kind != shape.kind()) || (srid != 0 && srid != shape.srid()) {
+        let (kind, srid) = (shape.kind().name(), shape.srid());
+        let message = format_args!("a {kind} with the SRID {srid} does not match the type {ty}");
+        return Err(Error::new(state::INVALID_PARAMETER_VALUE, message));
+    }
+    shape.to_stored().into_value()
+}

@@ -1,0 +1,338 @@
+//! Spatial indexes and approximate vector indexes.
+
+use super::fixture::*;
+use crate::sql::{Connection, Kind, Rights, ScriptRunner, Splitter, convert_vector_indexes, dump, open_file};
+use orion_api::permissions::Permissions;
+use orion_testkit::{seed, tier};
+use rand::RngExt;
+use rand::rngs::SmallRng;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+const TABLES: &str = "CREATE TABLE owner (id INTEGER PRIMARY KEY);
+    INSERT INTO owner SELECT value FROM generate_series(0, 19);
+    CREATE TABLE t (id INTEGER PRIMARY KEY, name UNIQUE, owner REFERENCES owner ON DELETE CASCADE, e F32_BLOB(3), g)";
+
+const INDEXES: &str = "CREATE INDEX near ON t (libsql_vector_idx(e, 'type=ivf', 'metric=l2'));
+    CREATE INDEX here ON t (spatial_idx(g)) WHERE owner != 3";
+
+/// A vector and a point for the number `x`.
+const VECTOR: &str = "vector32(json_array(x % 101, x % 103, x % 7))";
+const POINT: &str = "st_point(x % 359 - 179, x % 167 - 83)";
+
+fn insert(verb: &str, from: i64, count: i64) -> String {
+    format!(
+        "{verb} INTO t (name, owner, e, g) SELECT value % 3000, value % 20, {VECTOR}, {POINT}
+         FROM (SELECT value, value * 7919 AS x FROM generate_series({from}, {from} + {count} - 1))"
+    )
+}
+
+fn indexed() -> Connection {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        &format!("{TABLES}; {INDEXES}; {}", insert("INSERT", 1, 600)),
+    );
+    connection
+}
+
+/// Queries whose results must be equal, in pairs.
+fn comparisons(x: i64) -> [[String; 2]; 6] {
+    let [vector, point] = [VECTOR, POINT].map(|it| it.replace("x %", &format!("{x} %")));
+    let by_distance = |origin: &str, rest: &str| {
+        format!("SELECT id, st_distance(g, {origin}) d FROM t WHERE d NOT NULL AND owner != 3 {rest}")
+    };
+    [
+        [
+            "SELECT id FROM _orion_index_near_entries ORDER BY id".to_owned(),
+            "SELECT id FROM t WHERE e NOT NULL ORDER BY id".to_owned(),
+        ],
+        [
+            "SELECT list, size FROM _orion_index_near_lists".to_owned(),
+            "SELECT slot >> 40, count(*) FROM _orion_index_near_entries GROUP BY 1".to_owned(),
+        ],
+        [
+            format!("SELECT id FROM vector_top_k('near', {vector}, 7, 1000)"),
+            format!("SELECT id FROM t WHERE e NOT NULL ORDER BY vector_distance_l2(e, {vector}), id LIMIT 7"),
+        ],
+        [
+            "SELECT id FROM _orion_index_here_rtree ORDER BY id".to_owned(),
+            "SELECT id FROM t WHERE g NOT NULL AND owner != 3 ORDER BY id".to_owned(),
+        ],
+        [
+            format!("SELECT * FROM spatial_nearest('here', {point}, 7)"),
+            by_distance(&point, "ORDER BY d, id LIMIT 7"),
+        ],
+        [
+            format!("SELECT row_id FROM spatial_within('here', geography({point}), 2e6) ORDER BY 1"),
+            format!(
+                "SELECT id FROM ({}) ORDER BY 1",
+                by_distance(&format!("geography({point})"), "AND d <= 2e6")
+            ),
+        ],
+    ]
+}
+
+fn assert_equal(connection: &mut Connection, x: i64, after: &str) {
+    for [of_index, of_table] in comparisons(x) {
+        assert_eq!(
+            shown(connection, &of_index),
+            shown(connection, &of_table),
+            "{of_index} after {after}"
+        );
+    }
+}
+
+fn random_write(rng: &mut SmallRng) -> String {
+    let (from, count, id) = (
+        rng.random_range(0..100_000),
+        rng.random_range(1..500),
+        rng.random_range(0..12),
+    );
+    let some = format!("id % 12 = {id}");
+    let [vector, point] = [VECTOR, POINT].map(|it| it.replace("x %", &format!("(id * {from}) %")));
+    match rng.random_range(0..22) {
+        0..4 => insert("REPLACE", from, count),
+        4 => insert("INSERT", from, count),
+        5 => insert("INSERT OR FAIL", from, count),
+        6 => insert("INSERT OR ROLLBACK", from, count),
+        7 => format!("UPDATE t SET e = {vector}, g = {point} WHERE {some}"),
+        8 => format!("UPDATE t SET e = NULL, g = NULL WHERE {some}"),
+        9 => format!("UPDATE OR REPLACE t SET id = id + {count}, owner = {id} WHERE {some}"),
+        10 => format!("DELETE FROM t WHERE id % 12 > {id}"),
+        11 => format!("DELETE FROM owner WHERE id = {id}; INSERT INTO owner VALUES ({id})"),
+        12 if id < 3 => "DELETE FROM t".to_owned(),
+        12 | 13 => "BEGIN".to_owned(),
+        14 => "SAVEPOINT s".to_owned(),
+        15 => "ROLLBACK TO s".to_owned(),
+        16 => "ROLLBACK".to_owned(),
+        17 => "COMMIT".to_owned(),
+        18 => format!("PRAGMA change_feed = {}", if id < 6 { "on" } else { "off" }),
+        19 => format!(
+            "ALTER TABLE t RENAME TO u; ALTER TABLE u RENAME e TO f; DELETE FROM u WHERE {some};
+             ALTER TABLE u RENAME f TO e; ALTER TABLE u RENAME TO t"
+        ),
+        20 => format!("DROP INDEX near; DROP INDEX here; DELETE FROM t WHERE {some}; {INDEXES}"),
+        _ => "VACUUM".to_owned(),
+    }
+}
+
+#[test]
+fn shadow_indexes_equal_their_table() {
+    let (mut rng, rounds) = seed::seeded(tier::pick(150, 3000));
+    let (memory, first) = writer();
+    let mut connections = [first, open_writer(&memory)];
+    // A trigger that ends the statement's other triggers must not keep a row out of an index.
+    script(
+        &mut connections[0],
+        &format!(
+            "{TABLES}; {INDEXES}; CREATE TRIGGER rude AFTER INSERT ON t BEGIN SELECT RAISE(IGNORE); END"
+        ),
+    );
+    let mut current = 0;
+    for _ in 0..rounds {
+        if connections[current].is_autocommit() {
+            current = rng.random_range(0..2);
+        }
+        let (connection, sql) = (&mut connections[current], random_write(&mut rng));
+        if let Err(error) = connection.sequence(&sql, &mut budget()) {
+            let is_expected = ["UNIQUE", "transaction", "no such savepoint"]
+                .iter()
+                .any(|it| error.message().contains(it));
+            assert!(is_expected, "{sql}: {error:?}");
+        }
+        assert_equal(connection, rng.random_range(0..100_000), &sql);
+    }
+    assert_sound(&mut connections[current]);
+}
+
+#[test]
+fn an_approximate_index_stays_good_while_its_data_drifts() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, e F32_BLOB(4));
+        CREATE INDEX near ON t (libsql_vector_idx(e, 'type=ivf', 'metric=l2', 'probes=4'))",
+    );
+    // Each cluster of 100 rows is farther out than those before it.
+    let vector = |x: &str| {
+        format!(
+            "json_array({x} / 100 + {x} * 37 % 101 / 50.0, {x} / 100 % 7 + {x} * 53 % 103 / 50.0, {x} / 100 % 5, {x} * 71 % 107 / 50.0)"
+        )
+    };
+    for start in (0..12_000).step_by(2000) {
+        let rows = format!(
+            "SELECT value, {} FROM generate_series({start}, {start} + 1999)",
+            vector("value")
+        );
+        script(
+            &mut connection,
+            &format!("INSERT INTO t {rows}; DELETE FROM t WHERE id < {start} - 4000"),
+        );
+    }
+    let sizes =
+        "SELECT sum(size), max(size) <= 400, count(*) BETWEEN 20 AND 100 FROM _orion_index_near_lists";
+    assert_eq!(shown(&mut connection, sizes), "6000|1|1");
+    let found = (6050..12_000).step_by(300).map(|id| {
+        let vector = vector(&id.to_string());
+        let exact = format!("SELECT id FROM t ORDER BY vector_distance_l2(e, {vector}), id LIMIT 10");
+        integer(
+            &mut connection,
+            &format!("SELECT count(*) FROM vector_top_k('near', {vector}, 10) WHERE id IN ({exact})"),
+        )
+    });
+    let found: i64 = found.sum();
+    assert!(found >= 190, "{found} of the 200 nearest rows");
+}
+
+#[test]
+fn equal_vectors_and_those_without_a_distance_are_found() {
+    let (_, mut connection) = writer();
+    script(
+        &mut connection,
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, e F32_BLOB(2));
+        CREATE INDEX near ON t (libsql_vector_idx(e, 'type=ivf'));
+        INSERT INTO t VALUES (1, '[0,0]'), (2, '[0,1]'), (3, NULL), (4, '[1,0]')",
+    );
+    assert_eq!(
+        shown(
+            &mut connection,
+            "SELECT id FROM vector_top_k('near', '[1,0.1]', 9)"
+        ),
+        "4;2;1"
+    );
+    script(
+        &mut connection,
+        "INSERT INTO t (e) SELECT '[3,3]' FROM generate_series(1, 2000)",
+    );
+    assert_eq!(
+        shown(&mut connection, "SELECT id FROM vector_top_k('near', '[1,1]', 2)"),
+        "5;6"
+    );
+}
+
+#[test]
+fn only_drop_index_changes_the_tables_of_an_index() {
+    let mut connection = indexed();
+    for sql in [
+        "DELETE FROM _orion_index_near_entries",
+        "DELETE FROM _orion_index_here_rtree",
+        "DROP TABLE _orion_index_near_lists",
+        "ALTER TABLE _orion_index_here_rtree RENAME TO mine",
+    ] {
+        assert_refused(&mut connection, sql, "read-only");
+    }
+    assert_refused(
+        &mut connection,
+        "INSERT INTO t (owner, g) VALUES (1, 'POINT(1')",
+        "invalid WKT",
+    );
+    assert_refused(
+        &mut connection,
+        "SELECT * FROM spatial_nearest('here', st_point(0, 0, 3857), 1)",
+        "different SRIDs",
+    );
+    assert_equal(&mut connection, 1, "the refusals");
+    script(
+        &mut connection,
+        "DELETE FROM t; ALTER TABLE t ALTER COLUMN e TO e F32_BLOB(1); INSERT INTO t (id, e) VALUES (7, '[1]')",
+    );
+    assert_eq!(
+        shown(&mut connection, "SELECT id FROM vector_top_k('near', '[2]', 1)"),
+        "7"
+    );
+    script(
+        &mut connection,
+        "DROP TABLE t; CREATE TABLE k (id TEXT PRIMARY KEY, g) WITHOUT ROWID",
+    );
+    assert_refused(
+        &mut connection,
+        "CREATE INDEX i ON k (spatial_idx(g))",
+        "WITHOUT ROWID",
+    );
+    assert_eq!(
+        shown(&mut connection, "SELECT name FROM sqlite_schema"),
+        "'owner';'k'"
+    );
+}
+
+#[test]
+fn a_client_does_not_notice_the_upkeep() {
+    let mut connection = indexed();
+    let permissions = Permissions(
+        ["t:data_read,data_add,data_update", "owner:data_read"]
+            .map(|it| it.parse().expect(it))
+            .into(),
+    );
+    connection.set_rights(Some(Arc::new(Rights::new(permissions))));
+    let inserted = run(&mut connection, &insert("INSERT", 601, 2)).expect("inserted");
+    assert_eq!(
+        (inserted.affected_row_count, inserted.last_insert_rowid),
+        (2, Some(602))
+    );
+    assert_eq!(
+        shown(&mut connection, "SELECT changes(), last_insert_rowid()"),
+        "2|602"
+    );
+    assert_eq!(
+        integer(
+            &mut connection,
+            "SELECT count(*) FROM spatial_nearest('here', 'POINT(0 0)', 5)"
+        ),
+        5
+    );
+    connection.set_rights(Some(Arc::new(Rights::new(Permissions::default()))));
+    assert_eq!(
+        error(
+            &mut connection,
+            "SELECT * FROM spatial_nearest('here', 'POINT(0 0)', 5)"
+        )
+        .kind(),
+        Kind::Denied
+    );
+    connection.set_rights(None);
+    connection.set_inline(Some(Instant::now() + Duration::from_secs(60)));
+    script(&mut connection, "INSERT INTO owner VALUES (20)");
+    error(&mut connection, "DELETE FROM t WHERE id = 1");
+    assert!(connection.take_needs_blocking());
+    connection.set_inline(None);
+    assert_equal(&mut connection, 1, "an inline write");
+}
+
+#[test]
+fn a_dump_and_an_import_build_the_indexes_again() {
+    let mut out = Vec::new();
+    dump(&mut indexed(), &budget(), &mut out).expect("dumps");
+    let sql = String::from_utf8(out).expect("is UTF-8");
+    assert!(!sql.contains("_orion_"), "{sql:.2000}");
+    let (_, mut copy) = writer();
+    script(&mut copy, &sql);
+    assert_equal(&mut copy, 5, "a dump");
+
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = folder.path().join("copy.db");
+    let file = rusqlite::Connection::open(&path).expect("opens");
+    let (runner, mut splitter) = (
+        ScriptRunner::on(&file).expect("has the functions"),
+        Splitter::default(),
+    );
+    for statement in sql.lines().flat_map(|line| splitter.line(line)) {
+        runner.run(&statement).expect(&statement);
+    }
+    // The second change is that of a program that does not update the indexes.
+    for change in ["SELECT 1", "DELETE FROM t WHERE id % 2"] {
+        runner.run(change).expect(change);
+        convert_vector_indexes(&path, || false).expect("converts");
+        let file = open_file(&path).expect("opens");
+        for pair in comparisons(5) {
+            let [of_index, of_table] = pair.each_ref().map(|sql| {
+                let mut statement = file.prepare(sql).expect(sql);
+                statement
+                    .query_map([], |row| row.get(0))
+                    .and_then(Iterator::collect::<Result<Vec<i64>, _>>)
+                    .expect(sql)
+            });
+            assert_eq!(of_index, of_table, "{}", pair[0]);
+        }
+    }
+}
