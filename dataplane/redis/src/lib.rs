@@ -10,6 +10,7 @@ mod commands;
 mod connection;
 mod error;
 mod expiry;
+mod geohash;
 mod glob;
 mod hyperloglog;
 mod lua;

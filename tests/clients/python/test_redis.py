@@ -38,8 +38,8 @@ def test_pipelines_and_errors(client):
         done, error, count = pipeline.execute(raise_on_error=False)
         assert (done, count) == (True, 2)
         assert "WRONGTYPE" in str(error)
-    with pytest.raises(redis.ResponseError, match="unknown command 'GEOADD'"):
-        client.geoadd("places", (13.4, 52.5, "Berlin"))
+    with pytest.raises(redis.ResponseError, match="unknown command 'DUMP'"):
+        client.dump("n")
 
 
 def test_scripts_and_streams(client):

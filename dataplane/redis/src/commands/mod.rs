@@ -11,6 +11,7 @@ mod collections;
 mod hashes;
 mod keys;
 mod lists;
+mod places;
 mod ranges;
 mod scans;
 mod scripts;
@@ -133,6 +134,7 @@ impl Spec {
             hashes::COMMANDS,
             keys::COMMANDS,
             lists::COMMANDS,
+            places::COMMANDS,
             ranges::COMMANDS,
             scans::COMMANDS,
             scripts::COMMANDS,

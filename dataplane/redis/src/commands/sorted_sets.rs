@@ -99,7 +99,7 @@ impl Flags {
     }
 }
 
-fn zadd(store: &mut Store, args: &[Bytes]) -> Outcome {
+pub(super) fn zadd(store: &mut Store, args: &[Bytes]) -> Outcome {
     let (flags, rest) = Flags::parse(&args[1..])?;
     add(store, &args[0], &flags, rest)
 }
