@@ -19,6 +19,7 @@ mod objects;
 mod output;
 mod recover;
 mod remote;
+mod selection;
 mod server;
 mod shell;
 mod terminal;

@@ -11,6 +11,7 @@ mod migrate;
 mod moves;
 mod observe;
 mod pairs;
+mod query;
 mod sections;
 mod settings;
 mod standbys;
@@ -107,6 +108,11 @@ enum Command {
         #[command(flatten)]
         session: shell::SessionOptions,
     },
+    /// Run one query on many databases, and print each row with the name of its database.
+    ///
+    /// Each database is read at its own newest state. A database that fails is named on standard error, the others
+    /// go on, and the exit status is 1. This needs a token that may list and read the databases.
+    Query(query::Options),
     #[command(flatten)]
     Tenants(tenants::Command),
     /// Show the group that holds a database, and the members of that group.
@@ -130,7 +136,10 @@ enum Command {
         #[command(flatten)]
         limits: LimitOptions,
     },
-    /// Write a consistent snapshot of a database to a new SQLite file or object. Writes continue meanwhile.
+    /// Write a consistent snapshot of a database to an SQLite file, to Parquet or to Iceberg.
+    ///
+    /// Writes continue meanwhile. In Parquet and Iceberg, each table becomes one dataset for all databases, and a
+    /// repeated export rewrites only the databases that have changed.
     ///
     /// For a URL, the credentials, region and endpoint come from the provider's environment variables, and
     /// the snapshot passes through a temporary file on this machine.
@@ -349,6 +358,7 @@ async fn ask(client: &Client, command: &Command, format: Format, out: &mut impl 
             };
             format.print(&transfer::import(client, requested, source).await?, fields, out)
         }
+        Command::Query(options) => query::run(client, options, format, out).await,
         Command::Export(export) => transfer::export(client, export).await,
         Command::Migrate(options) => migrate::run(client, options, format, out).await,
         Command::LongWrites(command) => long_writes::ask(client, command, format, out).await,

@@ -1,13 +1,22 @@
 //! `orion db insights`, `advise` and `set-changes`: observing the statements and the changes of a database.
 
 use super::tables::fields;
-use crate::cli::output::{Format, Rows};
+use crate::cli::output::{Format, Rows, warn};
 use orion_api::client::{ChangeFeed, Client, SqlOptions};
 use orion_api::hrana::Statement;
 use orion_api::insights::{Insights, StatementInsight};
 use orion_api::{DatabaseName, Value};
 use orion_sqlite::sql::{self, Advice};
 use std::io::Write;
+
+/// The rows from which an approximate vector index is worth its cost.
+const LARGE_VECTOR_TABLE: u32 = 10_000;
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "query insights are off\nhelp: set `insights: {{sample_rate: 1}}` in the server's configuration, and restart it"
+)]
+struct InsightsOff;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
@@ -16,7 +25,7 @@ pub(super) enum Command {
     /// Propose indexes for a database's costliest statements.
     ///
     /// Each index is checked with SQLite's query planner on an empty copy of the schema. The command changes
-    /// nothing, and prints an SQL script.
+    /// nothing, and prints an SQL script. For a table of 10,000 vectors or more, it proposes an approximate index.
     Advise(Costliest),
     /// Turn a database's change feed on or off. Turning it off deletes its events.
     SetChanges {
@@ -52,10 +61,18 @@ pub(super) async fn ask(
     match command {
         Command::Insights(options) => format.print(&options.fetch(client).await?, table, out),
         Command::Advise(options) => {
-            let statements = options.fetch(client).await?.statements;
-            let schema = schema(&client.with_database(options.name.as_str())).await?;
+            let database = client.with_database(options.name.as_str());
+            let schema = schema(&database).await?;
+            let mut advice = for_large_vector_tables(&database, &schema).await?;
+            let statements = match options.fetch(client).await {
+                Err(error) if error.is::<InsightsOff>() && !advice.is_empty() => {
+                    warn("query insights are off, so no statement was checked");
+                    Vec::new()
+                }
+                fetched => fetched?.statements,
+            };
             let texts = Vec::from_iter(statements.iter().map(|it| it.statement.as_str()));
-            let advice = sql::advise(&schema, &texts)?;
+            advice.extend(sql::advise(&schema, &texts)?);
             match format {
                 Format::Table => Ok(write_script(&advice, &statements, out)?),
                 _ => format.print(&advice, fields, out),
@@ -78,7 +95,7 @@ impl Costliest {
         let mut insights = client.with_database(self.name.as_str()).insights().await?;
         anyhow::ensure!(
             insights.sample_rate > 0.0 || !insights.statements.is_empty(),
-            "query insights are off\nhelp: set `insights: {{sample_rate: 1}}` in the server's configuration, and restart it"
+            InsightsOff
         );
         for node in &insights.unreachable_nodes {
             eprintln!("Node {node} did not answer, so its statements are missing.");
@@ -86,6 +103,23 @@ impl Costliest {
         insights.statements.truncate(self.top);
         Ok(insights)
     }
+}
+
+async fn for_large_vector_tables(database: &Client, schema: &[String]) -> anyhow::Result<Vec<Advice>> {
+    let mut large = Vec::new();
+    for (table, advice) in sql::advise_on_vectors(schema) {
+        // A table without a rowid cannot have such an index.
+        let query = format!(
+            "SELECT 1 FROM {} WHERE (SELECT NOT wr FROM pragma_table_list('{}')) LIMIT 1 OFFSET {LARGE_VECTOR_TABLE} - 1",
+            sql::quoted(&table),
+            table.replace('\'', "''")
+        );
+        let found = database
+            .execute(Statement::new(query), &SqlOptions::default())
+            .await?;
+        large.extend((!found.rows.is_empty()).then_some(advice));
+    }
+    Ok(large)
 }
 
 async fn schema(database: &Client) -> anyhow::Result<Vec<String>> {
@@ -136,11 +170,11 @@ fn write_script(
     for Advice { create, improves } in advice {
         for it in improves {
             let cost = statements.iter().find(|known| known.statement == it.statement);
-            let (calls, total_ms) = cost.map_or((0, 0.0), |cost| (cost.calls, cost.total_ms));
-            let (statement, before, after) = (&it.statement, it.before.join("; "), it.after.join("; "));
-            let reason = format!(
-                "{statement}\n  calls:  {calls} ({total_ms:.1} ms)\n  before: {before}\n  after:  {after}"
+            let calls = String::from_iter(
+                cost.map(|cost| format!("\n  calls:  {} ({:.1} ms)", cost.calls, cost.total_ms)),
             );
+            let (statement, before, after) = (&it.statement, it.before.join("; "), it.after.join("; "));
+            let reason = format!("{statement}{calls}\n  before: {before}\n  after:  {after}");
             // A name can contain a line break, and the rest of it must stay in a comment.
             for line in reason.split(['\r', '\n']) {
                 writeln!(out, "-- {line}")?;

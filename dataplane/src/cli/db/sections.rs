@@ -6,7 +6,7 @@ use std::fmt::Write;
 const SECTIONS: [(&str, &str); 7] = [
     (
         "Database",
-        "list create get shell drop undrop import export migrate",
+        "list create get shell query drop undrop import export migrate",
     ),
     (
         "Tenant",

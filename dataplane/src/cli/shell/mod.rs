@@ -7,7 +7,7 @@ mod complete;
 mod csv_import;
 mod dot;
 mod dumps;
-mod render;
+pub(super) mod render;
 mod rows;
 mod session;
 #[cfg(test)]

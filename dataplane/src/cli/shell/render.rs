@@ -14,7 +14,7 @@ const ALIGNED_MAX: usize = 80;
 
 /// The output format of query results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Mode {
+pub(in crate::cli) enum Mode {
     /// A table with borders.
     #[default]
     #[value(alias = "box")]
@@ -50,7 +50,7 @@ pub(super) enum Header {
 
 /// How results are printed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Style {
+pub(in crate::cli) struct Style {
     pub(super) mode: Mode,
     pub(super) header: Header,
     /// What NULL looks like, if not as the mode shows it.
@@ -61,6 +61,15 @@ pub(super) struct Style {
     pub(super) widths: Vec<i16>,
     /// Whether CSV is guarded against formulas, as the console's is.
     pub(super) escapes_formulas: bool,
+}
+
+impl From<Mode> for Style {
+    fn from(mode: Mode) -> Style {
+        Style {
+            mode,
+            ..Style::default()
+        }
+    }
 }
 
 impl Style {
@@ -103,13 +112,13 @@ pub(super) fn write(result: &StatementResult, style: &Style, out: &mut impl Writ
 
 /// The place of some rows in their result.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Part {
-    pub(super) is_first: bool,
-    pub(super) is_last: bool,
+pub(in crate::cli) struct Part {
+    pub(in crate::cli) is_first: bool,
+    pub(in crate::cli) is_last: bool,
 }
 
 /// Writes a part of a result. The modes with aligned columns align each part by itself.
-pub(super) fn write_part(
+pub(in crate::cli) fn write_part(
     result: &StatementResult,
     style: &Style,
     part: Part,

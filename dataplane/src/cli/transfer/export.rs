@@ -1,10 +1,12 @@
 //! `orion db export`: downloads a snapshot of a database into an SQLite file or an object.
 
+use super::datasets;
 use super::object::Object;
 use super::{Interrupted, byte_progress, show_total, unless_interrupted};
+use crate::cli::selection::Selection;
 use anyhow::{Context, bail, ensure};
+use indicatif::ProgressBar;
 use k8s_openapi::jiff::Timestamp;
-use orion_api::admin::DatabaseState;
 use orion_api::client::{Client, Error};
 use orion_api::{Code, DatabaseName, Kind};
 use orion_core::durable::{folder_of, sync_name};
@@ -19,16 +21,22 @@ pub(in crate::cli) struct Export {
     /// The name of the database.
     #[arg(required_unless_present = "all")]
     name: Option<DatabaseName>,
-    /// The file to create, or the s3://, gs:// or az:// URL of the object to create. It must not exist.
+    /// The file to create, or the s3://, gs:// or az:// URL of the object to create. It must not exist. For Parquet and
+    /// Iceberg, this is the directory or the prefix of the datasets.
     #[arg(required_unless_present = "all")]
     file: Option<PathBuf>,
-    /// Export every database of the server as NAME.db into this directory, or below this URL. {date} and
+    /// Export every database of the server into this directory, or below this URL. An SQLite file is named
+    /// NAME.db. {date} and
     /// {time} in it become the date and the time in UTC, such as 2027-01-31 and 093000.
     #[arg(long, value_name = "PREFIX", conflicts_with_all = ["name", "file"])]
     all: Option<String>,
     /// With --all: skip the databases whose export exists, so that a repeated command completes the set.
     #[arg(long, requires = "all", conflicts_with_all = ["name", "file"])]
     skip_existing: bool,
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    datasets: datasets::Options,
 }
 
 /// The target of an export exists.
@@ -39,6 +47,29 @@ struct Exists(String);
 /// Exports one database or all of them.
 pub(in crate::cli) async fn export(client: &Client, options: &Export) -> anyhow::Result<()> {
     let signals = &mut Signals::catch_with_hangup()?;
+    ensure!(
+        options.all.is_some() || !options.selection.is_narrow(),
+        "--group, --prefix and --label need --all"
+    );
+    if let Some(format) = options.datasets.format()? {
+        ensure!(
+            !options.skip_existing,
+            "--skip-existing is for SQLite files; a dataset always skips unchanged databases"
+        );
+        ensure!(
+            options.all.is_some() || !options.datasets.prune,
+            "--prune needs --all"
+        );
+        let (place, databases) = match (&options.all, &options.name, &options.file) {
+            (Some(prefix), ..) => (
+                dated(prefix, Timestamp::now())?.into(),
+                unless_interrupted(signals, options.selection.list(client)).await?,
+            ),
+            (None, Some(name), Some(path)) => (path.clone(), vec![client.get_database(name).await?]),
+            _ => bail!("name a database and a directory, or pass --all"),
+        };
+        return datasets::export(client, &databases, &place, (format, &options.datasets), signals).await;
+    }
     match (&options.all, &options.name, &options.file) {
         (Some(prefix), ..) => export_all(client, prefix, options, signals).await,
         (None, Some(name), Some(path)) => match Object::at(path)? {
@@ -65,8 +96,7 @@ async fn export_all(
     let prefix = dated(prefix, Timestamp::now())?;
     let folder = Path::new(&prefix);
     let objects = Object::prefix_at(folder)?;
-    let mut all = unless_interrupted(signals, async { Ok(client.all_databases(false).await?) }).await?;
-    all.retain(|database| database.state != DatabaseState::Creating);
+    let all = unless_interrupted(signals, options.selection.list(client)).await?;
     if objects.is_none() {
         std::fs::create_dir_all(folder).with_context(|| format!("{prefix} cannot be created"))?;
     }
@@ -99,7 +129,7 @@ async fn export_all(
 }
 
 /// Whether the database was dropped after it was listed.
-fn is_gone(error: &anyhow::Error) -> bool {
+pub(super) fn is_gone(error: &anyhow::Error) -> bool {
     error.downcast_ref::<Error>().and_then(Error::code) == Some(Code::DatabaseNotFound)
 }
 
@@ -168,7 +198,15 @@ async fn to_file(
 }
 
 async fn download(client: &Client, name: &DatabaseName, file: &File) -> anyhow::Result<()> {
-    let progress = byte_progress("exporting", None);
+    download_with(client, name, file, byte_progress("exporting", None)).await
+}
+
+pub(super) async fn download_with(
+    client: &Client,
+    name: &DatabaseName,
+    file: &File,
+    progress: ProgressBar,
+) -> anyhow::Result<()> {
     if !progress.is_hidden() {
         show_total(&progress, client.get_database(name).await?.size_bytes);
     }

@@ -2,9 +2,11 @@
 //!
 //! An SQLite file is uploaded page for page (`pages`). A CSV file or an SQL script is first loaded into a
 //! temporary SQLite file (`convert`). Where the server cannot take pages, the rows are sent as SQL
-//! (`replay`). An object in a bucket passes through a temporary file in both directions (`object`).
+//! (`replay`). An object in a bucket passes through a temporary file in both directions (`object`). An export can
+//! also go to Parquet or Iceberg (`datasets`).
 
 mod convert;
+mod datasets;
 mod export;
 mod object;
 mod pages;

@@ -71,6 +71,11 @@ impl Object {
         }
     }
 
+    /// The objects below this prefix.
+    pub(super) fn below(&self) -> Store {
+        self.store.below(&self.key)
+    }
+
     /// The last part of the object's key.
     pub(super) fn name(&self) -> &str {
         self.key.filename().unwrap_or_default()

@@ -1,0 +1,47 @@
+//! A [`Selection`]: the databases that a command for many of them works on.
+
+use anyhow::ensure;
+use orion_api::GroupName;
+use orion_api::admin::{Database, DatabaseState, ListDatabases};
+use orion_api::client::Client;
+
+/// The conditions that the databases must meet.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct Selection {
+    /// Only the databases of this group.
+    #[arg(long)]
+    group: Option<GroupName>,
+    /// Only the databases whose names start with this text.
+    #[arg(long)]
+    prefix: Option<String>,
+    /// Only the databases whose labels meet this condition: KEY, KEY=VALUE or KEY!=VALUE. Repeat the option for
+    /// several.
+    #[arg(long, short, value_name = "CONDITION")]
+    label: Vec<String>,
+}
+
+impl Selection {
+    /// Whether it has a condition.
+    pub(super) fn is_narrow(&self) -> bool {
+        self.group.is_some() || self.prefix.is_some() || !self.label.is_empty()
+    }
+
+    /// The databases that serve requests, in the order of their names.
+    pub(super) async fn list(&self, client: &Client) -> anyhow::Result<Vec<Database>> {
+        let query = ListDatabases {
+            prefix: self.prefix.clone(),
+            labels: (!self.label.is_empty()).then(|| self.label.join(",")),
+            ..ListDatabases::default()
+        };
+        let mut all = client.all_pages(query).await?.databases;
+        all.retain(|it| {
+            it.state != DatabaseState::Creating && self.group.as_ref().is_none_or(|group| it.group == *group)
+        });
+        // A mistyped condition must not pass for an empty result.
+        ensure!(
+            !all.is_empty() || !self.is_narrow(),
+            "no database meets these conditions\nhelp: `orion db list` lists the databases"
+        );
+        Ok(all)
+    }
+}
