@@ -8,6 +8,21 @@ use std::ops::RangeInclusive;
 /// Creates the table that every database has. Row numbers have no constraint, so a repeated write shows.
 pub const CREATE: &str = "CREATE TABLE ledger (n INTEGER, filler BLOB)";
 
+/// Gives the table a spatial index and an approximate vector index.
+pub const INDEX: &str = "BEGIN IMMEDIATE;
+    ALTER TABLE ledger ADD COLUMN place AS (st_point(n % 180, n % 89));
+    ALTER TABLE ledger ADD COLUMN embedding F32_BLOB(2) AS (json_array(1, n));
+    CREATE INDEX ledger_here ON ledger (spatial_idx(place));
+    CREATE INDEX ledger_near ON ledger (libsql_vector_idx(embedding, 'type=ivf'));
+    COMMIT";
+
+pub const IS_INDEXED: &str = "SELECT count(*) FROM sqlite_schema WHERE name = 'ledger_near'";
+
+/// Counts the rows that are not once in the table and once in each index.
+pub const MISINDEXED: &str = "SELECT count(*) FROM (SELECT id FROM (SELECT rowid AS id FROM ledger
+    UNION ALL SELECT id FROM _orion_index_ledger_near_entries
+    UNION ALL SELECT row_id FROM spatial_within('ledger_here', 'POINT(0 0)', 1000)) GROUP BY id HAVING count(*) != 3)";
+
 /// Reads the rows that [`Ledger::check`] takes.
 pub const ROWS: &str = "SELECT n FROM ledger";
 

@@ -126,6 +126,14 @@ impl Server {
             .execute(Statement::new(ledger::ROWS), &SqlOptions::default())
             .await;
         let result = result.unwrap_or_else(|error| panic!("{database} cannot be read: {error}"));
+        let count = async |sql| value(&client, sql, &SqlOptions::default()).await.expect(sql);
+        if count(ledger::IS_INDEXED).await == Value::Integer(1) {
+            assert_eq!(
+                count(ledger::MISINDEXED).await,
+                Value::Integer(0),
+                "the indexes of {database}"
+            );
+        }
         let integer = |value| match value {
             Value::Integer(row) => row,
             other => panic!("{other:?} is no row number"),

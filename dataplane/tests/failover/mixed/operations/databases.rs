@@ -92,6 +92,24 @@ pub async fn commit_large(world: &mut World) {
     server.value(name, "DROP TABLE ballast").await;
 }
 
+/// Indexes the ledger. From then on, each check of its rows compares the indexes with them.
+pub async fn index(world: &mut World) {
+    let Some(database) = world.pick(Database::is_live) else {
+        return;
+    };
+    world.note(format_args!("index {database}"));
+    let server = world.server_of(&database);
+    eventually("the indexes are created", async || {
+        if server.value(&database.name, ledger::IS_INDEXED).await == orion_api::Value::Integer(1) {
+            return Ok(());
+        }
+        let mut stream = server.client.with_database(database.name.as_str()).stream();
+        let created = stream.sequence(ledger::INDEX).await;
+        stream.close().await.and(created)
+    })
+    .await;
+}
+
 pub async fn drop(world: &mut World) {
     let Some(database) = world.pick(Database::is_live) else {
         return;

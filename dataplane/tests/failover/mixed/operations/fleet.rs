@@ -4,6 +4,8 @@ use crate::mixed::ledger;
 use crate::mixed::world::World;
 use orion_api::admin;
 use orion_core::clock::now_ms;
+use parquet::file::reader::{FileReader, SerializedFileReader};
+use parquet::record::RowAccessor;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -50,11 +52,61 @@ pub async fn export(world: &mut World) {
 }
 
 fn rows_in(file: &Path) -> rusqlite::Result<Vec<i64>> {
-    let connection = rusqlite::Connection::open(file)?;
+    let connection = orion_sqlite::sql::open_file(file).expect("it opens");
     let checked: String = connection.query_row("PRAGMA integrity_check", [], |row| row.get(0))?;
     assert_eq!(checked, "ok", "{}", file.display());
     let mut rows = connection.prepare(ledger::ROWS)?;
     rows.query_map([], |row| row.get(0))?.collect()
+}
+
+pub async fn query(world: &mut World) {
+    let server = world.pick_server();
+    world.note(format_args!("query server {server}"));
+    let began_ms = now_ms();
+    let command = format!("query --all --mode list {}", ledger::ROWS.replace(' ', "\t"));
+    let printed = world.servers[server].site.db(&command).await.expect("the query");
+    let period = began_ms..=now_ms();
+    for database in world.covered_by(server) {
+        let start = format!("{}|", database.name);
+        let rows = printed
+            .lines()
+            .filter_map(|line| line.strip_prefix(&start)?.parse().ok());
+        database.ledger.check(
+            &format!("the query of {database}"),
+            &Vec::from_iter(rows),
+            period.clone(),
+        );
+    }
+}
+
+/// Repeats the export of a server into one directory, so a database that seems unchanged keeps its file.
+pub async fn parquet(world: &mut World) {
+    let server = world.pick_server();
+    world.note(format_args!("export server {server} to Parquet"));
+    let (folder, began_ms) = (world.files.path().join(format!("lake{server}")), now_ms());
+    let command = format!("export --all {} --format parquet --prune", folder.display());
+    world.servers[server].site.db(&command).await.expect("the export");
+    let period = began_ms..=now_ms();
+    let files = std::fs::read_dir(folder.join("ledger")).into_iter().flatten();
+    assert_eq!(
+        files.count(),
+        world.covered_by(server).count(),
+        "the files of the dataset"
+    );
+    for database in world.covered_by(server) {
+        let file =
+            std::fs::File::open(folder.join(format!("ledger/{}.parquet", database.name))).expect("a file");
+        let reader = SerializedFileReader::new(file).expect("a Parquet file");
+        let rows = reader
+            .get_row_iter(None)
+            .expect("rows")
+            .map(|row| row.and_then(|it| it.get_long(1)).expect("a number"));
+        database.ledger.check(
+            &format!("the dataset of {database}"),
+            &Vec::from_iter(rows),
+            period.clone(),
+        );
+    }
 }
 
 /// The command's list. The lists of the API and of the views are read during every operation.

@@ -1,0 +1,75 @@
+import itertools
+import os
+import random
+import subprocess
+
+import psycopg
+import pytest
+import servers
+
+SEED = int(os.environ.get("ORION_SEED", "20270104"))
+NUMBERS = itertools.count()
+
+
+def pytest_report_header():
+    return f"ORION_SEED={SEED}"
+
+
+@pytest.fixture
+def rng():
+    return random.Random(SEED)
+
+
+@pytest.fixture(scope="session")
+def ports():
+    return dict(zip(["http", "postgres", "redis", "postgis"], servers.free_ports(4), strict=True))
+
+
+@pytest.fixture(scope="session")
+def server(tmp_path_factory, ports):
+    postgres = f"postgres: {{listen: '127.0.0.1:{ports['postgres']}', dialect: postgres}}"
+    redis = f"redis: {{listen: '127.0.0.1:{ports['redis']}'}}"
+    with servers.orion(tmp_path_factory.mktemp("orion"), ports["http"], postgres, redis) as server:
+        server.wait()
+        yield server
+
+
+@pytest.fixture
+def name(server):
+    """The name of a new database."""
+    name = f"test{next(NUMBERS)}"
+    server.create(name)
+    return name
+
+
+@pytest.fixture
+def db(server, name):
+    return server.database(name)
+
+
+@pytest.fixture(scope="session")
+def postgis(tmp_path_factory, ports):
+    folder, programs = tmp_path_factory.mktemp("postgis"), os.environ["POSTGRES_PROGRAMS"]
+    # PostgreSQL refuses to run as root.
+    user = ["unshare", "--user", "--map-user=1", "--map-group=1"] if os.geteuid() == 0 else []
+    options = ["--username", "test", "--locale", "C", "--encoding", "UTF8", "--no-sync"]
+    subprocess.run([*user, f"{programs}/initdb", "--pgdata", folder / "data", *options], check=True, capture_output=True)
+    options = ["-h", "127.0.0.1", "-p", str(ports["postgis"]), "-k", "", "-F", "-c", "jit=off", "-c", "TimeZone=UTC"]
+    with servers.running([*user, f"{programs}/postgres", "-D", folder / "data", *options], folder / "log"):
+        url = f"postgresql://test@127.0.0.1:{ports['postgis']}"
+        with servers.eventually(lambda: psycopg.connect(f"{url}/postgres", autocommit=True)) as admin:
+            yield url, admin
+
+
+@pytest.fixture
+def both(postgis, ports, name):
+    """Connections to a new database of Orion in PostgreSQL's dialect, and to one of PostgreSQL with PostGIS."""
+    url, admin = postgis
+    admin.execute(f"CREATE DATABASE {name}")
+    with (
+        psycopg.connect(f"postgresql://test@127.0.0.1:{ports['postgres']}/{name}", autocommit=True) as ours,
+        psycopg.connect(f"{url}/{name}", autocommit=True) as theirs,
+    ):
+        for connection in (ours, theirs):
+            connection.execute("CREATE EXTENSION IF NOT EXISTS postgis")
+        yield ours, theirs

@@ -1,0 +1,127 @@
+"""Starts the servers that the comparisons use, and speaks to Orion over HTTP."""
+
+import base64
+import contextlib
+import json
+import os
+import signal
+import socket
+import subprocess
+import time
+import urllib.error
+import urllib.request
+
+ORION = os.environ["ORION_BIN"]
+DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+def free_ports(count):
+    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    ports = [it.getsockname()[1] for it in sockets]
+    for it in sockets:
+        it.close()
+    return ports
+
+
+def eventually(attempt):
+    """Repeats a call until it raises no exception."""
+    deadline = time.monotonic() + 60
+    while True:
+        try:
+            return attempt()
+        except Exception:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.1)
+
+
+@contextlib.contextmanager
+def running(command, log):
+    with open(log, "a") as output:
+        process = subprocess.Popen(command, stdout=output, stderr=output)
+    try:
+        yield process
+    finally:
+        process.send_signal(signal.SIGINT)
+        process.wait()
+
+
+@contextlib.contextmanager
+def orion(folder, port, *lines):
+    folder.mkdir(exist_ok=True)
+    config = [f"data_dir: {folder}/data", f"listen: 127.0.0.1:{port}", "log: {filter: warn}", *lines]
+    (folder / "orion.yaml").write_text("\n".join(config))
+    with running([ORION, "server", "--config", folder / "orion.yaml"], folder / "log") as process:
+        yield Server(f"http://127.0.0.1:{port}", process)
+
+
+class Server:
+    def __init__(self, url, process):
+        self.url, self.process = url, process
+
+    def wait(self):
+        eventually(lambda: DIRECT.open(f"{self.url}/readyz"))
+
+    def db(self, *words, status=0, env=None):
+        """Runs `orion db`."""
+        command = [ORION, "db", "--url", self.url, *map(str, words)]
+        done = subprocess.run(command, capture_output=True, text=True, env=os.environ | (env or {}))
+        assert done.returncode == status, done.stderr
+        return done
+
+    def create(self, name, *options):
+        self.db("create", name, *options)
+        return self.database(name)
+
+    def database(self, name):
+        return Database(f"{self.url}/{name}")
+
+
+class Refused(Exception):
+    pass
+
+
+def encode(value):
+    if value is None:
+        return {"type": "null"}
+    if isinstance(value, int):
+        return {"type": "integer", "value": str(value)}
+    if isinstance(value, float):
+        return {"type": "float", "value": value}
+    if isinstance(value, bytes):
+        return {"type": "blob", "base64": base64.b64encode(value).decode()}
+    return {"type": "text", "value": value}
+
+
+def decode(value):
+    if value["type"] == "blob":
+        return base64.b64decode(value["base64"] + "==")
+    return {"integer": int, "float": float}.get(value["type"], lambda it: it)(value.get("value"))
+
+
+class Database:
+    """A database in SQLite's dialect."""
+
+    def __init__(self, url):
+        self.url = url
+
+    def send(self, request):
+        body = json.dumps({"requests": [request, {"type": "close"}]}).encode()
+        post = urllib.request.Request(f"{self.url}/v2/pipeline", body, {"content-type": "application/json"})
+        result = json.load(DIRECT.open(post))["results"][0]
+        if result["type"] == "error":
+            raise Refused(result["error"]["message"])
+        return result["response"]
+
+    def script(self, sql):
+        self.send({"type": "sequence", "sql": sql})
+
+    def rows(self, sql, *args):
+        result = self.send({"type": "execute", "stmt": {"sql": sql, "args": [encode(it) for it in args]}})["result"]
+        return [tuple(map(decode, row)) for row in result["rows"]]
+
+    def insert(self, table, rows):
+        for start in range(0, len(rows), 200):
+            part = rows[start : start + 200]
+            places = ", ".join(f"({', '.join('?' * len(row))})" for row in part)
+            self.rows(f"INSERT INTO {table} VALUES {places}", *(value for row in part for value in row))
