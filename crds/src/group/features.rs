@@ -154,7 +154,24 @@ pub struct Buckets {
     pub peer_urls: Vec<String>,
 }
 
+/// Settings for the webhooks of the group's databases.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Webhooks {
+    /// The URL prefixes under which a webhook may lie. Without any, no webhook is sent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "webhook_urls")]
+    pub urls: Vec<String>,
+}
+
 fn peer_urls(_: &mut SchemaGenerator) -> Schema {
-    let message = "peerUrls: each must be an http:// or https:// URL without a user or a query";
+    url_prefixes("peerUrls: each must be an http:// or https:// URL without a user or a query")
+}
+
+fn webhook_urls(_: &mut SchemaGenerator) -> Schema {
+    url_prefixes("urls: each must be an http:// or https:// URL without a user or a query")
+}
+
+fn url_prefixes(message: &'static str) -> Schema {
     json_schema!({ "type": "array", "maxItems": 32, "items": text_schema(512, rule(IS_HTTP_URL, message)) })
 }

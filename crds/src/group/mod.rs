@@ -11,6 +11,7 @@ mod store;
 pub use distance::{Durability, Timings};
 pub use features::{
     Audit, Buckets, Dialect, Encryption, IdentityProvider, Insights, Mcp, Protocols, TemplateRule, Traces,
+    Webhooks,
 };
 pub use fleet::{Fleet, Rebalance};
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
@@ -209,6 +210,9 @@ pub struct ReplicationGroupSpec {
     /// Settings for the CRDT buckets in the group's databases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub buckets: Option<Buckets>,
+    /// Settings for the webhooks of the group's databases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub webhooks: Option<Webhooks>,
     /// How updates are rolled out.
     #[serde(default)]
     pub update: Update,

@@ -155,6 +155,12 @@ codes! {
     /// The change feed does not have the position to resume from. The subscriber needs a new copy of the
     /// data.
     PositionGone = "ORION_POSITION_GONE", Conflict;
+    /// Another owner holds the lock, or was waiting for it first.
+    LockHeld = "ORION_LOCK_HELD", Conflict;
+    /// Waiting for the lock would never end, because its holder waits for a lock of this owner.
+    Deadlock = "ORION_DEADLOCK", Conflict;
+    /// A statement changed another number of rows than its `must_change` says. Nothing was applied.
+    UnexpectedChanges = "ORION_UNEXPECTED_CHANGES", Conflict;
     /// The write may or may not have been committed. A retry is safe only with an idempotency key.
     CommitUnknown = "ORION_COMMIT_UNKNOWN", CommitUnknown;
     /// The database is being moved or has another owner. Nothing was applied.

@@ -23,14 +23,16 @@ use axum::routing::get;
 use http::request::Parts;
 use http::{HeaderName, header};
 use orion_api::client::Client;
+use orion_api::error::ErrorBody;
 use orion_api::{Code, Version};
 use orion_http::http::{HttpError, client_of};
-use permits::Permits;
-use position::Start;
-use reader::Reader;
 use std::sync::Arc;
 use subscription::Subscription;
 use tokio_util::sync::CancellationToken;
+
+pub use permits::{Permit, Permits};
+pub use position::{Position, Start};
+pub use reader::{Item, Reader, Source, off};
 
 /// Returns the version of this node's replica of a database, or `None` if the node has none.
 pub type LocalVersion = Box<dyn Fn(&str) -> Option<Version> + Send + Sync>;
@@ -41,38 +43,46 @@ pub struct Server {
     pub client: Client,
     /// Tells an idle subscription that there may be new events.
     pub version: LocalVersion,
-    /// The maximum number of subscribers. One database may have half of them.
-    pub subscribers_max: usize,
+    /// Limits the subscribers.
+    pub permits: Arc<Permits>,
     /// Ends all streams.
     pub stop: CancellationToken,
 }
 
 /// Returns the feed's route.
 pub fn router(server: Server) -> Router {
-    let permits = Permits::new(server.subscribers_max);
     Router::new()
         .route("/{database}/changes", get(subscribe))
-        .with_state((Arc::new(server), permits))
+        .with_state(Arc::new(server))
 }
 
-async fn subscribe(
-    State((server, permits)): State<(Arc<Server>, Arc<Permits>)>,
-    mut parts: Parts,
-) -> Result<Response, HttpError> {
+async fn subscribe(State(server): State<Arc<Server>>, mut parts: Parts) -> Result<Response, HttpError> {
     let client = client_of(&server.client, &mut parts).await?;
     let (start, tables) = parameters(&parts)?;
-    let mut reader = Reader::open(client, start, tables).await?;
+    let database = client.database().unwrap_or_default().to_owned();
+    let mut reader = Reader::open(Box::new(client), start, tables).await?;
     // The first page comes before the headers, so that a refusal has its own status.
     let first = reader.read().await?;
-    let permit = permits.take(reader.database())?;
+    let permit = server.permits.take(&database)?;
+    let stream = Subscription::new(server, reader, permit).into_stream(first);
+    Ok(event_stream(Body::from_stream(stream)))
+}
+
+/// The last event of a stream that has failed.
+pub fn error_event(error: HttpError) -> Vec<u8> {
+    let body = serde_json::json!(ErrorBody::new(error.code, error.message));
+    format!("event: error\ndata: {body}\n\n").into_bytes()
+}
+
+/// A reply whose body has server-sent events.
+pub fn event_stream(body: Body) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "text/event-stream"),
         (header::CACHE_CONTROL, "no-store"),
         // Keeps nginx from buffering the stream.
         (HeaderName::from_static("x-accel-buffering"), "no"),
     ];
-    let stream = Subscription::new(server, reader, permit).into_stream(first);
-    Ok((headers, Body::from_stream(stream)).into_response())
+    (headers, body).into_response()
 }
 
 /// Returns where the stream starts, and the tables that it is limited to.

@@ -5,37 +5,36 @@ use orion_http::http::HttpError;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-pub(crate) struct Permits {
+/// The subscribers of a node.
+pub struct Permits {
     limit: usize,
     /// The database of each subscriber.
     taken: Mutex<Vec<String>>,
 }
 
 /// The permission for one subscriber. It is released on drop.
-pub(crate) struct Permit {
+pub struct Permit {
     permits: Arc<Permits>,
     database: String,
 }
 
 impl Permits {
-    pub(crate) fn new(limit: usize) -> Arc<Permits> {
+    /// One database may have half of the `limit`.
+    pub fn new(limit: usize) -> Arc<Permits> {
         let taken = Mutex::default();
         Arc::new(Permits { limit, taken })
     }
 
-    pub(crate) fn take(self: &Arc<Self>, database: &str) -> Result<Permit, HttpError> {
+    /// Admits one more subscriber.
+    pub fn take(self: &Arc<Self>, database: &str) -> Result<Permit, HttpError> {
         let mut taken = self.taken.lock();
         let own = taken.iter().filter(|other| *other == database).count();
         if own >= self.limit.div_ceil(2) {
-            let message =
-                format!("the database has reached its limit of {own} change feed subscribers on this node");
+            let message = format!("the database has reached its limit of {own} subscribers on this node");
             return Err(HttpError::new(Code::Quota, message));
         }
         if taken.len() >= self.limit {
-            let message = format!(
-                "the node has reached its limit of {} change feed subscribers",
-                self.limit
-            );
+            let message = format!("the node has reached its limit of {} subscribers", self.limit);
             return Err(HttpError::new(Code::Overloaded, message));
         }
         taken.push(database.to_owned());
@@ -43,6 +42,12 @@ impl Permits {
             permits: Arc::clone(self),
             database: database.to_owned(),
         })
+    }
+}
+
+impl Permit {
+    pub(crate) fn database(&self) -> &str {
+        &self.database
     }
 }
 

@@ -7,8 +7,9 @@ use std::str::FromStr;
 
 /// A place in a row of the feed's table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Position {
-    pub(crate) row: i64,
+pub struct Position {
+    /// The id of the row.
+    pub row: i64,
     /// The row's random number. It tells apart histories that have diverged, such as after a restore.
     pub(crate) tag: i64,
     /// The number of the row's bytes before the position. `None` stands for all of them.
@@ -24,13 +25,14 @@ impl fmt::Display for Position {
 
 /// Where a subscriber wants to start.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Start {
+pub enum Start {
     /// At the oldest transaction that is retained whole.
     Oldest,
     /// At the first event since the feed was turned on.
     Beginning,
     /// At the next commit.
     Now,
+    /// After an event.
     After(Position),
 }
 

@@ -1,9 +1,10 @@
-//! [`Reader`] reads the feed's table page by page, and formats its JSON lines as server-sent events.
+//! [`Reader`] reads the feed's table page by page, and turns its JSON lines into [`Item`]s.
 //!
 //! INVARIANT: a reader never skips an event. Each page begins with the row at which the last one ended, and
 //! reading fails if that row is gone or has another tag. Tested by `a_position_that_is_gone_is_an_error`.
 
 use crate::position::{Position, Start, not_an_id};
+use futures::future::BoxFuture;
 use orion_api::client::{self, Client, SqlOptions};
 use orion_api::hrana::{ReadPolicy, Statement};
 use orion_api::{Code, Kind, Value};
@@ -22,8 +23,23 @@ const LAST_ROW: &str = "(SELECT max(id) FROM _orion_changes)";
 const END_OF_OLDEST: &str = "(SELECT id - 1 FROM _orion_changes \
     WHERE txn > (SELECT txn FROM _orion_changes ORDER BY id LIMIT 1) ORDER BY id LIMIT 1)";
 
-pub(crate) struct Reader {
-    client: Client,
+/// Runs a reader's queries on its database, with strong reads.
+pub trait Source: Send + Sync {
+    /// Returns the rows of a query. A missing table is [`Code::ChangeFeedOff`].
+    fn query(&self, statement: Statement) -> BoxFuture<'_, Result<Vec<Vec<Value>>, HttpError>>;
+}
+
+/// A step forward in the feed.
+pub struct Item {
+    /// The position after it.
+    pub position: Position,
+    /// The event as a JSON object. `None` if only events of other tables were passed.
+    pub event: Option<Vec<u8>>,
+}
+
+/// Reads the events of a database in their order.
+pub struct Reader {
+    source: Box<dyn Source>,
     /// Empty for all tables.
     tables: Vec<String>,
     /// How far the table has been read.
@@ -87,15 +103,20 @@ impl Row<'_> {
 }
 
 impl Reader {
-    pub(crate) async fn open(client: Client, start: Start, tables: Vec<String>) -> Result<Reader, HttpError> {
+    /// Finds the start. Without `tables`, the reader returns the events of all.
+    pub async fn open(
+        source: Box<dyn Source>,
+        start: Start,
+        tables: Vec<String>,
+    ) -> Result<Reader, HttpError> {
         let position = match start {
             Start::After(position) => position,
-            Start::Beginning => end_of_row(&client, "0").await?,
-            Start::Now => end_of_row(&client, LAST_ROW).await?,
-            Start::Oldest => end_of_row(&client, &format!("coalesce({END_OF_OLDEST}, {LAST_ROW})")).await?,
+            Start::Beginning => end_of_row(&*source, "0").await?,
+            Start::Now => end_of_row(&*source, LAST_ROW).await?,
+            Start::Oldest => end_of_row(&*source, &format!("coalesce({END_OF_OLDEST}, {LAST_ROW})")).await?,
         };
         Ok(Reader {
-            client,
+            source,
             tables,
             position,
             announced: None,
@@ -106,17 +127,13 @@ impl Reader {
         })
     }
 
-    pub(crate) fn database(&self) -> &str {
-        self.client.database().unwrap_or_default()
-    }
-
     /// Whether the last page reached the newest commit.
-    pub(crate) fn is_at_end(&self) -> bool {
+    pub fn is_at_end(&self) -> bool {
         self.is_at_end
     }
 
-    /// Reads the next page, and returns the text to send. After an error the reader is unchanged.
-    pub(crate) async fn read(&mut self) -> Result<Vec<u8>, HttpError> {
+    /// Reads the next page, and returns its items. After an error the reader is unchanged.
+    pub async fn read(&mut self) -> Result<Vec<Item>, HttpError> {
         let page = self.fetch().await?;
         let rows = Option::<Vec<_>>::from_iter(page.iter().map(|row| Row::of(row))).ok_or_else(gone)?;
         let first = rows
@@ -156,7 +173,11 @@ impl Reader {
     async fn fetch(&mut self) -> Result<Vec<Vec<Value>>, HttpError> {
         loop {
             let args = [self.position.row, self.page_rows as i64].map(Value::Integer);
-            match query(&self.client, Statement::new(PAGE).with_args(args.into())).await {
+            match self
+                .source
+                .query(Statement::new(PAGE).with_args(args.into()))
+                .await
+            {
                 // The database has a low limit on results.
                 Err(error) if error.code == Code::ResponseTooLarge && self.page_rows > 2 => {
                     self.page_rows /= 2
@@ -167,7 +188,7 @@ impl Reader {
     }
 
     /// Takes the events of a row from `offset` on.
-    fn consume(&mut self, row: &Row<'_>, mut offset: usize, out: &mut Vec<u8>) {
+    fn consume(&mut self, row: &Row<'_>, mut offset: usize, out: &mut Vec<Item>) {
         if self
             .held
             .as_ref()
@@ -211,7 +232,7 @@ impl Reader {
     }
 
     /// Sends the held event, and holds `next`, which belongs to the same transaction.
-    fn send_held(&mut self, next: Option<Event>, out: &mut Vec<u8>) {
+    fn send_held(&mut self, next: Option<Event>, out: &mut Vec<Item>) {
         let is_last = next.is_none();
         let Some(event) = std::mem::replace(&mut self.held, next) else {
             return;
@@ -222,33 +243,42 @@ impl Reader {
             transaction,
             time_ms,
         } = event;
-        out.extend(format!("id: {end}\ndata: ").bytes());
-        out.extend_from_slice(line.strip_suffix(b"}\n").unwrap_or_default());
-        out.extend(
-            format!(",\"transaction\":{transaction},\"last\":{is_last},\"time_ms\":{time_ms}}}\n\n").bytes(),
-        );
+        let more = format!(",\"transaction\":{transaction},\"last\":{is_last},\"time_ms\":{time_ms}}}");
+        out.push(Item {
+            position: end,
+            event: Some([line.strip_suffix(b"}\n").unwrap_or_default(), more.as_bytes()].concat()),
+        });
         self.announced = Some(end);
     }
 
     /// Sends the position without a change. The position of a subscriber to a quiet table would otherwise
-    /// expire. The event has data, because some clients ignore an id that comes alone.
-    fn announce(&mut self, out: &mut Vec<u8>) {
+    /// expire.
+    fn announce(&mut self, out: &mut Vec<Item>) {
         if self.announced.replace(self.position) != Some(self.position) {
-            out.extend(format!("event: position\nid: {}\ndata: {{}}\n\n", self.position).bytes());
+            out.push(Item {
+                position: self.position,
+                event: None,
+            });
         }
     }
 }
 
 /// The position after the row whose id is the SQL expression `id`.
-async fn end_of_row(client: &Client, id: &str) -> Result<Position, HttpError> {
+async fn end_of_row(source: &dyn Source, id: &str) -> Result<Position, HttpError> {
     let sql = format!("SELECT id, tag FROM _orion_changes WHERE id = {id}");
-    match query(client, Statement::new(sql)).await?.concat()[..] {
+    match source.query(Statement::new(sql)).await?.concat()[..] {
         [Value::Integer(row), Value::Integer(tag)] => Ok(Position {
             row,
             tag,
             offset: None,
         }),
         _ => Err(gone()),
+    }
+}
+
+impl Source for Client {
+    fn query(&self, statement: Statement) -> BoxFuture<'_, Result<Vec<Vec<Value>>, HttpError>> {
+        Box::pin(query(self, statement))
     }
 }
 
@@ -262,12 +292,16 @@ async fn query(client: &Client, statement: Statement) -> Result<Vec<Vec<Value>>,
         Ok(result) => Ok(result.rows),
         // These statements are invalid only if the table is missing.
         Err(error @ client::Error::Statement(_)) if error.kind() == Kind::Invalid => {
-            let name = client.database().unwrap_or_default();
-            let message = format!("the change feed is off; turn it on with `orion db set-changes {name} on`");
-            Err(HttpError::new(Code::ChangeFeedOff, message))
+            Err(off(client.database().unwrap_or_default()))
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// The error for a database whose feed is off.
+pub fn off(database: &str) -> HttpError {
+    let message = format!("the change feed is off; turn it on with `orion db set-changes {database} on`");
+    HttpError::new(Code::ChangeFeedOff, message)
 }
 
 fn gone() -> HttpError {

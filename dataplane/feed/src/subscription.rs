@@ -5,10 +5,9 @@
 
 use crate::Server;
 use crate::permits::Permit;
-use crate::reader::Reader;
+use crate::reader::{Item, Reader};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
-use orion_api::error::ErrorBody;
 use orion_api::{Code, Kind, Version};
 use orion_http::http::HttpError;
 use std::convert::Infallible;
@@ -32,7 +31,7 @@ pub(crate) struct Subscription {
     reader: Reader,
     /// The local version from just before the last read.
     version: Option<Version>,
-    _permit: Permit,
+    permit: Permit,
 }
 
 impl Subscription {
@@ -41,24 +40,21 @@ impl Subscription {
             server,
             reader,
             version: None,
-            _permit: permit,
+            permit,
         }
     }
 
     /// Returns the stream, which starts with `first`. A failure ends it with an event named `error`.
-    pub(crate) fn into_stream(self, first: Vec<u8>) -> impl Stream<Item = Result<Bytes, Infallible>> {
+    pub(crate) fn into_stream(self, first: Vec<Item>) -> impl Stream<Item = Result<Bytes, Infallible>> {
         let stopped = self.server.stop.clone().cancelled_owned();
         let rest = stream::unfold(Some(self), |subscription| async move {
             let mut subscription = subscription?;
             Some(match subscription.next().await {
                 Ok(text) => (text, Some(subscription)),
-                Err(error) => {
-                    let body = serde_json::json!(ErrorBody::new(error.code, error.message));
-                    (format!("event: error\ndata: {body}\n\n").into_bytes(), None)
-                }
+                Err(error) => (crate::error_event(error), None),
             })
         });
-        let all = stream::iter([first]).chain(rest);
+        let all = stream::iter([text_of(first)]).chain(rest);
         all.take_until(stopped).map(|text| Ok(text.into()))
     }
 
@@ -83,7 +79,7 @@ impl Subscription {
     async fn wait_for_commit(&self, deadline: Instant) {
         loop {
             sleep(POLL_INTERVAL).await;
-            match (self.server.version)(self.reader.database()) {
+            match (self.server.version)(self.permit.database()) {
                 None => return sleep(RETRY_INTERVAL).await,
                 version if version != self.version || Instant::now() >= deadline => return,
                 Some(_) => {}
@@ -94,15 +90,24 @@ impl Subscription {
     async fn read(&mut self) -> Result<Vec<u8>, HttpError> {
         let deadline = Instant::now() + OUTAGE_MAX;
         loop {
-            self.version = (self.server.version)(self.reader.database());
+            self.version = (self.server.version)(self.permit.database());
             match self.reader.read().await {
                 Err(error) if is_transient(error.code) && Instant::now() < deadline => {
                     sleep(RETRY_INTERVAL).await
                 }
-                result => return result,
+                result => return result.map(text_of),
             }
         }
     }
+}
+
+fn text_of(items: Vec<Item>) -> Vec<u8> {
+    let text = |Item { position, event }| match event {
+        Some(event) => [format!("id: {position}\ndata: ").as_bytes(), &event, b"\n\n"].concat(),
+        // It has data, because some clients ignore an id that comes alone.
+        None => format!("event: position\nid: {position}\ndata: {{}}\n\n").into_bytes(),
+    };
+    Vec::from_iter(items.into_iter().map(text)).concat()
 }
 
 fn is_transient(code: Code) -> bool {

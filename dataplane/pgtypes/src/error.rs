@@ -13,6 +13,7 @@ pub mod state {
 
     states! {
         SUCCESSFUL_COMPLETION = "00000",
+        WARNING = "01000",
         CONNECTION_FAILURE = "08006",
         TRANSACTION_RESOLUTION_UNKNOWN = "08007",
         PROTOCOL_VIOLATION = "08P01",
@@ -55,6 +56,7 @@ pub mod state {
         INVALID_CATALOG_NAME = "3D000",
         INVALID_SCHEMA_NAME = "3F000",
         SERIALIZATION_FAILURE = "40001",
+        DEADLOCK_DETECTED = "40P01",
         INSUFFICIENT_PRIVILEGE = "42501",
         SYNTAX_ERROR = "42601",
         DUPLICATE_COLUMN = "42701",

@@ -16,7 +16,7 @@ use pgwire::messages::response::{EmptyQueryResponse, ErrorResponse, ReadyForQuer
 use pgwire::messages::startup::ParameterStatus;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 /// `None` is the unnamed statement or portal.
 type Name = Option<String>;
@@ -84,17 +84,39 @@ impl Connection<'_> {
     }
 
     async fn receive(&mut self) -> Result<Received, Error> {
-        while let Some(interval) = self.executor.stream.keep_alive_interval() {
-            let due = *self
-                .next_keep_alive
-                .get_or_insert_with(|| Instant::now() + interval);
-            if let Ok(received) = timeout_at(due, self.wire.receive()).await {
-                return received;
-            }
-            self.next_keep_alive = None;
-            Box::pin(self.executor.stream.keep_alive()).await?;
+        let Executor {
+            stream,
+            advisory,
+            channels,
+            ..
+        } = &self.executor;
+        match stream.is_pinned() || advisory.has_locks() || channels.is_listening() {
+            true => Box::pin(self.tend_until_message()).await,
+            false => self.wire.receive().await,
         }
-        self.wire.receive().await
+    }
+
+    /// Waits for a message. Meanwhile it keeps a pinned stream alive, and sends notifications between transactions.
+    async fn tend_until_message(&mut self) -> Result<Received, Error> {
+        loop {
+            let (interval, is_idle) = (
+                self.executor.stream.keep_alive_interval(),
+                !self.executor.is_in_transaction(),
+            );
+            let due = interval.map(|it| *self.next_keep_alive.get_or_insert_with(|| Instant::now() + it));
+            tokio::select! {
+                message = self.wire.receive() => return message,
+                error = self.executor.advisory.lost() => return Err(error),
+                notification = self.executor.channels.next(), if is_idle => {
+                    self.wire.put(&notification?)?;
+                    self.wire.flush().await?;
+                }
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
+                    self.next_keep_alive = None;
+                    self.executor.stream.keep_alive().await?;
+                }
+            }
+        }
     }
 
     async fn report(&mut self, error: Error) -> Result<(), Error> {

@@ -193,6 +193,12 @@ impl From<hrana::Error> for Error {
     }
 }
 
+impl From<orion_session::Error> for Error {
+    fn from(error: orion_session::Error) -> Error {
+        hrana::Error::new(error.code, error.message).into()
+    }
+}
+
 fn state_of_code(name: &str) -> Option<&'static str> {
     Some(match name {
         "SQLITE_CONSTRAINT_UNIQUE" | "SQLITE_CONSTRAINT_PRIMARYKEY" | "SQLITE_CONSTRAINT_ROWID" => {
@@ -210,6 +216,7 @@ fn state_of_code(name: &str) -> Option<&'static str> {
         "SQLITE_FULL" => state::DISK_FULL,
         "TRANSACTION_BUSY" => state::LOCK_NOT_AVAILABLE,
         "TRANSACTION_TIMEOUT" => state::TRANSACTION_TIMEOUT,
+        "ORION_DEADLOCK" => state::DEADLOCK_DETECTED,
         "ARGS_INVALID" => state::UNDEFINED_PARAMETER,
         "DATABASE_NOT_FOUND" | "NAMESPACE_NOT_FOUND" => state::INVALID_CATALOG_NAME,
         "ORION_MOVED" => state::ADMIN_SHUTDOWN,

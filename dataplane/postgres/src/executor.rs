@@ -8,6 +8,8 @@
 //! INVARIANT: after an error in a transaction nothing runs until a rollback, as in PostgreSQL. So the rest of
 //! a lost transaction never runs outside it. Tested by `a_transaction_does_not_outlive_its_leader`.
 
+use crate::advisory::Advisory;
+use crate::channels::Channels;
 use crate::error::{Error, state};
 use crate::rows::{self, Basis, Column, Output};
 use crate::settings::Settings;
@@ -43,6 +45,9 @@ pub(crate) struct Executor {
     pub settings: Settings,
     pub belief: Belief,
     pub cursors: Cursors,
+    pub actions: Arc<orion_actions::Server>,
+    pub advisory: Advisory,
+    pub channels: Channels,
     /// The time of `now()`, in microseconds.
     pub began_at: Option<i64>,
     transaction: Option<Transaction>,
@@ -54,6 +59,8 @@ struct Transaction {
     is_explicit: bool,
     /// Whether SQLite was told to begin.
     has_begun: bool,
+    /// Whether it was also told to take the write lock.
+    has_write_lock: bool,
     /// The savepoints from before that, which are created when it begins.
     early_savepoints: Vec<String>,
     has_savepoints: bool,
@@ -61,12 +68,20 @@ struct Transaction {
 }
 
 impl Executor {
-    pub fn new(stream: Stream, settings: Settings, belief: Belief) -> Executor {
+    pub fn new(
+        stream: Stream,
+        settings: Settings,
+        belief: Belief,
+        actions: Arc<orion_actions::Server>,
+    ) -> Executor {
         Executor {
             stream,
             settings,
             belief,
             cursors: Cursors::default(),
+            actions,
+            advisory: Advisory::default(),
+            channels: Channels::default(),
             began_at: None,
             transaction: None,
             last_insert_rowid: 0,
@@ -81,8 +96,19 @@ impl Executor {
         }
     }
 
+    pub fn is_in_transaction(&self) -> bool {
+        self.transaction.is_some()
+    }
+
+    pub fn has_write_lock(&self) -> bool {
+        self.transaction
+            .as_ref()
+            .is_some_and(|it| it.has_write_lock && it.has_begun)
+    }
+
     /// Fails if the transaction has failed, unless `command` can end that state.
     pub fn check_allowed(&self, command: &Command) -> Result<(), Error> {
+        self.advisory.check_held()?;
         let recovers = matches!(
             command,
             Command::Commit | Command::Rollback | Command::RollbackTo(_) | Command::Empty
@@ -194,15 +220,16 @@ impl Executor {
                 self.settings.reset(None)?;
                 self.cursors.close(None)?;
                 self.stream.close().await;
+                self.channels = Channels::default();
+                self.advisory.release(|_| true).await;
             }
+            Command::Listen(channel) => self.listen(channel).await?,
+            Command::Unlisten(channel) => self.channels.unlisten(channel.clone()),
+            Command::Notify(channel, payload) => self.notify(channel, payload).await?,
             Command::Fetch(tag, name, count) => output = self.cursors.fetch(name, *count, tag).await?,
             Command::Close(name) => self.cursors.close(Some(name))?,
             Command::CloseAll => self.cursors.close(None)?,
-            Command::Empty
-            | Command::Deallocate(_)
-            | Command::Typed(_)
-            | Command::Unlisten
-            | Command::Query(_) => {}
+            Command::Empty | Command::Deallocate(_) | Command::Typed(_) | Command::Query(_) => {}
         }
         Ok(output)
     }
@@ -215,6 +242,9 @@ impl Executor {
                 sql::with_typed_literals(text, query.parameters, &schema)?
             }
         };
+        if query.unlocks_all {
+            Box::pin(self.advisory.unlock_all()).await;
+        }
         if query.needs_settings {
             args.push(Value::Text(self.settings.to_json(self.last_insert_rowid)));
         }
@@ -255,6 +285,9 @@ impl Executor {
             }
             Effect::Locks | Effect::Writes => self.begin_statements(Lock::Immediate),
         };
+        if let Some(transaction) = self.transaction.as_mut().filter(|_| !is_read_only) {
+            transaction.has_write_lock |= matches!(work.effect, Effect::Locks | Effect::Writes);
+        }
         let size = |statement: &Statement| {
             statement.sql.as_ref().map_or(0, |sql| sql.len())
                 + statement.args.iter().map(crate::values::size).sum::<usize>()
@@ -425,7 +458,9 @@ impl Executor {
     async fn begin(&mut self, modes: Modes, lock: Lock) -> Result<(), Error> {
         self.set_modes(modes)?;
         self.began_at.get_or_insert_with(now_micros);
-        self.transaction.get_or_insert_default().is_explicit = true;
+        let transaction = self.transaction.get_or_insert_default();
+        transaction.is_explicit = true;
+        transaction.has_write_lock |= lock == Lock::Immediate;
         if lock == Lock::Immediate
             && let Some(sql) = self.begin_statements(lock).pop()
         {
@@ -450,6 +485,7 @@ impl Executor {
                 format!("savepoint {name} {why}"),
             )
         };
+        self.channels.forget_sent();
         let has_begun = self.has_begun();
         let early = &mut self.transaction.get_or_insert_default().early_savepoints;
         let has_room = early.iter().map(String::len).sum::<usize>() + name.len() <= EARLY_SAVEPOINT_BYTES_MAX;
@@ -494,6 +530,7 @@ impl Executor {
     fn end(&mut self, commits: bool) -> bool {
         self.settings.end_transaction(commits);
         self.cursors.end_transaction(commits);
+        self.channels.end_transaction(commits);
         self.began_at = None;
         self.transaction
             .take()
@@ -501,9 +538,22 @@ impl Executor {
     }
 
     async fn commit(&mut self) -> Result<(), Error> {
-        if !self.end(true) {
-            return Ok(());
+        let committed = match self.end(true) {
+            true => self.commit_stream().await,
+            false => Ok(()),
+        };
+        self.release_transaction_locks().await;
+        committed
+    }
+
+    async fn release_transaction_locks(&mut self) {
+        if self.advisory.has_locks() {
+            Box::pin(self.advisory.release(|it| it.is_of_transaction)).await;
         }
+    }
+
+    async fn commit_stream(&mut self) -> Result<(), Error> {
+        self.advisory.check_held()?;
         let options = Options {
             may_commit: true,
             ..Options::default()
@@ -517,10 +567,11 @@ impl Executor {
     }
 
     async fn roll_back(&mut self) -> Result<(), Error> {
-        match self.end(false) {
-            true => self.stream.roll_back().await,
-            false => Ok(()),
+        if self.end(false) {
+            self.stream.roll_back().await?;
         }
+        self.release_transaction_locks().await;
+        Ok(())
     }
 
     /// Commits the implicit transaction, if there is one.
@@ -531,15 +582,19 @@ impl Executor {
         }
     }
 
-    /// Records an error. The write lock is released at once, unless a savepoint can save the transaction.
+    /// Records an error. The locks are released at once, unless a savepoint can save the transaction.
     pub async fn fail(&mut self) -> Result<(), Error> {
         let Some(transaction) = self.transaction.as_mut().filter(|it| it.is_explicit) else {
             return self.roll_back().await;
         };
         transaction.has_failed = true;
-        match transaction.has_begun && !transaction.has_savepoints {
-            true => self.stream.roll_back().await,
-            false => Ok(()),
+        if transaction.has_savepoints {
+            return Ok(());
         }
+        if transaction.has_begun {
+            self.stream.roll_back().await?;
+        }
+        self.release_transaction_locks().await;
+        Ok(())
     }
 }

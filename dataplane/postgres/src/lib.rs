@@ -6,6 +6,7 @@
 //!   generate, and infers types. `typed` runs PostgreSQL's dialect, and `copy` its COPY.
 //! - `executor` keeps the transaction state and the `settings`. It runs statements as Hrana pipelines on a
 //!   `stream`, so they are authorized, limited and forwarded like those of any other client.
+//! - `advisory` has the connection's advisory locks, and `channels` its LISTEN and NOTIFY.
 //! - `values` converts values, `rows` describes and encodes results, and `catalog` emulates `pg_catalog` in
 //!   SQLite's dialect.
 //!
@@ -13,7 +14,9 @@
 //! the node's limits could not apply. It also cannot look ahead for a Sync, which is how a single statement
 //! avoids an explicit transaction and shares its commit with other clients.
 
+mod advisory;
 mod catalog;
+mod channels;
 mod connection;
 mod copy;
 mod error;
@@ -53,6 +56,7 @@ pub enum Dialect {
 pub struct Server {
     gateway: Gateway,
     registry: Arc<Registry>,
+    actions: Arc<orion_actions::Server>,
     /// The dialect in which a connection starts.
     dialect: Dialect,
     caches: Arc<typed::Caches>,
@@ -60,11 +64,17 @@ pub struct Server {
 
 impl Server {
     /// Creates the front end.
-    pub fn new(gateway: Gateway, registry: Arc<Registry>, dialect: Dialect) -> Arc<Server> {
+    pub fn new(
+        gateway: Gateway,
+        registry: Arc<Registry>,
+        actions: Arc<orion_actions::Server>,
+        dialect: Dialect,
+    ) -> Arc<Server> {
         let caches = Arc::default();
         Arc::new(Server {
             gateway,
             registry,
+            actions,
             dialect,
             caches,
         })

@@ -264,6 +264,10 @@ impl Settings {
             .unwrap_or_else(|| self.get(READ_ONLY) == Some(switch(true)))
     }
 
+    pub fn pid(&self) -> i32 {
+        self.pid
+    }
+
     pub fn statement_timeout(&self) -> Option<Duration> {
         parse_duration(self.get(STATEMENT_TIMEOUT)?).filter(|time| !time.is_zero())
     }

@@ -62,6 +62,15 @@ impl Stream {
         }
     }
 
+    pub fn session(&self) -> &Session {
+        &self.session
+    }
+
+    /// Completes when the client cancels the running statement.
+    pub async fn cancelled(&self) {
+        self.registration.cancelled.notified().await;
+    }
+
     pub fn is_open(&self) -> bool {
         self.baton.is_some()
     }

@@ -50,6 +50,11 @@ impl Authorized {
         &mut self.admitted.options
     }
 
+    /// The request's idempotency key, until a procedure has used it.
+    pub fn key(&mut self) -> &mut Option<IdempotencyKey> {
+        &mut self.key
+    }
+
     /// Fails if the database is blocked or the token may not read all of it, for a request that runs no
     /// statement.
     pub fn check_block(&self) -> Result<(), Error> {
@@ -63,14 +68,11 @@ impl Authorized {
             database, options, ..
         } = &mut self.admitted;
         options.check_all_tables(match procedure.access() {
+            _ if procedure.keeps_to_rights() => &[],
             Access::Read => &[Action::DataRead],
             Access::Write => &Action::DATA,
         })?;
-        // A procedure creates its own tables.
-        let options = &mut RequestOptions {
-            rights: None,
-            ..options.clone()
-        };
+        let options = &mut options.clone();
         options.idempotency = self.key.take_if(|_| procedure.access() == Access::Write);
         let _permit = self.sessions.permit(database, None)?;
         let reservation = self.sessions.service.new_reservation(database);

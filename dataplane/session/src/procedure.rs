@@ -7,8 +7,12 @@ use crate::hrana::pool_exhausted;
 use bytes::Bytes;
 use orion_api::{Code, DatabaseId, Value, Version};
 use orion_core::memory_pool::Reservation;
-use orion_engine::database::{Access, Database, Error, Position, Progress, Recorded, RequestOptions, Work};
+use orion_engine::database::{
+    Access, Database, Error, Position, Progress, Recorded, RequestOptions, Rights, Work,
+};
 use orion_sqlite::sql::{self, Args, Budget, Connection, StatementResult};
+use std::sync::Arc;
+use uuid::Uuid;
 
 /// Code that runs as one transaction.
 pub trait Procedure: Send + Sync + 'static {
@@ -29,6 +33,22 @@ pub trait Procedure: Send + Sync + 'static {
     /// or needs a deep stack, must not.
     fn may_run_inline(&self) -> bool {
         true
+    }
+
+    /// Its [`Procedure::SCHEMA`], if that depends on the value.
+    fn schema(&self) -> &'static [&'static str] {
+        Self::SCHEMA
+    }
+
+    /// Whether it reaches the application's tables only by [`Transaction::run_for_client`], and shows nothing secret
+    /// of its own tables. Otherwise a token with rights by table needs them for all tables.
+    fn keeps_to_rights(&self) -> bool {
+        false
+    }
+
+    /// The transaction across databases for which its changes are only prepared.
+    fn prepares(&self) -> Option<Uuid> {
+        None
     }
 
     /// Runs the statements. An error rolls all of them back. The database may undo a run and start another,
@@ -55,6 +75,11 @@ impl Abort {
     pub fn new(code: Code, message: impl Into<String>) -> Abort {
         Abort(Error::new(code, message))
     }
+
+    /// Puts the place where it happened before its message.
+    pub fn within(self, place: impl std::fmt::Display) -> Abort {
+        Abort::new(self.0.code, format!("{place}: {}", self.0.message))
+    }
 }
 
 /// The transaction of a procedure. Its statements share the time limit and the result limit of one request.
@@ -63,6 +88,7 @@ pub struct Transaction<'a> {
     budget: Budget,
     schema: &'static [&'static str],
     access: Access,
+    rights: Option<Arc<Rights>>,
     /// The database that it runs in.
     pub database: DatabaseId,
     /// The format level of that database's group. A procedure must store nothing that needs a higher one.
@@ -81,6 +107,49 @@ impl Transaction<'_> {
     /// Runs a statement, and returns the number of rows that it changed.
     pub fn execute(&mut self, sql: &str, args: impl Into<Vec<Value>>) -> Result<u64, Abort> {
         Ok(self.run(sql, args.into())?.affected_row_count)
+    }
+
+    /// Runs a client's statement with the rights of its token. Named arguments for which it has no parameter are
+    /// left out.
+    pub fn run_for_client(&mut self, sql: &str, mut args: Args) -> Result<StatementResult, Abort> {
+        if !args.named.is_empty() {
+            let parameters = self.describe_for_client(sql)?.params;
+            let names = Vec::from_iter(parameters.iter().filter_map(|it| it.name.as_deref()));
+            let is_used = |given: &str| {
+                names
+                    .iter()
+                    .any(|name| *name == given || name.get(1..) == Some(given))
+            };
+            args.named.retain(|(given, _)| is_used(given));
+            if let Some(name) = names.first().filter(|_| args.named.is_empty()) {
+                return Err(Abort::new(
+                    Code::ArgsInvalid,
+                    format!("no argument for parameter {name}"),
+                ));
+            }
+        }
+        self.as_client(|connection, budget| connection.execute(sql, &args, true, budget))
+    }
+
+    /// Prepares a client's statement with the rights of its token.
+    pub fn describe_for_client(&mut self, sql: &str) -> Result<sql::Description, Abort> {
+        self.as_client(|connection, budget| connection.describe(sql, budget))
+    }
+
+    fn as_client<T>(
+        &mut self,
+        work: impl FnOnce(&mut Connection, &mut Budget) -> Result<T, sql::Error>,
+    ) -> Result<T, Abort> {
+        self.connection.set_rights(self.rights.clone());
+        let result = work(self.connection, &mut self.budget);
+        self.connection.set_rights(None);
+        result.map_err(|error| abort(&error))
+    }
+
+    /// Runs the transaction's first reads, and also returns the pages that they read. `None` stands for all pages.
+    pub fn tracking_reads<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> (T, Option<Vec<u32>>) {
+        self.connection.track_reads();
+        (read(self), self.connection.take_tracked_reads())
     }
 
     /// Counts result bytes that come from no statement. Call this before allocating them.
@@ -168,6 +237,7 @@ pub async fn call<P: Procedure>(
     database.pay_for(options.body_bytes).await;
     let unit = Box::new(Unit {
         procedure,
+        rights: options.rights.clone(),
         database: database.id(),
         format_level: database.format_level(),
         restored_version: Box::new(database.restored_version()),
@@ -198,6 +268,7 @@ fn not_stored() -> Error {
 
 struct Unit<P: Procedure> {
     procedure: P,
+    rights: Option<Arc<Rights>>,
     database: DatabaseId,
     format_level: u32,
     restored_version: Box<dyn Fn() -> Version + Send + Sync>,
@@ -216,12 +287,15 @@ impl<P: Procedure> Work for Unit<P> {
         if !self.procedure.may_run_inline() && connection.is_inline() {
             return Progress::MustBlock;
         }
+        // A procedure creates and reads its own tables.
+        connection.set_rights(None);
         let limits = &connection.options().limits;
         let budget = Budget::lasting(limits.statement_time, limits.result_bytes);
         let mut transaction = Transaction {
             connection,
             budget: budget.out_of(self.reservation.another()),
-            schema: P::SCHEMA,
+            schema: self.procedure.schema(),
+            rights: self.rights.clone(),
             access: self.procedure.access(),
             database: self.database,
             format_level: self.format_level,
@@ -264,5 +338,11 @@ impl<P: Procedure> Work for Unit<P> {
 
     fn record(&self) -> Option<Bytes> {
         P::record(self.result.as_ref()?.as_ref().ok()?)
+    }
+
+    fn prepares(&self) -> Option<Uuid> {
+        self.procedure
+            .prepares()
+            .filter(|_| matches!(self.result, Some(Ok(_))))
     }
 }

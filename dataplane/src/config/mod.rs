@@ -76,6 +76,8 @@ pub struct Config {
     pub templates: Vec<orion_session::TemplateRule>,
     /// The URL prefixes under which a bucket may have peers.
     pub bucket_peer_urls: Vec<Url>,
+    /// The URL prefixes under which a webhook's URL must lie.
+    pub webhook_urls: Vec<Url>,
     /// The object store that holds the data durably.
     pub object_store: store::Config,
     /// The store that decides a failover between roots.

@@ -61,6 +61,7 @@ pub(super) struct Config {
     postgres: RawPostgres,
     redis: RawPort,
     buckets: RawBuckets,
+    webhooks: RawWebhooks,
     log: RawLog,
     traces: super::telemetry::RawTraces,
     audit: super::telemetry::RawAudit,
@@ -213,6 +214,21 @@ struct RawBuckets {
     peer_urls: Vec<String>,
 }
 
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct RawWebhooks {
+    urls: Vec<String>,
+}
+
+impl RawWebhooks {
+    fn check(&self) -> Result<Vec<Url>, Error> {
+        self.urls
+            .iter()
+            .map(|text| http_url("webhooks.urls", text))
+            .collect()
+    }
+}
+
 impl RawBuckets {
     fn check(&self) -> Result<Vec<Url>, Error> {
         let urls = self.peer_urls.iter();
@@ -313,6 +329,7 @@ impl Config {
             source_urls,
             templates: templates(self.templates)?,
             bucket_peer_urls: self.buckets.check()?,
+            webhook_urls: self.webhooks.check()?,
             object_store,
             witness,
             page_cache_bytes: at_least(

@@ -363,6 +363,12 @@ buckets:
   # client that may write to a database can make the server send requests there.
   peer_urls: []
 
+# Webhooks, which send a database's changes to a URL.
+webhooks:
+  # The URL prefixes under which a webhook may lie, such as https://app.example.com/hooks. Every
+  # client that may write to a database can make the server send requests there.
+  urls: []
+
 # The Model Context Protocol endpoint of each database, for AI assistants.
 mcp:
   # Whether /{{database}}/mcp offers a tool that writes. It needs a token that may write.

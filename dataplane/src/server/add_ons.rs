@@ -12,14 +12,14 @@ pub(super) fn router(
     node: &Node,
     config: &Config,
     client: Client,
-    connections_max: usize,
+    permits: Arc<orion_feed::Permits>,
     stop: &CancellationToken,
 ) -> Router {
     let groups = Arc::clone(&node.groups);
     let feed = orion_feed::router(orion_feed::Server {
         client: client.clone(),
         version: Box::new(move |name| Some(groups.find(name)?.1.published.load().version)),
-        subscribers_max: connections_max.div_ceil(2),
+        permits,
         stop: stop.clone(),
     });
     feed.merge(orion_mcp::router(orion_mcp::Server {

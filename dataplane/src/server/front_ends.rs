@@ -1,4 +1,4 @@
-//! Connects the PostgreSQL protocol, the Redis protocol and buckets to the server.
+//! Connects the PostgreSQL protocol, the Redis protocol, buckets and actions to the server.
 
 use super::{Error, bind};
 use crate::config::Config;
@@ -41,6 +41,7 @@ pub(super) struct FrontEnds {
     postgres: Arc<orion_postgres::Server>,
     redis: Arc<orion_redis::Server>,
     buckets: Arc<orion_buckets::Server>,
+    actions: Arc<orion_actions::Server>,
     cancellable: Arc<Registry>,
 }
 
@@ -50,11 +51,24 @@ impl FrontEnds {
         config: &Config,
         gateway: &Gateway,
         http: &Arc<Http<NodeDatabases>>,
+        subscribers: &Arc<orion_feed::Permits>,
         stop: &CancellationToken,
     ) -> FrontEnds {
+        let parts = orion_actions::Parts {
+            http: Arc::clone(http),
+            gateway: gateway.clone(),
+            subscribers: Arc::clone(subscribers),
+            webhook_urls: config.webhook_urls.clone(),
+            stop: stop.clone(),
+        };
+        let actions = orion_actions::Server::start(node, parts);
         let cancellable = Registry::new(Members::of(node));
-        let postgres =
-            orion_postgres::Server::new(gateway.clone(), Arc::clone(&cancellable), config.postgres_dialect);
+        let postgres = orion_postgres::Server::new(
+            gateway.clone(),
+            Arc::clone(&cancellable),
+            Arc::clone(&actions),
+            config.postgres_dialect,
+        );
         let redis = orion_redis::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
 
         let peer_urls = config.bucket_peer_urls.clone();
@@ -64,6 +78,7 @@ impl FrontEnds {
             postgres,
             redis,
             buckets,
+            actions,
             cancellable,
         }
     }
@@ -73,6 +88,7 @@ impl FrontEnds {
         procedures::cancel_router(Arc::clone(&self.cancellable))
             .merge(procedures::router(http, &redis))
             .merge(self.buckets.router())
+            .merge(self.actions.router())
     }
 
     /// Serves the ports until `stop`, and returns when their last connection has closed.

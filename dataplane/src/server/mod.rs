@@ -246,7 +246,8 @@ impl Server {
         let leaders = node.peers().map(|_| Arc::new(Members::of(&node)) as _);
         let observer = Observer::new(&telemetry, node.id().to_string());
         let gateway = Gateway::new(Arc::clone(&http.sessions), leaders, observer);
-        let front_ends = FrontEnds::start(&node, &config, &gateway, &http, tasks.stop_token());
+        let subscribers = orion_feed::Permits::new(most.div_ceil(2));
+        let front_ends = FrontEnds::start(&node, &config, &gateway, &http, &subscribers, tasks.stop_token());
         let port = Port {
             messages: http.message_limits(),
             certificate: config.certificate.clone(),
@@ -263,7 +264,7 @@ impl Server {
             http,
             gateway,
             connections: &port.connections,
-            connections_max: most,
+            subscribers,
             telemetry: &telemetry,
             stop: tasks.stop_token(),
         };

@@ -128,7 +128,7 @@ pub(super) struct Routes<'a> {
     /// The routes of the other protocols.
     pub(super) front_ends: Router,
     pub(super) connections: &'a Arc<Connections>,
-    pub(super) connections_max: usize,
+    pub(super) subscribers: Arc<orion_feed::Permits>,
     pub(super) telemetry: &'a Arc<Telemetry>,
     pub(super) stop: &'a CancellationToken,
 }
@@ -162,7 +162,7 @@ impl Routes<'_> {
             true => metrics,
             false => shared.guard_admin(metrics),
         };
-        let add_ons = add_ons::router(node, config, loopback.client(), self.connections_max, self.stop);
+        let add_ons = add_ons::router(node, config, loopback.client(), self.subscribers, self.stop);
         let add_ons = add_ons.merge(orion_platform::router(loopback.client(), self.url));
         let others = (shared.guard_admin(admin).merge(metrics).merge(transfers))
             .merge(self.placement.fleet_router())

@@ -23,6 +23,6 @@ mod statement;
 mod tests;
 
 pub use copy::{Copy, CopyFormat};
-pub use plan::{Argument, Column, Effect, Plan, Step};
+pub use plan::{Argument, Column, Effect, Plan, SessionCall, Step};
 pub use schema::{Object, Schema};
 pub use statement::translate;

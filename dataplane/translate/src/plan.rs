@@ -21,8 +21,8 @@ pub struct Plan {
     pub columns: Vec<Column>,
     /// How many values each row has before those columns.
     pub hidden_columns: usize,
-    /// Whether those values are calls of `set_config`: a name, a value and whether it is local, for each.
-    pub changes_settings: bool,
+    /// The calls that the connection must make for each row. Those values are their arguments.
+    pub calls: Vec<SessionCall>,
     /// Whether it must fail instead of waiting for the write lock.
     pub is_impatient: bool,
     /// Whether it creates something temporary, which lives in one SQLite connection.
@@ -31,6 +31,17 @@ pub struct Plan {
     pub notices: Vec<String>,
     /// The direction and the format, if it is a COPY.
     pub copy: Option<Copy>,
+}
+
+/// A call of a function that acts on the connection, such as `set_config` or `pg_advisory_lock`.
+#[derive(Debug)]
+pub struct SessionCall {
+    /// The name of the function.
+    pub function: String,
+    /// How many arguments it has.
+    pub arguments: usize,
+    /// The column that gets its result.
+    pub column: usize,
 }
 
 /// A statement in SQLite's dialect.

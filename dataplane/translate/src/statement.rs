@@ -15,11 +15,9 @@ const NOTHING: &str = "SELECT 1";
 const PLAN_COLUMNS: usize = 3;
 
 /// What to use in place of a statement that is refused.
-const ADVICE: [(&str, &str); 6] = [
+const ADVICE: [(&str, &str); 4] = [
     ("GRANT", "; access is controlled by tokens"),
     ("REVOKE", "; access is controlled by tokens"),
-    ("LISTEN", "; use the change feed"),
-    ("NOTIFY", "; use the change feed"),
     ("PREPARE", "; use the driver's prepared statements"),
     ("PRAGMA", " in this dialect; first run SET orion.dialect = sqlite"),
 ];
@@ -69,8 +67,8 @@ fn statement(
         }
         let sql = rows(reader, analyzer, schema)?.pop().unwrap_or_default();
         let plan = &mut analyzer.plan;
-        (plan.tag, plan.effect, plan.hidden_columns, plan.changes_settings) =
-            ("EXPLAIN", Effect::Reads, PLAN_COLUMNS, false);
+        (plan.tag, plan.effect, plan.hidden_columns, plan.calls) =
+            ("EXPLAIN", Effect::Reads, PLAN_COLUMNS, Vec::new());
         plan.columns = vec![Column {
             name: "QUERY PLAN".to_owned(),
             ty: Base::Text.ty(),

@@ -166,6 +166,7 @@ fn optional_features_change_a_node_only_when_they_are_on() {
     let (config, hash, set) = render(json!({
         "insights": {"sampleRate": 0.5}, "mcp": {"allowWrites": true}, "audit": {"enabled": true},
         "protocols": {"postgres": true, "redis": true}, "buckets": {"peerUrls": ["http://eu:8091/"]},
+        "webhooks": {"urls": ["http://app/hooks"]},
         "traces": {
             "endpoint": "http://otel:4318", "sampleRate": 0.25, "headersSecret": {"name": "s", "key": "k"}
         }
@@ -178,6 +179,7 @@ fn optional_features_change_a_node_only_when_they_are_on() {
         "sample_rate: 0.25",
         "postgres:\n  listen: \"0.0.0.0:5432\"",
         "redis:\n  listen: \"0.0.0.0:6379\"",
+        "webhooks:\n  urls:\n  - \"http://app/hooks\"",
         "buckets:\n  peer_urls:\n  - \"http://eu:8091/\"",
     ] {
         assert!(config.contains(text), "{text} is not in {config}");

@@ -17,12 +17,19 @@ pub(super) fn one<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, D
     deserializer.deserialize_any(ArgumentVisitor)
 }
 
+/// A value that is read from its typed form or from plain JSON, and written as a [`Plain`](super::Plain).
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(transparent)]
+pub struct Argument(#[serde(deserialize_with = "one")] pub Value);
+
+impl serde::Serialize for Argument {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        super::Plain(&self.0).serialize(serializer)
+    }
+}
+
 /// A list of arguments, or `null` for none.
 pub(super) fn list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Value>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(transparent)]
-    struct Argument(#[serde(deserialize_with = "one")] Value);
-
     let arguments = Option::<Vec<Argument>>::deserialize(deserializer)?.unwrap_or_default();
     Ok(arguments.into_iter().map(|Argument(value)| value).collect())
 }

@@ -23,6 +23,7 @@ mod response;
 mod value;
 mod write;
 
+pub use argument::Argument;
 pub use counted::{ARGUMENTS_MAX, REQUESTS_MAX, within_limits};
 pub use cursor::{CursorEntry, CursorReply, CursorRequest};
 pub use envelope::{Envelope, Freshness, Idempotency, IdempotencyStatus, ReadPolicy};

@@ -9,7 +9,7 @@
 mod sender;
 mod worker;
 
-use crate::job::Job;
+use crate::job::{self, Job};
 use crate::peer::AllowList;
 use crate::store::{keys, peers};
 use futures::StreamExt;
@@ -201,7 +201,7 @@ impl Background {
         group: &Arc<Group>,
         entry: &Arc<group::Database>,
     ) -> Result<(), Error> {
-        let job = Job::new("buckets: inspect", Access::Read, |transaction| {
+        let job = job::new("buckets: inspect", Access::Read, |transaction| {
             Ok(!peers::list(transaction, None)?.is_empty() || keys::next_expiry(transaction)?.is_some())
         });
         let needs_worker = call(&self.databases.open(Arc::clone(group), entry), job).await?;

@@ -4,7 +4,7 @@
 //! are sent again. Heartbeats detect this while nothing is written, and probe a peer after a failure.
 
 use super::worker::Worker;
-use crate::job::Job;
+use crate::job;
 use crate::peer::{Client, Credentials, Error};
 use crate::store::Bucket;
 use crate::store::keys::{self, BATCH_KEYS_MAX, Row};
@@ -191,7 +191,7 @@ impl Sender {
         body: impl Fn(&mut Transaction<'_>, &Peer, Progress) -> Result<T, Abort> + Send + Sync + 'static,
     ) -> Result<T, Error> {
         let peer = Arc::clone(&self.peer);
-        let job = Job::new(name, access, move |transaction| {
+        let job = job::new(name, access, move |transaction| {
             let progress = peer.progress(transaction)?;
             progress
                 .map(|progress| body(transaction, &peer, progress))

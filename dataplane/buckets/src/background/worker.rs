@@ -2,7 +2,7 @@
 //! each peer. A worker holds no connection, so its database can close while nothing changes.
 
 use super::{Background, call, sender};
-use crate::job::Job;
+use crate::job::{self, Job};
 use crate::now_ms;
 use crate::store::keys;
 use crate::store::peers::{self, Peer};
@@ -95,7 +95,7 @@ impl Worker {
 
     /// Returns the time of the earliest expiry that it found.
     async fn pass(&self, senders: &mut Senders) -> Result<Option<i64>, Error> {
-        let survey = Job::new("buckets: survey", Access::Read, |transaction| {
+        let survey = job::new("buckets: survey", Access::Read, |transaction| {
             Ok((peers::list(transaction, None)?, keys::next_expiry(transaction)?))
         });
         let (peers, next_expiry) = self.call(survey).await?;
@@ -112,7 +112,7 @@ impl Worker {
             return Ok(None);
         };
         if at <= now_ms() {
-            let expire = Job::new("buckets: expire", Access::Write, move |transaction| {
+            let expire = job::new("buckets: expire", Access::Write, move |transaction| {
                 keys::expire(transaction, &bucket)
             });
             self.call(expire).await?;
@@ -132,7 +132,7 @@ impl Worker {
     async fn purge(&self) -> Result<(), Error> {
         // Read first, because a write would recreate tables that a client has dropped.
         let mut has_more = self
-            .call(Job::new(
+            .call(job::new(
                 "buckets: tombstones",
                 Access::Read,
                 keys::has_old_tombstones,
@@ -140,7 +140,7 @@ impl Worker {
             .await?;
         while has_more {
             has_more = self
-                .call(Job::new("buckets: purge", Access::Write, keys::purge))
+                .call(job::new("buckets: purge", Access::Write, keys::purge))
                 .await?;
             sleep(PAUSE).await;
         }

@@ -1,6 +1,7 @@
 //! The URLs that tenants may make the server contact.
 
 use super::Error;
+use orion_http::http::allow_list;
 use url::Url;
 
 const URL_BYTES_MAX: usize = 1024;
@@ -14,20 +15,15 @@ impl AllowList {
         let url = Url::parse(text).map_err(|_| Error::Url)?;
         let path = url.path().trim_end_matches('/');
         let normal = url.origin().ascii_serialization() + path;
-        // Parsing has resolved `..`. A proxy could still find it behind an escape or a path parameter.
-        let is_plain = path
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"/-_.~".contains(&byte));
         let has_other_parts = normal != url.as_str().trim_end_matches('/');
-        if path.is_empty() || !is_plain || has_other_parts || normal.len() > URL_BYTES_MAX {
+        if path.is_empty()
+            || !allow_list::has_plain_path(&url)
+            || has_other_parts
+            || normal.len() > URL_BYTES_MAX
+        {
             return Err(Error::Url);
         }
-        let covers = |prefix: &Url| {
-            let rest = path.strip_prefix(prefix.path().trim_end_matches('/'));
-            prefix.origin() == url.origin()
-                && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
-        match self.0.iter().any(covers) {
+        match allow_list::covers(&self.0, &url) {
             true => Ok(normal),
             false => Err(Error::NotAllowed(normal)),
         }

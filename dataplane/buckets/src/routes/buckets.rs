@@ -3,7 +3,7 @@
 use super::request::Request;
 use super::settings::Settings;
 use super::{Deleted, Reply, invalid};
-use crate::job::Job;
+use crate::job;
 use crate::peer::Credentials;
 use crate::state::Type;
 use crate::store::{Bucket, Consistency, peers};
@@ -67,7 +67,7 @@ fn describer(request: &Request) -> impl Fn(&mut Transaction<'_>, &str) -> Result
 
 pub(super) async fn list(request: Request) -> Reply {
     let describe = describer(&request);
-    let job = Job::new("buckets: list", Access::Read, move |transaction| {
+    let job = job::new("buckets: list", Access::Read, move |transaction| {
         let names = Bucket::names(transaction)?;
         let buckets = names.iter().map(|name| describe(transaction, name));
         Ok(List {
@@ -79,7 +79,7 @@ pub(super) async fn list(request: Request) -> Reply {
 
 pub(super) async fn get(request: Request) -> Reply {
     let (describe, name) = (describer(&request), request.bucket.clone());
-    let job = Job::new("buckets: describe", Access::Read, move |transaction| {
+    let job = job::new("buckets: describe", Access::Read, move |transaction| {
         describe(transaction, &name)
     });
     request.reply(job).await
@@ -90,7 +90,7 @@ pub(super) async fn create(mut request: Request) -> Reply {
     let kind = settings
         .kind
         .ok_or_else(|| invalid("a bucket needs a type: lww, orswot or pn_counter"))?;
-    let job = Job::new("buckets: create", Access::Write, move |transaction| {
+    let job = job::new("buckets: create", Access::Write, move |transaction| {
         let (name, names) = (&settings.name, Bucket::names(transaction)?);
         if names.contains(name) {
             let message = format!("bucket {name:?} already exists; change it with PATCH");
@@ -110,7 +110,7 @@ pub(super) async fn create(mut request: Request) -> Reply {
 
 pub(super) async fn update(mut request: Request) -> Reply {
     let (describe, settings) = (describer(&request), Settings::receive(&mut request).await?);
-    let job = Job::new("buckets: update", Access::Write, move |transaction| {
+    let job = job::new("buckets: update", Access::Write, move |transaction| {
         let bucket = Bucket::get(transaction, &settings.name)?;
         settings.save(transaction, bucket)?;
         describe(transaction, &settings.name)
@@ -125,7 +125,7 @@ pub(super) async fn delete(request: Request) -> Reply {
             "bucket {name:?} is built in and cannot be deleted"
         )));
     }
-    let job = Job::new("buckets: delete", Access::Write, move |transaction| {
+    let job = job::new("buckets: delete", Access::Write, move |transaction| {
         Bucket::delete(transaction, &name).map(|deleted| Deleted { deleted })
     });
     request.reply(job).await

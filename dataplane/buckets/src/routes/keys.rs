@@ -2,7 +2,7 @@
 
 use super::request::{Lookup, Request};
 use super::{Deleted, Reply, invalid};
-use crate::job::Job;
+use crate::job;
 use crate::json::{self, Json};
 use crate::state::Change;
 use crate::store::Bucket;
@@ -39,7 +39,7 @@ impl KeyReply {
 
 pub(super) async fn get(request: Request) -> Reply {
     let (name, key) = (request.bucket.clone(), request.key.clone());
-    let job = Job::new("buckets: get", Access::Read, move |transaction| {
+    let job = job::new("buckets: get", Access::Read, move |transaction| {
         let Some(bucket) = Bucket::find(transaction, &name)? else {
             return Ok(Lookup::Missing(Bucket::missing(&name)));
         };
@@ -57,7 +57,7 @@ pub(super) async fn delete(request: Request) -> Reply {
         request.key.clone(),
         request.database().position(),
     );
-    let job = Job::new("buckets: delete key", Access::Write, move |transaction| {
+    let job = job::new("buckets: delete key", Access::Write, move |transaction| {
         let mut bucket = Bucket::get(transaction, &name)?;
         let deleted = keys::get(transaction, &bucket, &key)?.is_some();
         keys::change(transaction, &mut bucket, &key, &Change::Delete, position)?;
@@ -123,7 +123,7 @@ async fn apply(job_name: &'static str, change: Change, request: Request) -> Repl
         request.key.clone(),
         request.database().position(),
     );
-    let job = Job::new(job_name, Access::Write, move |transaction| {
+    let job = job::new(job_name, Access::Write, move |transaction| {
         let mut bucket = Bucket::get(transaction, &name)?;
         let entry = keys::change(transaction, &mut bucket, &key, &change, position)?;
         KeyReply::new(&key, entry.unwrap_or_else(empty_set))

@@ -2,7 +2,7 @@
 
 use super::request::{Request, check_key};
 use super::{Reply, invalid};
-use crate::job::Job;
+use crate::job;
 use crate::json;
 use crate::peer::{Acknowledgement, Message};
 use crate::state::State;
@@ -21,7 +21,7 @@ const INLINE_BYTES_MAX: usize = 64 << 10;
 pub(super) async fn merge(mut request: Request) -> Reply {
     let message = block_in_place_if(request.body.len() > INLINE_BYTES_MAX, || parse(&request.body))?;
     let (name, position) = (request.bucket.clone(), request.database().position());
-    let job = Job::new("buckets: merge", Access::Write, move |transaction| {
+    let job = job::new("buckets: merge", Access::Write, move |transaction| {
         let mut bucket = Bucket::get(transaction, &name)?;
         if bucket.kind != message.kind {
             let (ours, theirs) = (bucket.kind, message.kind);

@@ -3,7 +3,7 @@
 use super::{Reply, invalid};
 use crate::Server;
 use crate::background::Background;
-use crate::job::{Job, Replying};
+use crate::job::{self, Job, Replying};
 use crate::store::{Bucket, Consistency};
 use axum::extract::{self, FromRequest, FromRequestParts, Path};
 use axum::response::IntoResponse;
@@ -141,7 +141,7 @@ impl Request {
     /// may be new. Tested by `a_follower_serves_buckets_by_their_consistency`.
     async fn enter_bucket(&mut self, access: Access) -> Result<(), HttpError> {
         let name = self.bucket.clone();
-        let find = Job::new("buckets: find", Access::Read, move |transaction| {
+        let find = job::new("buckets: find", Access::Read, move |transaction| {
             Bucket::find(transaction, &name)
         });
         if access == Access::Read || self.database().remote_leader().is_some() {

@@ -146,11 +146,11 @@ impl HistoryAdmin for Histories {
     }
 
     async fn restore(&self, request: StartRestore) -> Result<Job, Error> {
-        self.start_restore(request, restore::Keys::OfGroup).await
+        self.start_restore(request, restore::Purpose::Restore).await
     }
 
     async fn fork(&self, request: StartRestore) -> Result<Job, Error> {
-        self.start_restore(request, restore::Keys::OfSource).await
+        self.start_restore(request, restore::Purpose::Fork).await
     }
 
     async fn restore_in_place(

@@ -11,22 +11,25 @@ use crate::limits;
 use orion_api::admin::{Controls, IDEMPOTENCY_KEY_BYTES_MAX, Job, JobPhase, RestoreSource, StartRestore};
 use orion_api::{Code, DatabaseId, Version};
 use orion_core::clock::now_ms;
-use orion_core::entry::BRANCH_FORMAT;
+use orion_core::entry::{Alarm, BRANCH_FORMAT};
 use orion_engine::database::Databases;
 use orion_engine::node::{DatabaseInfo, Hosted, NewDatabase};
 use orion_group::archive::history::Goal;
 use orion_http::http::admin::Error;
 use std::sync::Arc;
 
-/// The token keys that a copy gets. A database that is undropped always keeps its own.
+/// Why a copy is made.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Keys {
-    OfGroup,
-    OfSource,
+pub(super) enum Purpose {
+    Restore,
+    /// The copy gets the token keys of its source, as an undropped database always does.
+    Fork,
+    /// The copy starts its schedules and webhooks.
+    Tenant,
 }
 
 impl Histories {
-    pub(super) async fn start_restore(&self, request: StartRestore, keys: Keys) -> Result<Job, Error> {
+    pub(super) async fn start_restore(&self, request: StartRestore, purpose: Purpose) -> Result<Job, Error> {
         let name = &request.database.name;
         let key = request.database.idempotency_key.clone();
         let key = key.filter(|key| (1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len()));
@@ -79,7 +82,7 @@ impl Histories {
         self.check_new(&hosted, &request).await?;
         let (this, id) = (self.clone(), DatabaseId::random_of_key(name, &key));
         let work = |running: Arc<Running>| async move {
-            this.run_restore(&running, &hosted, (id, &request), &source, keys)
+            this.run_restore(&running, &hosted, (id, &request), &source, purpose)
                 .await
         };
         self.jobs.start(job, work).await
@@ -139,7 +142,7 @@ impl Histories {
         hosted: &Hosted,
         (id, request): (DatabaseId, &StartRestore),
         source: &Source,
-        keys: Keys,
+        purpose: Purpose,
     ) -> Result<(), Error> {
         let (group, name) = (&hosted.group.name, &request.database.name);
         check_stays_encrypted(hosted, source).await?;
@@ -171,10 +174,21 @@ impl Histories {
         }
         let undropped =
             (source.info.as_ref()).filter(|_| matches!(request.source, RestoreSource::Dropped(_)));
-        let with_keys = undropped.or(source.info.as_ref().filter(|_| keys == Keys::OfSource));
+        let with_keys = undropped.or(source.info.as_ref().filter(|_| purpose == Purpose::Fork));
         let mut policy = undropped.map(|it| it.policy);
         if hosted.group.catalog.format_level() >= BRANCH_FORMAT {
             let own = policy.unwrap_or_default().with_restored(Version(0));
+            let starts_copies = purpose == Purpose::Tenant;
+            // The catalog of another server is not at hand, so its template may have actions.
+            let may_act = source
+                .info
+                .as_ref()
+                .is_none_or(|it| it.moved_at_ms.is_some() || it.policy.alarm().is_some());
+            let alarm = (starts_copies && may_act).then(|| Alarm {
+                starts_copies,
+                ..Alarm::default()
+            });
+            let own = own.with_alarm(alarm).with_prepared(None);
             let own = own.with_expiry(request.ttl_ms.map(|ttl_ms| now_ms().saturating_add(ttl_ms)));
             policy = Some(undropped.map_or(own.with_parent(source.id), |_| own));
         }

@@ -2,7 +2,7 @@
 //! behind restores.
 
 use super::Histories;
-use super::restore::Keys;
+use super::restore::Purpose;
 use crate::jobs::Running;
 use crate::limits;
 use orion_api::admin::{Controls, CreateDatabase, RestoreSource, StartRestore};
@@ -49,6 +49,6 @@ impl Histories {
         let turn = self.templates.acquire().await;
         let _turn = turn.map_err(|why| Error::new(Code::Unavailable, why.to_string()))?;
         let source = self.source(template.id).await;
-        Box::pin(self.run_restore(&Running::new(), hosted, (id, &request), &source, Keys::OfGroup)).await
+        Box::pin(self.run_restore(&Running::new(), hosted, (id, &request), &source, Purpose::Tenant)).await
     }
 }

@@ -14,6 +14,7 @@ mod follow;
 mod limits;
 mod moves;
 mod policy;
+mod prepared;
 mod token_keys;
 mod tombstone;
 mod usage;
@@ -32,7 +33,8 @@ pub use controls::{Controls, SetControls};
 pub use follow::{CopyUpdate, Follow, FollowAction, FollowProgress, FollowStep};
 pub use limits::Limits;
 pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer, Progress, Promotion};
-pub use policy::{Placed, Policy};
+pub use policy::{Alarm, Placed, Policy};
+pub use prepared::{Prepared, PreparedPages};
 pub use token_keys::{Revoked, TokenKeys, keys_at_target};
 pub use tombstone::{Inherit, LastState, Tombstone};
 pub use usage::{AddUsage, Counts, Reading, Report, Usage};
@@ -46,7 +48,7 @@ use crate::page::{Image, PageNo};
 /// replicas and the change feed. Level 6 added the last state of dropped databases, their transfer to another
 /// group, revocations that outlast a drop, the streams of the Redis protocol, large commits, branches
 /// that share objects, the controls and the usage of databases, encryption and erasure, timings, durability,
-/// and the standbys of whole groups in other roots.
+/// the standbys of whole groups in other roots, indexes with tables of their own, and actions.
 pub const FORMAT_LEVEL: u32 = 6;
 
 /// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.
@@ -86,6 +88,10 @@ pub const POSTGRES_DIALECT_FORMAT: u32 = 6;
 
 /// The first level at which every leader updates spatial indexes and approximate vector indexes.
 pub const SHADOW_INDEX_FORMAT: u32 = 6;
+
+/// The level since which a [`Policy`] can have an [`Alarm`], a transaction can be [`Prepared`], and the change
+/// feed leaves out the tables of actions.
+pub const ACTION_FORMAT: u32 = 6;
 
 /// A command that is proposed to Raft or read from its log.
 #[derive(Clone)]

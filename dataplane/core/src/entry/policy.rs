@@ -1,5 +1,6 @@
 //! Per-database policies. They override the node's defaults and move with the database.
 
+use super::Prepared;
 use orion_api::admin::{Durability, PlacementCause};
 use orion_api::hrana::ReadPolicy;
 use orion_api::{DatabaseId, Epoch, Version};
@@ -41,6 +42,27 @@ pub struct Policy {
     /// An index into [`Durability::ALL`].
     #[prost(uint32, optional, tag = "9")]
     durability_number: Option<u32>,
+    #[prost(message, optional, tag = "10")]
+    alarm: Option<Alarm>,
+    /// Only the state machine sets this.
+    #[prost(message, optional, tag = "11")]
+    prepared: Option<Prepared>,
+}
+
+/// Marks a database that may have schedules, webhooks or sagas, and tells a new leader when to look at it.
+///
+/// It holds only while the database is at `version`, so no write has to update it.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Alarm {
+    /// The version at which nothing is due before `due_ms`.
+    #[prost(uint64, optional, tag = "1")]
+    pub version: Option<u64>,
+    /// In Unix milliseconds. `None` means never.
+    #[prost(uint64, optional, tag = "2")]
+    pub due_ms: Option<u64>,
+    /// Whether the database starts the schedules and webhooks that it has copied from its template.
+    #[prost(bool, tag = "3")]
+    pub starts_copies: bool,
 }
 
 /// A cause's number in log entries is its index in this array plus one, so new causes must be appended.
@@ -134,6 +156,26 @@ impl Policy {
     /// whatever older version the base records for the page.
     pub fn restored(&self) -> Version {
         Version(self.restored_version)
+    }
+
+    /// The policy with another alarm.
+    pub fn with_alarm(self, alarm: Option<Alarm>) -> Policy {
+        Policy { alarm, ..self }
+    }
+
+    /// `None` if the database has never had a schedule, a webhook or a saga.
+    pub fn alarm(&self) -> Option<Alarm> {
+        self.alarm
+    }
+
+    /// The policy with another [`Policy::prepared`].
+    pub fn with_prepared(self, prepared: Option<Prepared>) -> Policy {
+        Policy { prepared, ..self }
+    }
+
+    /// The transaction that was prepared last. It is undecided while the database is at its version.
+    pub fn prepared(&self) -> Option<Prepared> {
+        self.prepared
     }
 
     /// The policy with another record of its placement.

@@ -381,6 +381,19 @@ impl Head {
         }
     }
 
+    /// The pages that the commits since `mark` have changed, unless some of them are in a file.
+    pub(super) fn changed_since(&self, mark: &Mark) -> Option<BTreeMap<u32, Image>> {
+        let Some(layer) = &self.pending else {
+            return Some(BTreeMap::new());
+        };
+        let before = |no| mark.pending.as_ref()?.images.get(no);
+        let changed = layer
+            .images
+            .iter()
+            .filter(|(no, image)| before(*no) != Some(*image));
+        (!layer.is_large()).then(|| changed.map(|(no, image)| (no.get(), image.clone())).collect())
+    }
+
     /// Drops the commits made since `mark`, which must not have been proposed. A connection that saw them
     /// must clear its cache. Commit numbers are never reused.
     pub(super) fn undo(&mut self, mark: Mark) {

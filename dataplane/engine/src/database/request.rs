@@ -210,6 +210,8 @@ pub(super) trait Erased: Send {
     fn begin_anew(&mut self);
     /// See [`Work::record`].
     fn record(&self) -> Option<Bytes>;
+    /// See [`Work::prepares`].
+    fn prepares(&self) -> Option<uuid::Uuid>;
     /// Returns the request to its client without running it, to wait for capacity in the overlay.
     fn hand_back(self: Box<Self>);
     /// Sends the final result: the position at which the effects are visible, or the error.
@@ -241,6 +243,10 @@ impl<W: Work> Erased for Request<W> {
 
     fn time(&self) -> Option<Duration> {
         self.work.time()
+    }
+
+    fn prepares(&self) -> Option<uuid::Uuid> {
+        self.work.prepares()
     }
 
     fn resume(&mut self, connection: &mut Connection) -> Progress {

@@ -242,4 +242,8 @@ impl Work for Scoped {
     fn record(&self) -> Option<Bytes> {
         self.work.record()
     }
+
+    fn prepares(&self) -> Option<uuid::Uuid> {
+        self.work.prepares()
+    }
 }

@@ -10,6 +10,7 @@ use orion_api::{DatabaseId, Epoch, Version};
 use orion_sqlite::sql::Connection;
 use std::any::Any;
 use std::time::Duration;
+use uuid::Uuid;
 
 /// A unit of statements, resumable between two of them.
 pub trait Work: Any + Send {
@@ -43,6 +44,12 @@ pub trait Work: Any + Send {
     fn record(&self) -> Option<Bytes> {
         None
     }
+
+    /// The transaction across databases for which the unit's commit is only prepared. Called after
+    /// [`Progress::Done`].
+    fn prepares(&self) -> Option<Uuid> {
+        None
+    }
 }
 
 /// Large units are boxed, because a unit is passed by value through every future of a request.
@@ -74,6 +81,10 @@ impl<W: Work> Work for Box<W> {
 
     fn record(&self) -> Option<Bytes> {
         W::record(self)
+    }
+
+    fn prepares(&self) -> Option<Uuid> {
+        W::prepares(self)
     }
 }
 

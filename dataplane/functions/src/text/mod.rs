@@ -3,6 +3,7 @@
 mod case;
 mod encoding;
 mod fuzzy;
+mod hashtext;
 
 pub use case::{NOCASE, compare_ignoring_case};
 
@@ -44,6 +45,9 @@ pub(crate) static FUNCTIONS: &[Function] = &[
     Function::scalar("crypto_sha512 sha512", 1..=1, hash::<sha2::Sha512>),
     Function::scalar("crypto_blake3 blake3", 1..=1, |call| {
         Ok(blake3::hash(&call.bytes(0)?).as_bytes().to_vec().into())
+    }),
+    Function::scalar("hashtext", 1..=1, |call| {
+        Ok(hashtext::of(call.text(0)?.as_bytes()).into())
     }),
     Function::scalar("crypto_encode encode", 2..=2, encoding::encode),
     Function::scalar("crypto_decode decode", 2..=2, encoding::decode),

@@ -75,6 +75,7 @@ pub struct Catalog {
     pub(super) pair: arc_swap::ArcSwap<super::pair::Pair>,
     pub(super) copies: super::followed::Copies,
     pub(super) touched: super::touched::Touched,
+    pub(super) acting: super::acting::Acting,
     secret: Secret,
     /// The manifest objects of the group and its databases.
     pub objects: Objects,
@@ -301,6 +302,7 @@ impl Catalog {
         );
         if is_new {
             self.index_tombstone(&database);
+            self.note_acting(&database);
         }
         is_new
     }
@@ -331,7 +333,8 @@ impl Catalog {
     /// Adds a database that arrives from another group. It replaces what this group had of it before.
     pub(super) fn attach_database(&self, database: Arc<Database>) {
         let id = database.id;
-        self.attach_own(database);
+        self.attach_own(Arc::clone(&database));
+        self.note_acting(&database);
         // This comes last, so that a lookup always finds one of the two.
         self.remove_copy(id);
     }

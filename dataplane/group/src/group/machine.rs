@@ -18,7 +18,7 @@ use orion_api::{DatabaseId, Epoch, Version};
 use orion_core::background_io::Urgent;
 use orion_core::contention;
 use orion_core::durable;
-use orion_core::entry::{self, Commit, CommitBody, Kind, NewBase, Proposal};
+use orion_core::entry::{self, Commit, CommitBody, Kind, NewBase, Prepared, Proposal};
 use orion_core::page::{Chain, Extent, PageSize};
 use orion_raft::raft::{
     Applied, Entry, LogId, Refused, SnapshotFile, StoredMembership, Types, end_inline_run,
@@ -214,8 +214,10 @@ impl Machine {
             }
             Kind::SetPolicy(set) => {
                 let database = self.active(&set.database)?;
-                let restored = database.policy().restored();
-                database.set_policy(Some(set.policy.unwrap_or_default().with_restored(restored)));
+                let before = database.policy();
+                let policy = set.policy.unwrap_or_default().with_restored(before.restored());
+                database.set_policy(Some(policy.with_prepared(before.prepared())));
+                self.catalog.note_acting(&database);
                 Ok(None)
             }
             Kind::SetControls(set) => {
@@ -299,6 +301,11 @@ impl Machine {
         let database = self.active(&body.database)?;
         let before = database.published.load();
         rules::commit(&Position::of(&before), body.epoch(), body.base_version())?;
+        // INVARIANT: only its resolution follows a prepared transaction, whose pages fit no other version.
+        // Tested by `a_prepared_database_takes_only_its_resolution`.
+        if database.prepared().is_some() && !Prepared::is_resolved_by(&body.records) {
+            return Err(Refused::Version);
+        }
         let chain = Chain::try_from(commit.chain.as_ref()).map_err(|_| Refused::Malformed)?;
         if before.chain.next(&commit.body) != chain {
             return Err(Refused::Chain);
@@ -330,7 +337,7 @@ impl Machine {
                     self.pages.bases.keys().preload(database.id, self.pages.runtime());
                 }
             }
-            self.catalog.publish(&database, next);
+            self.catalog.publish_commit(&database, next, &body.records);
             let after = database.published.load();
             let has_image = |no| after.slot(no).is_some_and(|slot| slot.prior().is_none());
             // Keep the old images if the new ones are not available, because those are then built from them.

@@ -6,6 +6,7 @@
 //!
 //! INVARIANT: a node applies only committed entries, and responds only from applied state.
 
+mod acting;
 mod archived;
 mod catalog;
 mod catch_up;

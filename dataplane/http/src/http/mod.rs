@@ -19,6 +19,7 @@
 
 mod add_on;
 pub mod admin;
+pub mod allow_list;
 mod blob;
 mod body;
 mod cors;

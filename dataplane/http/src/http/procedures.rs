@@ -46,6 +46,17 @@ pub async fn receive(
     Ok((Authorized::new(sessions, caller, admitted, key), bytes))
 }
 
+/// The name of the database in a request's path.
+pub async fn database(parts: &mut Parts) -> Result<String, HttpError> {
+    use axum::extract::FromRequestParts;
+    Ok(super::path::NamePath::from_request_parts(parts, &()).await?.0)
+}
+
+/// The token of a request.
+pub fn token(parts: &Parts) -> Option<&str> {
+    headers::bearer(&parts.headers)
+}
+
 /// Builds a 200 reply that holds its memory reservation until it is sent. Its `x-orion-session-token` header
 /// lets a later request see at least what this one saw.
 pub fn reply(

@@ -14,7 +14,7 @@ CREATE FUNCTION session_user() RETURNS text AS current_user;
 CREATE FUNCTION pg_backend_pid() RETURNS bigint AS :session ->> 'pid';
 -- Every node accepts writes.
 CREATE FUNCTION pg_is_in_recovery() RETURNS boolean AS false;
--- Pools call this to reset a connection. There are no advisory locks to release.
+-- Pools call this to reset a connection. The connection releases its locks itself.
 CREATE FUNCTION pg_advisory_unlock_all() RETURNS text AS NULL;
 -- The insert may have run on another SQLite connection. The quotes select SQLite's own function.
 CREATE FUNCTION last_insert_rowid() RETURNS bigint AS

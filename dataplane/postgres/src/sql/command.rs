@@ -9,12 +9,11 @@ use crate::error::Error;
 use crate::values::Kind;
 
 /// PostgreSQL's commands that SQLite would report only as a syntax error, and what to use instead.
-const UNSUPPORTED: [(&[&str], &str); 7] = [
+const UNSUPPORTED: [(&[&str], &str); 6] = [
     (
         &["COPY"],
         "use INSERT or SELECT, or import a file with the orion command",
     ),
-    (&["LISTEN", "NOTIFY"], "use the change feed"),
     (
         &["DECLARE", "FETCH", "MOVE", "CLOSE"],
         "use LIMIT, or the driver's fetch size",
@@ -54,8 +53,11 @@ pub(crate) enum Command {
     DiscardAll,
     CloseAll,
     Close(String),
-    /// Pools send this to reset a connection.
-    Unlisten,
+    Listen(String),
+    /// `None` means all channels.
+    Unlisten(Option<String>),
+    /// A channel and a payload.
+    Notify(String, String),
 }
 
 /// The transaction modes that a statement names.
@@ -99,7 +101,9 @@ impl Command {
             Command::Deallocate(_) => "DEALLOCATE",
             Command::DiscardAll => "DISCARD ALL",
             Command::CloseAll => "CLOSE CURSOR ALL",
-            Command::Unlisten => "UNLISTEN",
+            Command::Listen(_) => "LISTEN",
+            Command::Unlisten(_) => "UNLISTEN",
+            Command::Notify(..) => "NOTIFY",
         }
     }
 
@@ -166,7 +170,9 @@ pub(super) fn parse(
         }
         "DISCARD" if take(rest, &["ALL"]) => Command::DiscardAll,
         "CLOSE" if take(rest, &["ALL"]) => Command::CloseAll,
-        "UNLISTEN" => return Ok(Command::Unlisten),
+        "LISTEN" => Command::Listen(identifier(rest)?),
+        "UNLISTEN" => Command::Unlisten((!take(rest, &["*"])).then(|| identifier(rest)).transpose()?),
+        "NOTIFY" => Command::Notify(identifier(rest)?, payload(rest)?),
         "CLOSE" if dialect == Dialect::Postgres => Command::Close(identifier(rest)?),
         "FETCH" if dialect == Dialect::Postgres => fetch("FETCH", rest)?,
         "MOVE" if dialect == Dialect::Postgres => fetch("MOVE", rest)?,
@@ -229,6 +235,16 @@ fn fetch(tag: &'static str, rest: &mut &[Node<'_>]) -> Result<Command, Error> {
     };
     skip(rest, &["FROM", "IN"]);
     Ok(Command::Fetch(tag, identifier(rest)?, count))
+}
+
+fn payload(rest: &mut &[Node<'_>]) -> Result<String, Error> {
+    if !take(rest, &[","]) {
+        return Ok(String::new());
+    }
+    let is_string = |node: &&Node<'_>| matches!(node.token, Token::String | Token::Escaped);
+    let payload = string(rest.first().filter(is_string).ok_or_else(|| unexpected(rest))?)?;
+    *rest = &rest[1..];
+    Ok(payload.into_owned())
 }
 
 fn unexpected(rest: &[Node<'_>]) -> Error {

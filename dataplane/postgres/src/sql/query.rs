@@ -52,6 +52,8 @@ pub(crate) struct Query {
     pub effect: Effect,
     /// Whether it may leave state in the SQLite connection.
     pub pins: bool,
+    /// Whether it calls `pg_advisory_unlock_all`, as pools do to reset a connection.
+    pub unlocks_all: bool,
     /// What the text alone says about the result's columns.
     pub hints: Hints,
 }
@@ -102,6 +104,7 @@ impl Query {
             tag,
             effect: if translation.locks { Effect::Locks } else { effect },
             pins: (tag, effect) == ("PRAGMA", Effect::Maintains) || creates_temporary(nodes),
+            unlocks_all: tag == "SELECT" && nodes.iter().any(|node| node.is(crate::advisory::UNLOCK_ALL)),
             hints,
         })
     }

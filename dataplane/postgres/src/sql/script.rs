@@ -9,7 +9,7 @@ use orion_core::contention::block_in_place_if;
 use orion_lexer::is_of_word;
 
 /// The first words of the statements that the front end handles in both dialects.
-const CONTROL: [&str; 17] = [
+const CONTROL: [&str; 19] = [
     "BEGIN",
     "START",
     "COMMIT",
@@ -24,7 +24,9 @@ const CONTROL: [&str; 17] = [
     "DEALLOCATE",
     "DISCARD",
     "CLOSE",
+    "LISTEN",
     "UNLISTEN",
+    "NOTIFY",
     "FETCH",
     "MOVE",
 ];
@@ -71,6 +73,7 @@ impl<'a> Script<'a> {
         }
         block_in_place_if(self.0.len() > super::LARGE_BYTES, || match dialect {
             Dialect::Postgres => self.next_typed(),
+            Dialect::Sqlite if calls_session_function(self.0) => self.next_typed(),
             Dialect::Sqlite => {
                 let mut statements = Statements::new(self.0);
                 let nodes = statements.next().transpose()?.unwrap_or_default();
@@ -126,6 +129,27 @@ impl<'a> Script<'a> {
         }
         Ok(source(text, None))
     }
+}
+
+/// Whether a text starts with a SELECT of `pg_notify` or of a function for one advisory lock. Only PostgreSQL's dialect
+/// has these.
+fn calls_session_function(text: &str) -> bool {
+    let words = orion_lexer::tokens(text).map(|(at, _)| &text[at]);
+    let mut words = words
+        .take(5)
+        .filter(|it| *it != "." && !it.eq_ignore_ascii_case("pg_catalog"));
+    let starts = |word: &str, prefix: &str| {
+        word.get(..prefix.len())
+            .is_some_and(|it| it.eq_ignore_ascii_case(prefix))
+    };
+    words.next().is_some_and(|it| it.eq_ignore_ascii_case("SELECT"))
+        && words.next().is_some_and(|name| {
+            ["pg_notify", "pg_advisory_", "pg_try_advisory_"]
+                .iter()
+                .any(|prefix| starts(name, prefix))
+                && !name.eq_ignore_ascii_case(crate::advisory::UNLOCK_ALL)
+        })
+        && words.next() == Some("(")
 }
 
 /// The length of the first token by PostgreSQL's rules, and whether it is white space or a comment. A token

@@ -156,19 +156,26 @@ impl Executor {
             effect,
             pins: plan.pins,
             is_impatient: plan.is_impatient,
-            needs_rows: plan.changes_settings,
+            needs_rows: !plan.calls.is_empty(),
         };
         let mut output = self.perform(work, is_last).await?;
         if plan.columns.is_empty() || plan.copy.as_ref().is_some_and(|copy| copy.insert.is_some()) {
             output.discard_rows();
         }
         output.hidden_columns = plan.hidden_columns;
-        for row in output.result.rows.iter_mut().filter(|_| plan.hidden_columns > 0) {
+        for row in output
+            .result
+            .rows
+            .iter_mut()
+            .filter(|_| plan.hidden_columns > 0 || !plan.calls.is_empty())
+        {
             let hidden: Vec<Value> = row.drain(..plan.hidden_columns).collect();
-            hidden
-                .chunks(3)
-                .filter(|_| plan.changes_settings)
-                .try_for_each(|call| self.set_config(call))?;
+            let mut rest = &hidden[..];
+            for call in &plan.calls {
+                let arguments = rest.split_off(..call.arguments).unwrap_or_default();
+                row[call.column] =
+                    Box::pin(self.call(&call.function, arguments, &mut output.warning)).await?;
+            }
         }
         output.notices.extend(
             plan.notices
@@ -185,6 +192,27 @@ impl Executor {
             Argument::StatementTime => timestamp_of_micros(now_micros()),
             Argument::Session => Value::Text(self.settings.to_json(0)),
             Argument::Text(rows) => Value::Text(rows.to_string()),
+        }
+    }
+
+    /// Calls a function that acts on the connection.
+    async fn call(
+        &mut self,
+        function: &str,
+        arguments: &[Value],
+        warning: &mut Option<Error>,
+    ) -> Result<Value, Error> {
+        let text = |value: &Value| match value {
+            Value::Text(text) => text.clone(),
+            _ => String::new(),
+        };
+        match (function, arguments) {
+            ("set_config", [_, value, _]) => self.set_config(arguments).map(|()| value.clone()),
+            ("pg_notify", [channel, payload]) => {
+                self.notify(&text(channel), &text(payload)).await?;
+                Ok(Value::Text(String::new()))
+            }
+            _ => self.call_advisory(function, arguments, warning).await,
         }
     }
 

@@ -176,6 +176,35 @@ impl<D: Databases> Session<D> {
 }
 
 impl Session {
+    /// Calls `route` of the `endpoints`, on this node or on the one that can answer.
+    pub fn ask<'a>(
+        &'a self,
+        endpoints: &'a dyn Endpoints,
+        route: &'static str,
+        body: Bytes,
+    ) -> BoxFuture<'a, Result<(Bytes, Reservation), Error>> {
+        Box::pin(self.observed("request", async move {
+            match self.answer(endpoints, route, body.clone()).await {
+                Ok(answer) => Ok(answer),
+                Err(error) => self.forward(error, endpoints, route, body).await,
+            }
+        }))
+    }
+
+    async fn answer(
+        &self,
+        endpoints: &dyn Endpoints,
+        route: &'static str,
+        body: Bytes,
+    ) -> Result<(Bytes, Reservation), database::Error> {
+        let mut request = self.authorize().await?;
+        self.line_up(&mut request.admitted, body.len() as u64).await;
+        let output = endpoints.answer(route, &mut request, body).await?;
+        let (output, seen, reservation) = output.into_parts(self.sessions());
+        seen.inspect(|seen| self.remember(&request.admitted, *seen));
+        Ok((output, reservation))
+    }
+
     /// Sends `body` to `route` of the `endpoints` on the node that `error` points to. Returns `error` if no
     /// other node can help.
     pub fn forward<'a>(
@@ -189,11 +218,7 @@ impl Session {
             let body = &body;
             let local = |session: Session, _| {
                 let answer = async move {
-                    let mut request = session.authorize().await?;
-                    session.line_up(&mut request.admitted, body.len() as u64).await;
-                    let output = endpoints.answer(route, &mut request, body.clone()).await?;
-                    let (output, seen, reservation) = output.into_parts(session.sessions());
-                    seen.inspect(|seen| session.remember(&request.admitted, *seen));
+                    let (output, reservation) = session.answer(endpoints, route, body.clone()).await?;
                     Ok(Done::Encoded(output, reservation))
                 };
                 answer.boxed()

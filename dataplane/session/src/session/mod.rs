@@ -240,6 +240,14 @@ impl<D: Databases> Session<D> {
         }
     }
 
+    /// Returns a session whose requests are relayed after the database has moved to other nodes.
+    pub fn following_moves(&self) -> Session<D> {
+        Session {
+            follows_moves: true,
+            ..self.clone()
+        }
+    }
+
     /// Checks a new token, or the previous one if there is none, and returns the session with that token.
     pub async fn authenticate(mut self, token: Option<&str>) -> Result<Session<D>, Error> {
         let token = token.filter(|token| !token.is_empty()).map(str::trim);

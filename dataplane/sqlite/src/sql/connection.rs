@@ -668,6 +668,18 @@ impl Connection {
         .map_err(|error| failure(error, &link))
     }
 
+    /// Empties the page cache and records the pages that are read from now on. Call it before the transaction's
+    /// first read.
+    pub fn track_reads(&mut self) {
+        let is_empty = self.link.run(|| vfs::reset_cache(&self.inner)).is_ok();
+        self.link.track_reads(is_empty);
+    }
+
+    /// Ends [`Connection::track_reads`], and returns the numbers of the pages. `None` means any page.
+    pub fn take_tracked_reads(&mut self) -> Option<Vec<u32>> {
+        self.link.track_reads(false)
+    }
+
     /// Gives back the memory of cached pages, which are read again when they are needed.
     pub fn release_cached_pages(&self) {
         // A failure to release memory is harmless.

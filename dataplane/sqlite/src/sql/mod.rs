@@ -9,6 +9,7 @@
 //! database. SQLite's authorizer (`policy`) or the VFS (`vfs::pragma`) refuses forbidden actions. No refusal
 //! depends on parsing the text.
 
+mod action_tables;
 mod alter_column;
 mod arguments;
 mod audit;

@@ -88,10 +88,15 @@ impl Rights {
         is_nested: bool,
         own: &mut Option<String>,
     ) -> Result<(), String> {
-        let on = |action: Action, table: &str| self.permissions.check(action, Some(table));
         let on_all = |action: Action| self.permissions.check(action, None);
         // These would let a token reach other tables: later, under another name, or through a module.
         let all_data = || Action::DATA.into_iter().try_for_each(on_all);
+        let on = |action: Action, table: &str| {
+            if action != DataRead && super::action_tables::contain(table) {
+                all_data()?;
+            }
+            self.permissions.check(action, Some(table))
+        };
         let before = own.clone();
         let is_own = |table: &str| before.as_deref() == Some(table);
         let is_schema = |table: &str| matches!(table, "sqlite_master" | "sqlite_temp_master");

@@ -78,6 +78,9 @@ pub struct Link {
     committed: AtomicBool,
     poisoned: AtomicBool,
     busy_timeout_ms: AtomicU32,
+    is_tracking: AtomicBool,
+    /// The pages that were read while `is_tracking` was set.
+    tracked: Mutex<Vec<u32>>,
     ends_reads: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
 }
 
@@ -100,6 +103,8 @@ impl Link {
             committed: AtomicBool::new(false),
             poisoned: AtomicBool::new(false),
             busy_timeout_ms: AtomicU32::new(0),
+            is_tracking: AtomicBool::new(false),
+            tracked: Mutex::default(),
             ends_reads: OnceLock::new(),
         })
     }
@@ -110,6 +115,24 @@ impl Link {
         let _restore = Restore(before);
         let _metered = Metered::begin(&self.meter);
         work()
+    }
+
+    /// Starts or stops to record the pages that SQLite reads. Returns those that were recorded so far, or `None`
+    /// if they were too many.
+    pub fn track_reads(&self, is_on: bool) -> Option<Vec<u32>> {
+        let is_complete = self.is_tracking.swap(is_on, Ordering::Relaxed);
+        Some(std::mem::take(&mut *self.tracked.lock())).filter(|_| is_complete)
+    }
+
+    pub(super) fn note_read(&self, page: u32) {
+        /// LIMIT: the recorded pages.
+        const TRACKED_MAX: usize = 2048;
+        if self.is_tracking.load(Ordering::Relaxed) {
+            let tracked = &mut *self.tracked.lock();
+            tracked.push(page);
+            self.is_tracking
+                .store(tracked.len() < TRACKED_MAX, Ordering::Relaxed);
+        }
     }
 
     /// Sets a callback that is called every few pages. If it returns true, the read fails with

@@ -116,6 +116,7 @@ impl MainFile {
                 .view
                 .page(no)
                 .map_err(|error| self.fault(Fault::Read(error), ffi::SQLITE_IOERR_READ))?;
+            self.link.note_read(no.get());
             if no == PageNo::FIRST {
                 self.link.note_header(&image);
             }

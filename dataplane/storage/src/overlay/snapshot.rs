@@ -152,6 +152,15 @@ impl Snapshot {
         (no.get() <= self.base_limit).then(|| self.version_index.get(&no).map_or(self.origin, |noted| *noted))
     }
 
+    /// Whether a page may differ from what it was at an earlier version.
+    pub fn may_differ(&self, no: PageNo, since: Version) -> bool {
+        let written = self
+            .slot(no)
+            .map(|slot| slot.version)
+            .or_else(|| self.stored_version(no));
+        written.is_none_or(|written| written > since)
+    }
+
     /// The cache key of the checkpoint's image of a page. `None` if the page was overwritten or truncated
     /// since.
     pub(super) fn stored_key(&self, no: PageNo) -> Option<Key> {

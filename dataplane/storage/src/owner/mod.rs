@@ -9,6 +9,7 @@
 //! groups/<group>/forgotten/<id>     a database that the group had, and whose tombstone has left its catalog
 //! revocations/<name>/<n>            tokens for the name that stay revoked; see `revocations`
 //! fleets/<fleet>/<group>            the last report of a group of a fleet; see `fleets`
+//! transactions/…                    the decisions of transactions across databases; see `decisions`
 //! history/…                         the log archives of ended and lost groups; see `retained`
 //! ```
 //! Numbers start at 1 and have no gaps. They have 20 digits, so that listings are sorted. Objects other
@@ -32,6 +33,7 @@
 //! create then completes it, and releasing the name undoes it.
 
 mod chains;
+mod decisions;
 mod deprecated;
 mod failover;
 mod fleets;
@@ -53,6 +55,7 @@ use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
 
 pub use chains::{Chains, Created};
+pub use decisions::Decision;
 #[allow(deprecated, reason = "re-exports the former names")]
 pub use deprecated::{Life, Wish};
 pub use failover::Handover;

@@ -15,6 +15,7 @@ mod overload;
 mod query;
 mod scope;
 mod select;
+mod session;
 mod subquery;
 mod write;
 

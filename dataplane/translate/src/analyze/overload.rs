@@ -162,7 +162,12 @@ pub(super) fn choose(name: &str, types: &[Type]) -> Result<Choice> {
         ),
     };
     let Some(definitions) = DEFINITIONS.get(name) else {
-        return Err(Error::unsupported(described()));
+        return Err(Error::unsupported(
+            match super::session::signature(name, types.len()) {
+                Some(_) => format!("{name}() other than as a whole item of a SELECT without FROM"),
+                None => described(),
+            },
+        ));
     };
     let mut choices: Vec<Choice> = definitions
         .iter()

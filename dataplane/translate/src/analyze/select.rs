@@ -1,16 +1,15 @@
 //! A SELECT from its result list to its ORDER BY.
 
-use super::call::{function_name, plain_arguments, zipped};
+use super::call::zipped;
 use super::compare::{check_ordered, key, sort_term};
 use super::labels::label;
 use super::query::leaves;
-use super::{Analyzer, Destination, Field, Rows, Typed, scope};
+use super::{Analyzer, Field, Rows, Typed, scope};
 use crate::reader::{name_of, parts_of, unsupported};
 use crate::sql::list;
-use orion_pgtypes::cast::Context;
 use orion_pgtypes::{Base, Error, Result, state};
 use sqlparser::ast::{
-    self, Distinct, Expr, FunctionArguments, GroupByExpr, NamedWindowExpr, OrderByExpr, Select, SelectItem,
+    self, Distinct, Expr, GroupByExpr, NamedWindowExpr, OrderByExpr, Select, SelectItem,
     SelectItemQualifiedWildcardKind as Qualifier,
 };
 use std::ops::Range;
@@ -209,7 +208,7 @@ impl Analyzer<'_> {
         Ok(items[index].value.clone())
     }
 
-    /// Analyzes a result list. `set_config` needs to be a whole item of a query without tables.
+    /// Analyzes a result list.
     pub(super) fn items(&mut self, projection: &[SelectItem], has_no_tables: bool) -> Result<Vec<Field>> {
         let mut items = Vec::new();
         for item in projection {
@@ -240,53 +239,17 @@ impl Analyzer<'_> {
                 other => return Err(unsupported("the item", other)),
             };
             let uses = self.scope().uses.len();
-            let value = match self.set_config(expr, has_no_tables)? {
-                Some(arguments) => {
-                    let value = arguments[1].clone();
-                    items.splice(
-                        self.hidden_items(),
-                        arguments.into_iter().map(|it| Field::new("", it)),
-                    );
-                    value
-                }
-                None => self.expr(expr)?,
+            let value = match has_no_tables {
+                true => self.session_call(expr, &mut items)?,
+                false => None,
             };
+            let value = value.map_or_else(|| self.expr(expr), Ok)?;
             if value.value().is_some() {
                 self.scope().uses.truncate(uses);
             }
             items.push(Field::new(name.unwrap_or_else(|| label(expr)), value));
         }
         Ok(items)
-    }
-
-    /// Makes room for the arguments of one more `set_config` before the result's columns.
-    fn hidden_items(&mut self) -> Range<usize> {
-        let start = self.plan.hidden_columns;
-        (self.plan.hidden_columns, self.plan.changes_settings) = (start + 3, true);
-        start..start
-    }
-
-    fn set_config(&mut self, expr: &Expr, has_no_tables: bool) -> Result<Option<Vec<Typed>>> {
-        let is_outermost =
-            self.depth == 1 && self.plan.tag == "SELECT" && self.destination == Destination::Statement;
-        let arguments = match expr {
-            Expr::Function(function)
-                if has_no_tables && is_outermost && function_name(&function.name)? == "set_config" =>
-            {
-                match &function.args {
-                    FunctionArguments::List(list) if list.args.len() == 3 => {
-                        self.exprs(plain_arguments(&list.args)?)?
-                    }
-                    _ => return Ok(None),
-                }
-            }
-            _ => return Ok(None),
-        };
-        let typed = arguments.into_iter().zip([Base::Text, Base::Text, Base::Bool]);
-        typed
-            .map(|(value, base)| self.coerce(value, base.ty(), Context::Implicit))
-            .collect::<Result<_>>()
-            .map(Some)
     }
 
     /// SQLite would take the value of any row for a column that is not grouped.

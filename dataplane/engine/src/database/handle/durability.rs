@@ -37,6 +37,22 @@ impl Database {
         Ok(())
     }
 
+    /// Waits until a takeover could lose none of the commits that are applied now. A group without an archive is
+    /// never taken over.
+    pub async fn wait_until_archived(&self) -> Result<(), Error> {
+        if !self.group.has_archive() {
+            return Ok(());
+        }
+        let archived = timeout(
+            self.options.commit_deadline,
+            self.group.wait_until_archived(&self.entry),
+        );
+        let message = "the change did not reach the log archive in time, so it may or may not last";
+        archived
+            .await
+            .map_err(|_| Error::new(Code::CommitUnknown, message))
+    }
+
     /// INVARIANT: no write is acknowledged at a lower level than the database has. Tested by
     /// `writes_at_archive_durability_survive_the_loss_of_all_nodes` and
     /// `a_cloud_that_dies_with_its_bucket_loses_no_write_at_standby_durability`.

@@ -21,6 +21,9 @@ impl Database {
         self.check_not_superseded()?;
         self.wait_for_confirmation(options.read_policy, options).await?;
         self.wait_for_position(options).await?;
+        if options.read_policy.is_linearizable() && self.entry.prepared().is_some() {
+            Box::pin(self.wait_for_decision()).await?;
+        }
         self.check_not_superseded()?;
         if self.entry.has_left() {
             return Err(Error::moving());

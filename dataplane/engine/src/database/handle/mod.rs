@@ -6,11 +6,13 @@ mod controls;
 mod durability;
 mod fence;
 mod freshness;
+mod prepared;
 mod read;
 mod readers;
 mod replicas;
 mod restore;
 mod standby;
+mod watchers;
 mod write;
 
 use super::counters::Counters;
@@ -44,6 +46,7 @@ use tokio_util::task::TaskTracker;
 pub(super) use readers::connect;
 pub use replicas::{Pull, Transfer};
 pub use restore::Content;
+pub use watchers::ReadSet;
 pub(super) use write::deadline_passed;
 
 /// A database that is in use: its queue, its readers, its streams.
@@ -74,6 +77,7 @@ pub struct Database {
     past: OnceLock<Past>,
     landings: replicas::Landings,
     offers: replicas::Offers,
+    watchers: Arc<watchers::Watchers>,
 }
 
 /// What a view of the past has besides its own entry.
@@ -129,6 +133,7 @@ impl Database {
             past: OnceLock::new(),
             landings: Default::default(),
             offers: Default::default(),
+            watchers: Arc::default(),
             options,
         })
     }
@@ -235,6 +240,21 @@ impl Database {
     /// to leave. It may also complete without such a change.
     pub fn changed(&self) -> tokio::sync::futures::Notified<'_> {
         self.entry.changed.notified()
+    }
+
+    /// Its entry in the catalog.
+    pub fn entry(&self) -> &Arc<group::Database> {
+        &self.entry
+    }
+
+    /// Its group.
+    pub fn group(&self) -> &Arc<Group> {
+        &self.group
+    }
+
+    /// Whether a client has a connection of its own, and so perhaps an open transaction.
+    pub fn has_streams(&self) -> bool {
+        self.streams.load(Ordering::Acquire) > 0
     }
 
     /// The format level of its group.
@@ -415,7 +435,7 @@ impl Database {
     }
 
     /// Fails unless this node is the leader, which runs all writes and all streams that may write.
-    pub(super) fn check_leads(&self) -> Result<(), Error> {
+    pub fn check_leads(&self) -> Result<(), Error> {
         if let Some(standby) = self.standby.get() {
             return Err(standby.refusal());
         }

@@ -165,7 +165,7 @@ impl Queue {
         if state.is_write_locked || state.head.failed.is_some() {
             return None;
         }
-        if self.is_full(&state.head) {
+        if self.is_full(&state.head) || (!state.jobs.is_empty() && self.awaits_decision(&state.head)) {
             return None;
         }
         let job = state.jobs.pop()?;

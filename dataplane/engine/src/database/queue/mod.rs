@@ -28,6 +28,7 @@ mod keys;
 mod long_writes;
 mod pacing;
 mod pending_commits;
+mod prepared;
 mod propose;
 mod writer;
 

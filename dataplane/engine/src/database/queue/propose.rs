@@ -93,7 +93,8 @@ impl Queue {
         // A single disk syncs entries one after the other, so a second small entry would only wait there and
         // cost as much as a larger one. With peers, the disks and the network work in parallel.
         let starts_sooner = in_flight_count == 0 || has_peers;
-        let is_complete = !state.is_held() && (state.jobs.is_empty() || state.is_write_locked);
+        let is_complete = !state.is_held()
+            && (state.jobs.is_empty() || state.is_write_locked || self.awaits_decision(head));
         let is_ready = (starts_sooner && is_complete)
             || is_large
             || (state.first_pending).is_some_and(|first| first.elapsed() >= self.options.merge_time);

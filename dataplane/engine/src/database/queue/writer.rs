@@ -250,6 +250,13 @@ impl Queue {
             request.reply(Err(Error::not_leader(&self.group, message)), None);
             return Ran::Undone(None);
         }
+        if let Some(transaction) = request.prepares() {
+            match self.prepare(transaction, before, looked_at) {
+                Ok(()) => self.reply_when_visible(request, |request, at| request.reply(at, None)),
+                Err(error) => request.reply(Err(error), None),
+            }
+            return Ran::Undone(None);
+        }
         let recorded = key.map(|key| self.record(&key, before.commit_count, &*request));
         drop(before);
         self.reply_when_visible(request, |request, at| request.reply(at, recorded));

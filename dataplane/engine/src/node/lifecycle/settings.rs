@@ -96,6 +96,9 @@ impl Hosted {
             if policy.expires_at_ms().is_some() {
                 self.check_format("a time to live", entry::BRANCH_FORMAT)?;
             }
+            if policy.alarm().is_some() {
+                self.check_format("a schedule, a webhook or a saga", entry::ACTION_FORMAT)?;
+            }
             let set = entry::SetPolicy {
                 database: Bytes::copy_from_slice(database.id.as_bytes()),
                 policy: Some(policy),

@@ -263,6 +263,22 @@ async fn a_commit_of_another_epoch_is_refused() {
 }
 
 #[tokio::test]
+async fn a_prepared_database_takes_only_its_resolution() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut member = Member::with_database(dir.path());
+    let with = |member: &Member, records: Vec<Record>| CommitBody {
+        records,
+        ..member.body(1)
+    };
+    let prepare = with(&member, vec![entry::Prepared::record(uuid::Uuid::new_v4())]);
+    assert_eq!(member.commit(&prepare), Applied::Done(Some(Version(1))));
+    assert_eq!(member.commit(&member.body(2)), Applied::Refused(Refused::Version));
+    let resolve = with(&member, entry::Prepared::resolution().into());
+    assert_eq!(member.commit(&resolve), Applied::Done(Some(Version(2))));
+    assert_eq!(member.commit(&member.body(2)), Applied::Done(Some(Version(3))));
+}
+
+#[tokio::test]
 async fn a_commit_on_another_version_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut member = Member::with_database(dir.path());

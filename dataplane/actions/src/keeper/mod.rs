@@ -1,0 +1,124 @@
+//! The work that a leader does for its databases without a request.
+//!
+//! A database gets an [`Alarm`] in its policy before it gets a schedule, a time to live, a webhook or a saga. The policy
+//! follows it through moves and takeovers. The leader runs a `Keeper` for each such database, and waits for the decision
+//! of each prepared transaction. All these tasks end with its term.
+
+mod visits;
+
+use crate::{Server, transactions};
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use orion_api::{DatabaseId, Epoch};
+use orion_core::entry::Alarm;
+use orion_engine::database::Database;
+use orion_engine::node::{Hosted, Meant};
+use orion_group::group::{self, Group};
+use orion_http::http::HttpError;
+use orion_session::Error;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use uuid::Uuid;
+use visits::Keeper;
+
+/// The alarm of a database that was created from a template, and that no keeper has seen yet.
+const INHERITED: Alarm = Alarm {
+    version: None,
+    due_ms: None,
+    starts_copies: true,
+};
+
+/// Makes sure that this leader and all later ones keep the database. Call it before a write that leaves work.
+pub(crate) async fn set_alarm(server: &Server, database: &Database) -> Result<(), Error> {
+    if database
+        .entry()
+        .policy()
+        .alarm()
+        .is_some_and(|it| it != INHERITED)
+    {
+        return Ok(());
+    }
+    let set = |alarm: Option<Alarm>| {
+        Some(Alarm {
+            version: None,
+            due_ms: Some(0),
+            ..alarm.unwrap_or_default()
+        })
+    };
+    change_alarm(server, database.group(), database.entry(), set).await
+}
+
+async fn change_alarm(
+    server: &Server,
+    group: &Group,
+    entry: &group::Database,
+    change: impl FnOnce(Option<Alarm>) -> Option<Alarm>,
+) -> Result<(), Error> {
+    let node = server.node.upgrade().ok_or_else(Error::moving)?;
+    let meant = Meant::new(entry.name.as_str(), Some(entry.id));
+    let changed = node.change_policy(meant, |policy| policy.with_alarm(change(policy.alarm())));
+    Box::pin(changed)
+        .await
+        .map(drop)
+        .map_err(|error| HttpError::in_group(&group.name, error).into())
+}
+
+pub(crate) async fn supervise(server: Arc<Server>, groups: BoxStream<'static, Arc<Hosted>>) {
+    let follow = |hosted: Arc<Hosted>| follow_terms(Arc::clone(&server), Arc::clone(&hosted.group));
+    groups.for_each_concurrent(None, follow).await;
+}
+
+async fn follow_terms(server: Arc<Server>, group: Arc<Group>) {
+    while group.wait_until_serving().await.is_ok() {
+        match group.serving_term() {
+            Some(term) => tokio::select! {
+                () = lead(&server, &group) => {}
+                () = group.wait_until_term_is_over(term) => {}
+            },
+            None => tokio::time::sleep(Duration::from_millis(100)).await,
+        }
+    }
+}
+
+/// A database's keeper, or its wait for the decision of a transaction.
+type Duty = (DatabaseId, Epoch, Option<Uuid>);
+
+async fn lead(server: &Arc<Server>, group: &Arc<Group>) {
+    let (mut tasks, mut running) = (JoinSet::<Duty>::new(), HashSet::<Duty>::new());
+    let mut entries = group.catalog.all();
+    loop {
+        for entry in entries.drain(..).filter(|it| it.holds_name()) {
+            let duty = (entry.id, entry.epoch, None);
+            if entry.policy().alarm().is_some() && running.insert(duty) {
+                let keeper = Keeper::new(Arc::clone(server), Arc::clone(group), Arc::clone(&entry));
+                tasks.spawn(async move {
+                    keeper.run().await;
+                    duty
+                });
+            }
+            if let Some(prepared) = entry.prepared()
+                && let duty = (entry.id, entry.epoch, Some(prepared.transaction()))
+                && running.insert(duty)
+            {
+                let (server, database) = (
+                    Arc::clone(server),
+                    server.databases.open(Arc::clone(group), &entry),
+                );
+                tasks.spawn(async move {
+                    transactions::await_decision(&server, &database, prepared).await;
+                    duty
+                });
+            }
+        }
+        tokio::select! {
+            ids = group.catalog.next_acting() => entries.extend(ids.into_iter().filter_map(|id| group.catalog.get(id))),
+            // The database may have got the same duty again while its task ended.
+            Some(Ok(duty)) = tasks.join_next() => {
+                running.remove(&duty);
+                entries.extend(group.catalog.get(duty.0));
+            }
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! The steps that the routes of a database share: authorization, parsing and the reply.
+
+use crate::{Server, invalid, rows};
+use axum::extract::{self, FromRequest, FromRequestParts, Path};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use http::header::CONTENT_TYPE;
+use orion_api::Code;
+use orion_core::entry::ACTION_FORMAT;
+use orion_engine::database::{Access, IdempotencyKey};
+use orion_http::http::{HttpError, procedures};
+use orion_session::{Authorized, Error, Job, Replying};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+pub(crate) type Reply = Result<Response, HttpError>;
+
+/// LIMIT: a client's body.
+pub(crate) const BODY_BYTES_MAX: usize = 1 << 20;
+
+const NAME_BYTES_MAX: usize = 256;
+
+/// An authorized request.
+pub(crate) struct Request {
+    pub server: Arc<Server>,
+    pub authorized: Authorized,
+    /// This and the next are empty if the path has none.
+    pub name: String,
+    pub id: String,
+    pub query: String,
+    /// Only a route that can replay its reply passes it on.
+    key: Option<IdempotencyKey>,
+    body: Bytes,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Segments {
+    database: String,
+    name: String,
+    id: String,
+}
+
+impl FromRequest<Arc<Server>> for Request {
+    type Rejection = HttpError;
+
+    async fn from_request(request: extract::Request, server: &Arc<Server>) -> Result<Request, HttpError> {
+        let (mut parts, body) = request.into_parts();
+        let path = Path::<Segments>::from_request_parts(&mut parts, &()).await;
+        let Path(Segments { database, name, id }) = path.map_err(|error| invalid(error.body_text()))?;
+        let (mut authorized, body) =
+            procedures::receive(&server.parts.http, Some(&database), &parts, body).await?;
+        if name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
+            return Err(invalid(format!(
+                "a name can have {NAME_BYTES_MAX} bytes, and no control character"
+            ))
+            .into());
+        }
+        Ok(Request {
+            server: Arc::clone(server),
+            key: authorized.key().take(),
+            query: parts.uri.query().unwrap_or_default().to_owned(),
+            authorized,
+            name,
+            id,
+            body,
+        })
+    }
+}
+
+impl Request {
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Error> {
+        parse(&self.body)
+    }
+
+    pub fn has_key(&self) -> bool {
+        self.key.is_some()
+    }
+
+    /// Runs a job, and replies with its result.
+    pub async fn reply<T: Serialize + 'static>(&mut self, job: Job<T>) -> Reply {
+        *self.authorized.key() = self.key.take();
+        let called = self.authorized.call(Replying(job)).await?;
+        Ok(procedures::reply(&self.authorized, called, "application/json"))
+    }
+}
+
+/// Parses a client's body as a JSON object. An empty body counts as `{}`.
+pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
+    if body.len() > BODY_BYTES_MAX {
+        let message = format!("the body is larger than {BODY_BYTES_MAX} bytes, the limit for this route");
+        return Err(Error::new(Code::RequestTooLarge, message));
+    }
+    let text = orion_api::text::decode(body).map_err(|error| invalid(format!("invalid body: {error}")))?;
+    let object = match text.trim_start().chars().next() {
+        None => "{}",
+        Some('{') => &text,
+        Some(_) => return Err(invalid("the body must be a JSON object")),
+    };
+    orion_api::json::from_str(object).map_err(|error| invalid(format!("invalid body: {error}")))
+}
+
+pub(crate) fn json(value: &impl Serialize) -> Reply {
+    Ok(([(CONTENT_TYPE, "application/json")], rows::encode(value)).into_response())
+}
+
+/// Fails unless the token may write, this node leads, and all members know actions.
+pub(crate) fn check_writes(request: &mut Authorized) -> Result<(), Error> {
+    if request.options().access == Access::Read {
+        return Err(request.database().read_only());
+    }
+    request.database().check_leads()?;
+    match request.database().format_level() < ACTION_FORMAT {
+        true => Err(Error::new(
+            Code::FormatPending,
+            format!(
+                "this needs format level {ACTION_FORMAT}; upgrade all members of the group and finalize the upgrade"
+            ),
+        )),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,212 @@
+//! `POST /v1/transaction`: changes several databases atomically, by two-phase commit. The node that gets the request
+//! coordinates it.
+//!
+//! 1. Each `participant` runs its statements and logs their pages as prepared, in the order of the names. It takes no
+//!    other write from then on.
+//! 2. Each one votes, once its archive has that entry. No takeover can lose its part any more.
+//! 3. The decision is one object in the store, written with put-if-absent. The coordinator proposes "commit", and a
+//!    participant that has waited too long proposes "abort". A lost coordinator therefore blocks nothing.
+//! 4. Each participant logs the outcome.
+//!
+//! INVARIANT: only the coordinator deletes a decision, after it has proposed its own and every archive has the
+//! outcome. `model` checks this and the other rules.
+
+#[cfg(test)]
+mod model;
+mod participant;
+
+pub(crate) use participant::{Step, await_decision};
+
+use crate::calls::Call;
+use crate::request::{self, BODY_BYTES_MAX, Reply, json};
+use crate::statements::{self, Statement};
+use crate::{Server, invalid};
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::routing::post;
+use futures::future::{join_all, try_join_all};
+use http::request::Parts;
+use orion_api::{Code, DatabaseName};
+use orion_core::error_chain;
+use orion_http::http::{procedures, read_small_body};
+use orion_session::{Error, Session};
+use orion_storage::owner::Decision;
+use participant::{At, Prepared};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use uuid::Uuid;
+
+/// LIMIT: the databases of one transaction.
+const DATABASES_MAX: usize = 16;
+
+/// How long the reply waits for the participants to log the outcome. A late one reads the decision itself.
+const FINISH_WAIT: Duration = Duration::from_secs(2);
+
+/// After this time the archives have the outcome without an object of their own.
+const SETTLE_DELAY: Duration = Duration::from_secs(3);
+
+pub(crate) fn router() -> Router<Arc<Server>> {
+    Router::new().route("/v1/transaction", post(handle))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Request {
+    databases: Vec<Part>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Part {
+    database: DatabaseName,
+    statements: Vec<Statement>,
+}
+
+#[derive(Serialize)]
+struct Committed {
+    /// By the name of the database.
+    results: BTreeMap<String, Box<RawValue>>,
+}
+
+async fn handle(State(server): State<Arc<Server>>, parts: Parts, body: Body) -> Reply {
+    if parts.headers.contains_key("idempotency-key") {
+        let message =
+            "a transaction across databases takes no idempotency key; let it insert a unique row instead";
+        return Err(invalid(message).into());
+    }
+    let pace = server.parts.http.settings.body_pace;
+    let Request { mut databases } =
+        request::parse(&read_small_body(&parts.headers, body, BODY_BYTES_MAX as u64, pace).await?)?;
+    databases.sort_by(|a, b| a.database.cmp(&b.database));
+    if !(1..=DATABASES_MAX).contains(&databases.len())
+        || databases.windows(2).any(|it| it[0].database == it[1].database)
+    {
+        return Err(invalid(format!(
+            "a transaction needs 1 to {DATABASES_MAX} databases, each of them once"
+        ))
+        .into());
+    }
+    databases
+        .iter()
+        .try_for_each(|part| statements::check(&part.statements))?;
+    let coordinator = Coordinator {
+        id: Uuid::new_v4(),
+        token: procedures::token(&parts).map(str::to_owned),
+        participants: Vec::new(),
+        server,
+    };
+    // A client that leaves must not keep the participants waiting.
+    let ended = tokio::spawn(coordinator.run(databases)).await;
+    json(&ended.map_err(|error| Error::new(Code::CommitUnknown, error.to_string()))??)
+}
+
+impl Server {
+    async fn root_id(&self) -> Result<Uuid, Error> {
+        let id = self.root_id.get_or_try_init(|| self.chains.root_id()).await;
+        id.copied()
+            .map_err(|error| Error::new(Code::Unavailable, error_chain::text(&error)))
+    }
+}
+
+struct Coordinator {
+    server: Arc<Server>,
+    id: Uuid,
+    token: Option<String>,
+    /// Those that may have prepared, each with its position if it has.
+    participants: Vec<(Session, Option<At>)>,
+}
+
+impl Coordinator {
+    async fn run(mut self, parts: Vec<Part>) -> Result<Committed, Error> {
+        let results = match self.collect_votes(parts).await {
+            Ok(results) => results,
+            Err(error) => {
+                // No other node proposes "commit", so this needs no decision in the store.
+                self.finish(Decision::Abort).await;
+                let code = if error.code == Code::CommitUnknown {
+                    Code::Unavailable
+                } else {
+                    error.code
+                };
+                return Err(Error::new(
+                    code,
+                    format!("the transaction was rolled back: {}", error.message),
+                ));
+            }
+        };
+        fail::fail_point!("transaction::decide");
+        let decision = self
+            .server
+            .chains
+            .decide(self.id, Decision::Commit)
+            .await
+            .map_err(|error| {
+                let why = error_chain::text(&error);
+                Error::new(
+                    Code::CommitUnknown,
+                    format!("the transaction commits in all of its databases or in none: {why}"),
+                )
+            })?;
+        fail::fail_point!("transaction::finish");
+        self.finish(decision).await;
+        Arc::clone(&self.server).spawn(self.clean_up(decision));
+        match decision {
+            Decision::Commit => Ok(Committed { results }),
+            Decision::Abort => Err(Error::new(
+                Code::TransactionBusy,
+                "the transaction was rolled back, because one of its databases waited too long for the others; try again",
+            )),
+        }
+    }
+
+    async fn collect_votes(&mut self, parts: Vec<Part>) -> Result<BTreeMap<String, Box<RawValue>>, Error> {
+        let (root, id, mut results) = (self.server.root_id().await?, self.id, BTreeMap::new());
+        for Part { database, statements } in parts {
+            let session = |id| self.server.session(database.as_str(), id, self.token.as_deref());
+            let prepare = Call::Transaction(Step::Prepare { id, root, statements });
+            let prepared: Result<Prepared, _> = self.server.ask(&session(None), prepare).await;
+            let known = prepared.as_ref().ok();
+            self.participants
+                .push((session(known.map(|it| it.database)), known.map(|it| it.at)));
+            let prepared =
+                prepared.map_err(|error| Error::new(error.code, format!("{database}: {}", error.message)))?;
+            results.insert(database.to_string(), prepared.results);
+        }
+        try_join_all(self.ask_all(|_| Step::Vote { id })).await?;
+        Ok(results)
+    }
+
+    fn ask_all(&self, step: impl Fn(Option<At>) -> Step) -> Vec<impl Future<Output = Result<(), Error>>> {
+        let all = self.participants.iter();
+        all.map(|(session, at)| self.server.ask(session, Call::Transaction(step(*at))))
+            .collect()
+    }
+
+    async fn finish(&self, decision: Decision) {
+        let id = self.id;
+        drop(
+            timeout(
+                FINISH_WAIT,
+                join_all(self.ask_all(|_| Step::Finish { id, decision })),
+            )
+            .await,
+        );
+    }
+
+    /// Deletes the decision. After a failure it stays, which costs only its few bytes.
+    async fn clean_up(self, decision: Decision) {
+        sleep(SETTLE_DELAY).await;
+        let id = self.id;
+        if try_join_all(self.ask_all(|at| Step::Settle { id, decision, at }))
+            .await
+            .is_ok()
+        {
+            drop(self.server.chains.forget_decision(id).await);
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! A database as a participant of a transaction across databases. A unit [prepares](crate::database::Work::prepares)
+//! its part, and [`Database::resolve`] ends it.
+
+use super::{Database, deadline_passed, stopped};
+use crate::database::Error;
+use orion_api::Code;
+use orion_core::durable;
+use orion_core::encryption::open_record;
+use orion_core::entry::PreparedPages;
+use orion_storage::owner::Decision;
+use prost::Message;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use uuid::Uuid;
+
+/// The pause while another resolution is in flight.
+const RETRY: Duration = Duration::from_millis(2);
+
+impl Database {
+    /// INVARIANT: a strong read waits for a prepared transaction, whose client may already know that it has committed.
+    /// Tested by `a_transaction_outlives_its_coordinator`.
+    pub(super) async fn wait_for_decision(&self) -> Result<(), Error> {
+        let Some(prepared) = self.entry.prepared() else {
+            return Ok(());
+        };
+        let resolved = self
+            .group
+            .wait_applied_for_client(|| self.entry.prepared() != Some(prepared));
+        timeout(self.options.commit_deadline, resolved).await.map_err(|_| {
+            let message = "the database waits for the decision of a transaction across databases; nothing was done, try again";
+            Error::new(Code::TransactionBusy, message)
+        })
+    }
+
+    /// Logs the outcome of a transaction, unless it is not prepared here. This node must lead.
+    pub async fn resolve(&self, transaction: Uuid, decision: Decision) -> Result<(), Error> {
+        let resolve = async {
+            while let Some(prepared) = self.entry.prepared().filter(|it| it.transaction() == transaction) {
+                self.check_served()?;
+                self.check_leads()?;
+                self.queue.prepare_key().await?;
+                let pages = match decision {
+                    Decision::Commit => match self.prepared_pages().await {
+                        Err(_) if self.entry.prepared() != Some(prepared) => break,
+                        pages => Some(pages?),
+                    },
+                    Decision::Abort => None,
+                };
+                match self.queue.resolve(prepared, pages) {
+                    Some(outcome) => drop(outcome.await.map_err(|_| stopped())??),
+                    None => sleep(RETRY).await,
+                }
+            }
+            Ok(())
+        };
+        let resolved = timeout(self.options.commit_deadline, resolve).await;
+        resolved.unwrap_or_else(|_| Err(deadline_passed()))
+    }
+
+    async fn prepared_pages(&self) -> Result<PreparedPages, Error> {
+        let (pages, snapshot) = (Arc::clone(&self.group.pages), self.entry.published.load_full());
+        let key = self.group.keys().cached(self.entry.id);
+        let read = move || {
+            let record = pages
+                .record(&snapshot, PreparedPages::KEY)
+                .map_err(|error| Error::read(&error))?;
+            let plain = record.and_then(|it| open_record(key.as_deref(), PreparedPages::KEY, &it));
+            let damaged = || {
+                Error::new(
+                    Code::Corrupt,
+                    "the pages of a prepared transaction cannot be read",
+                )
+            };
+            plain
+                .and_then(|it| PreparedPages::decode(it).ok())
+                .ok_or_else(damaged)
+        };
+        durable::run_blocking(read).await.map_err(|_| stopped())?
+    }
+}
