@@ -52,12 +52,55 @@ def orion(folder, port, *lines):
     config = [f"data_dir: {folder}/data", f"listen: 127.0.0.1:{port}", "log: {filter: warn}", *lines]
     (folder / "orion.yaml").write_text("\n".join(config))
     with running([ORION, "server", "--config", folder / "orion.yaml"], folder / "log") as process:
-        yield Server(f"http://127.0.0.1:{port}", process)
+        server = Server(f"http://127.0.0.1:{port}", process)
+        try:
+            yield server
+        finally:
+            server.process.send_signal(signal.SIGINT)
+            server.process.wait()
+
+
+@contextlib.contextmanager
+def group(folder, *lines):
+    """Three nodes, each with its PostgreSQL port as `postgres`."""
+    ports = free_ports(9)
+    peers = [f"127.0.0.1:{port}" for port in ports[6:]]
+    with contextlib.ExitStack() as stack:
+        nodes = []
+        for http, postgres, peer in zip(ports[:3], ports[3:6], peers, strict=True):
+            own = [
+                f"object_store: {{url: 'file://{folder}/objects'}}",
+                f"cluster: {{listen: '{peer}', peers: {peers}}}",
+                f"postgres: {{listen: '127.0.0.1:{postgres}', dialect: postgres}}",
+            ]
+            nodes.append(stack.enter_context(orion(folder / str(http), http, *own, *lines)))
+            nodes[-1].postgres = f"postgresql://test@127.0.0.1:{postgres}"
+        for node in nodes:
+            node.wait()
+
+        def has_three_voters():
+            found = nodes[0].json("GET /_orion/v1/groups/default")
+            assert sum(it["votes"] for it in found["members"]) == 3 and not found.get("changes_voters")
+
+        eventually(has_three_voters)
+        yield nodes
 
 
 class Server:
     def __init__(self, url, process):
         self.url, self.process = url, process
+
+    def crash(self):
+        """Kills the process, and starts it again."""
+        self.process.kill()
+        self.process.wait()
+        self.process = subprocess.Popen(self.process.args, stdout=subprocess.DEVNULL)
+        self.wait()
+
+    def json(self, route, body=None):
+        method, path = route.split()
+        data = body and json.dumps(body).encode()
+        return json.load(DIRECT.open(urllib.request.Request(self.url + path, data, method=method)))
 
     def wait(self):
         eventually(lambda: DIRECT.open(f"{self.url}/readyz"))

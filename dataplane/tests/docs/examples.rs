@@ -5,7 +5,16 @@ use orion_testkit::reference::read;
 use std::path::Path;
 use std::process::Command;
 
-const PAGES: [&str; 6] = ["analytics", "graphs", "places", "text", "time-series", "vectors"];
+const PAGES: [&str; 8] = [
+    "across-databases",
+    "analytics",
+    "graphs",
+    "places",
+    "procedures",
+    "text",
+    "time-series",
+    "vectors",
+];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_examples_print_what_their_pages_say() {

@@ -158,6 +158,21 @@ const BUCKET_ROUTES: [[&str; 3]; 13] = [
     ],
 ];
 
+/// Each line has the methods, the path and the meaning.
+const ACTION_ROUTES: &str = "\
+GET, POST | /{database}/live | Streams a [live query](../use/live.md#live-queries).
+GET | /{database}/{kind} | Lists the `procedures`, `schedules`, `ttl` or `webhooks`.
+GET, PUT, DELETE | /{database}/{kind}/{name} | Returns, [defines](../use/procedures.md#definitions) or deletes one of them.
+POST | /{database}/procedures/{name} | Runs a [procedure](../use/procedures.md).
+POST | /{database}/{kind}/{name}/pause | Pauses a schedule, a time to live or a webhook.
+POST | /{database}/{kind}/{name}/resume | Resumes it.
+GET | /{database}/webhooks/{name}/secret | Returns the key of a [webhook's](../use/live.md#webhooks) signatures to an admin.
+GET, POST | /{database}/locks/{name} | Lists the holders of a [lock](../use/across-databases.md#locks), or takes it.
+PUT, DELETE | /{database}/locks/{name}/{id} | Renews or releases a lease.
+POST | /v1/transaction | Runs a [transaction across databases](../use/across-databases.md#transactions).
+GET | /{database}/sagas | Lists the [sagas](../use/across-databases.md#sagas) that are unfinished or abandoned.
+GET, PUT, DELETE | /{database}/sagas/{name} | Returns, starts or deletes a saga.";
+
 const HEADERS: [[&str; 2]; 16] = [
     [
         "authorization",
@@ -272,6 +287,15 @@ fn bucket_routes() -> String {
     table(["route", "meaning"], rows)
 }
 
+fn action_routes() -> String {
+    let cells = |line: &str| <[String; 3]>::try_from(Vec::from_iter(line.split(" | ").map(str::to_owned)));
+    let rows = ACTION_ROUTES
+        .lines()
+        .map(|line| cells(line).expect("three cells"));
+    let rows = rows.map(|[methods, path, meaning]| [methods, format!("`{path}`"), meaning]);
+    table(["methods", "path", "meaning"], rows)
+}
+
 fn headers() -> String {
     for name in literals_after("HeaderName::from_static(\"x-") {
         assert!(
@@ -332,6 +356,7 @@ fn the_http_reference_is_current() {
          ## CRDT bucket routes\n\n\
          These paths must follow the name of a database. `/kv`, `/set` and `/counter` can replace\n\
          `/bucket/{{bucket}}`. [CRDT buckets](../use/buckets.md) describes the bodies and replies.\n\n{}\n\
+         ## Routes of actions\n\n{}\n\
          ## Headers\n\n{}\n\
          ## Admin routes\n\n\
          [openapi.json](../../dataplane/api/openapi.json) has the parameters, bodies and replies.\n\n{}\n\
@@ -340,6 +365,7 @@ fn the_http_reference_is_current() {
          status 200. SQLite's own errors keep their names, such as `SQLITE_CONSTRAINT_UNIQUE`.\n\n{}",
         routes(),
         bucket_routes(),
+        action_routes(),
         headers(),
         admin_routes(),
         error_codes(),

@@ -5,6 +5,7 @@
 
 #![allow(clippy::print_stdout, reason = "seeds and counts, to diagnose a failed run")]
 
+mod actions;
 mod automatic;
 mod branches;
 mod crashes;

@@ -4,6 +4,7 @@
 //! performs the operation, checks its own result, and changes the model to what the servers must have
 //! afterwards. The caller then compares all databases and listings.
 
+mod actions;
 mod databases;
 mod fleet;
 mod groups;
@@ -61,6 +62,7 @@ pub static ALL: &[Operation] = &[
     operation!("index", 2, WithMoves, databases::index),
     operation!("query", 1, WithMoves, fleet::query),
     operation!("parquet", 2, WithMoves, fleet::parquet),
+    operation!("act", 3, WithMoves, actions::act),
     operation!("list", 1, WithMoves, fleet::list),
     operation!("move", 1, Never, groups::move_within_server),
     operation!("move-and-drop", 2, Never, groups::move_and_drop),

@@ -1,0 +1,135 @@
+//! Locks, and single transactions and sagas.
+
+use super::transfers::{BALANCE, open_account, saga, transaction};
+use super::{Api, integer};
+use crate::fleet::{fail_over, member};
+use crate::site::{Root, eventually};
+use orion_api::Code;
+use serde_json::json;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fencing_tokens_only_rise() {
+    let root = Root::new().await;
+    let (mut a, b) = tokio::join!(member(&root, "a", "off", ""), member(&root, "b", "off", ""));
+    open_account(&b, "app", "b").await;
+    let (api, lock) = (Api::at(b.url(), None), "POST /app/locks/job");
+    let shared = [
+        api.ok(lock, json!({"mode": "shared"})).await,
+        api.ok(lock, json!({"mode": "shared"})).await,
+    ];
+    api.refused(lock, json!({"wait_ms": 50}), Code::LockHeld).await;
+    let mut last = 0;
+    for lease in shared {
+        last = last.max(lease["token"].as_i64().expect("a token"));
+        let id = lease["id"].as_str().expect("an id");
+        api.ok(&format!("PUT /app/locks/job/{id}"), "").await;
+        api.ok(&format!("DELETE /app/locks/job/{id}"), "").await;
+        api.refused(&format!("PUT /app/locks/job/{id}"), "", Code::NotFound)
+            .await;
+    }
+    // No lease is released, so each grant waits for the end of the last one.
+    let mut take = async |ttl_ms: u32| {
+        let request = json!({"ttl_ms": ttl_ms, "wait_ms": 5000});
+        let lease = eventually("a grant", async || api.send(lock, &request).await).await;
+        let token = lease["token"].as_i64().expect("a token");
+        assert!(token > std::mem::replace(&mut last, token), "{lease}");
+    };
+    let version = b.database("app").await.version.0;
+    take(100).await;
+    take(100).await;
+    b.db(&format!("restore app --in-place --at v{version}"))
+        .await
+        .expect("restored");
+    take(100).await;
+    b.db("move app --target-group a").await.expect("moved");
+    fail_over(&b, "a", "b").await;
+    take(100).await;
+    let held = api.ok("POST /app/locks/long", json!({"ttl_ms": 600_000})).await;
+    a.destroy();
+    b.took_over().await;
+    take(100).await;
+    api.refused("POST /app/locks/long", "", Code::LockHeld).await;
+    assert_eq!(
+        api.ok("GET /app/locks/long", "").await["holders"][0]["token"],
+        held["token"]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_outlives_its_coordinator() {
+    let root = Root::new().await;
+    let (mut a, b) = tokio::join!(member(&root, "a", "off", ""), member(&root, "b", "off", ""));
+    open_account(&a, "x", "a").await;
+    open_account(&a, "y", "b").await;
+    let api = Api::at(a.url(), None);
+    let error = api
+        .refused(
+            "POST /v1/transaction",
+            transaction("t0", "y", "x", 5000),
+            Code::UnexpectedChanges,
+        )
+        .await;
+    assert!(error.contains("rolled back: y: statement 1"), "{error}");
+    for (id, point, balance) in [
+        ("t1", "transaction::decide", 1000),
+        ("t2", "transaction::finish", 1007),
+    ] {
+        a.restart_to_die_at(point).await;
+        api.send("POST /v1/transaction", transaction(id, "x", "y", 7))
+            .await
+            .expect_err("the server dies");
+        a.nodes[0].exited().await;
+        // The first read has the outcome, although the coordinator is still down.
+        assert_eq!(integer(&b, "y", BALANCE).await, balance, "{point}");
+        b.sql("y", "UPDATE account SET balance = balance")
+            .await
+            .expect("it takes writes");
+        a.start().await;
+        assert_eq!(integer(&a, "x", BALANCE).await, 2000 - balance, "{point}");
+    }
+    let left = root.files("transactions").len();
+    let done = api
+        .ok("POST /v1/transaction", transaction("t3", "x", "y", 1))
+        .await;
+    assert_eq!(done["results"]["y"][0]["changes"], 1);
+    eventually("its decision is deleted", async || {
+        (root.files("transactions").len() == left).then_some(()).ok_or(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_saga_waits_for_a_database_and_compensates_after_a_failure() {
+    let root = Root::new().await;
+    let (mut a, b) = tokio::join!(member(&root, "a", "off", ""), member(&root, "b", "off", ""));
+    open_account(&a, "x", "a").await;
+    open_account(&a, "y", "b").await;
+    let api = Api::at(a.url(), None);
+    let (start, steps) = ("PUT /x/sagas/s1?wait_ms=30000", saga("s1", "x", "y", 7));
+    for _ in 0..2 {
+        assert_eq!(api.ok(start, &steps).await["state"], "completed");
+    }
+    api.refused(start, saga("s1", "x", "y", 8), Code::IdempotencyConflict)
+        .await;
+    let failed = api
+        .ok("PUT /x/sagas/s2?wait_ms=30000", saga("s2", "y", "x", 5000))
+        .await;
+    assert_eq!(failed["state"], "compensated");
+    assert!(failed["cause"].to_string().contains("step 2"), "{failed}");
+
+    // The first step commits. The second one meets an open transaction, and then its driver dies.
+    let mut stream = b.admin().with_database("y").stream();
+    stream.sequence("BEGIN IMMEDIATE").await.expect("the write lock");
+    api.ok("PUT /x/sagas/s3", saga("s3", "y", "x", 1)).await;
+    api.until("/x/sagas/s3", |it| it["applied_steps"] == 1).await;
+    a.db("branch x copy").await.expect("a branch");
+    a.kill();
+    drop(stream.close().await);
+    a.start().await;
+    api.until("/x/sagas/s3", |it| it["state"] == "completed").await;
+    assert_eq!(
+        (integer(&a, "x", BALANCE).await, integer(&a, "y", BALANCE).await),
+        (994, 1006)
+    );
+    assert_eq!(api.ok("GET /copy/sagas", "").await[0]["state"], "paused");
+}
