@@ -46,8 +46,14 @@ impl Placement {
             return Some(local.catalog.format_level());
         }
         let fleet = self.fleet()?;
-        let reports = fleet.groups(fleet.settings.interval).await.ok()?;
-        Some(reports.iter().find(|it| it.name == *group)?.format_level)
+        // The cached reports may lack a group that has just joined.
+        for age in [fleet.settings.interval, Duration::ZERO] {
+            let reports = fleet.groups(age).await.unwrap_or_default();
+            if let Some(report) = reports.iter().find(|it| it.name == *group) {
+                return Some(report.format_level);
+            }
+        }
+        None
     }
 
     /// The database of this name, if another server of the fleet has it. `headers` have the token to ask
