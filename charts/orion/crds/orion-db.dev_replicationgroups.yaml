@@ -1018,6 +1018,9 @@ spec:
               protocols:
                 description: The client protocols that the nodes serve besides HTTP.
                 properties:
+                  grpc:
+                    description: "Whether to serve gRPC on port 50051, and add `ORION_GRPC_TARGET` to the Secrets of Databases."
+                    type: boolean
                   postgres:
                     default: false
                     description: |-
@@ -1267,6 +1270,21 @@ spec:
                     - Automatic
                     - Manual
                     type: string
+                type: object
+              webhooks:
+                description: Settings for the webhooks of the group's databases.
+                properties:
+                  urls:
+                    description: The URL prefixes under which a webhook may lie. Without any, no webhook is sent.
+                    items:
+                      maxLength: 512
+                      type: string
+                      x-kubernetes-validations:
+                      - message: "urls: each must be an http:// or https:// URL without a user or a query"
+                        rule: "self.matches('^https?://([-_.a-zA-Z0-9]+|\\\\[[0-9a-fA-F:]+\\\\])(:[0-9]{1,5})?(/[^ ?#]*)?$')"
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-type: atomic
                 type: object
             required:
             - memberSets

@@ -20,12 +20,14 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use futures::{Stream, StreamExt};
 use http::request::Parts;
 use http::{HeaderName, header};
 use orion_api::client::Client;
 use orion_api::error::ErrorBody;
 use orion_api::{Code, Version};
 use orion_http::http::{HttpError, client_of};
+use std::convert::Infallible;
 use std::sync::Arc;
 use subscription::Subscription;
 use tokio_util::sync::CancellationToken;
@@ -49,23 +51,48 @@ pub struct Server {
     pub stop: CancellationToken,
 }
 
+impl Server {
+    /// Streams the feed of the client's database in pages, until the server stops. An empty page is a heartbeat.
+    pub async fn subscribe(
+        self: Arc<Self>,
+        client: Client,
+        start: Start,
+        tables: Vec<String>,
+    ) -> Result<impl Stream<Item = Result<Vec<Item>, HttpError>>, HttpError> {
+        let database = client.database().unwrap_or_default().to_owned();
+        let mut reader = Reader::open(Box::new(client), start, tables).await?;
+        // The first page comes before the headers, so that a refusal has its own status.
+        let first = reader.read().await?;
+        let permit = self.permits.take(&database)?;
+        Ok(Subscription::new(self, reader, permit).into_stream(first))
+    }
+}
+
 /// Returns the feed's route.
-pub fn router(server: Server) -> Router {
+pub fn router(server: Arc<Server>) -> Router {
     Router::new()
         .route("/{database}/changes", get(subscribe))
-        .with_state(Arc::new(server))
+        .with_state(server)
 }
 
 async fn subscribe(State(server): State<Arc<Server>>, mut parts: Parts) -> Result<Response, HttpError> {
     let client = client_of(&server.client, &mut parts).await?;
     let (start, tables) = parameters(&parts)?;
-    let database = client.database().unwrap_or_default().to_owned();
-    let mut reader = Reader::open(Box::new(client), start, tables).await?;
-    // The first page comes before the headers, so that a refusal has its own status.
-    let first = reader.read().await?;
-    let permit = server.permits.take(&database)?;
-    let stream = Subscription::new(server, reader, permit).into_stream(first);
-    Ok(event_stream(Body::from_stream(stream)))
+    let pages = server.subscribe(client, start, tables).await?;
+    let texts = pages.map(|page| Ok::<_, Infallible>(page.map_or_else(error_event, text_of)));
+    Ok(event_stream(Body::from_stream(texts)))
+}
+
+fn text_of(items: Vec<Item>) -> Vec<u8> {
+    let text = |Item { position, event }| match event {
+        Some(event) => [format!("id: {position}\ndata: ").as_bytes(), &event, b"\n\n"].concat(),
+        // It has data, because some clients ignore an id that comes alone.
+        None => format!("event: position\nid: {position}\ndata: {{}}\n\n").into_bytes(),
+    };
+    match items.is_empty() {
+        true => b":\n\n".to_vec(),
+        false => Vec::from_iter(items.into_iter().map(text)).concat(),
+    }
 }
 
 /// The last event of a stream that has failed.

@@ -6,11 +6,9 @@
 use crate::Server;
 use crate::permits::Permit;
 use crate::reader::{Item, Reader};
-use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use orion_api::{Code, Kind, Version};
 use orion_http::http::HttpError;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -44,21 +42,14 @@ impl Subscription {
         }
     }
 
-    /// Returns the stream, which starts with `first`. A failure ends it with an event named `error`.
-    pub(crate) fn into_stream(self, first: Vec<Item>) -> impl Stream<Item = Result<Bytes, Infallible>> {
+    /// Returns the stream of pages, which starts with `first`. A failure ends it.
+    pub(crate) fn into_stream(self, first: Vec<Item>) -> impl Stream<Item = Result<Vec<Item>, HttpError>> {
         let stopped = self.server.stop.clone().cancelled_owned();
-        let rest = stream::unfold(Some(self), |subscription| async move {
-            let mut subscription = subscription?;
-            Some(match subscription.next().await {
-                Ok(text) => (text, Some(subscription)),
-                Err(error) => (crate::error_event(error), None),
-            })
-        });
-        let all = stream::iter([text_of(first)]).chain(rest);
-        all.take_until(stopped).map(|text| Ok(text.into()))
+        let rest = stream::try_unfold(self, |mut it| async move { Ok(Some((it.next().await?, it))) });
+        stream::iter([Ok(first)]).chain(rest).take_until(stopped)
     }
 
-    async fn next(&mut self) -> Result<Vec<u8>, HttpError> {
+    async fn next(&mut self) -> Result<Vec<Item>, HttpError> {
         let heartbeat = Instant::now() + HEARTBEAT;
         loop {
             match self.reader.is_at_end() {
@@ -66,12 +57,9 @@ impl Subscription {
                 // A read may complete without waiting, and other connections share this thread.
                 false => tokio::task::yield_now().await,
             }
-            let text = self.read().await?;
-            if !text.is_empty() {
-                return Ok(text);
-            }
-            if Instant::now() >= heartbeat {
-                return Ok(b":\n\n".to_vec());
+            let items = self.read().await?;
+            if !items.is_empty() || Instant::now() >= heartbeat {
+                return Ok(items);
             }
         }
     }
@@ -87,7 +75,7 @@ impl Subscription {
         }
     }
 
-    async fn read(&mut self) -> Result<Vec<u8>, HttpError> {
+    async fn read(&mut self) -> Result<Vec<Item>, HttpError> {
         let deadline = Instant::now() + OUTAGE_MAX;
         loop {
             self.version = (self.server.version)(self.permit.database());
@@ -95,19 +83,10 @@ impl Subscription {
                 Err(error) if is_transient(error.code) && Instant::now() < deadline => {
                     sleep(RETRY_INTERVAL).await
                 }
-                result => return result.map(text_of),
+                result => return result,
             }
         }
     }
-}
-
-fn text_of(items: Vec<Item>) -> Vec<u8> {
-    let text = |Item { position, event }| match event {
-        Some(event) => [format!("id: {position}\ndata: ").as_bytes(), &event, b"\n\n"].concat(),
-        // It has data, because some clients ignore an id that comes alone.
-        None => format!("event: position\nid: {position}\ndata: {{}}\n\n").into_bytes(),
-    };
-    Vec::from_iter(items.into_iter().map(text)).concat()
 }
 
 fn is_transient(code: Code) -> bool {

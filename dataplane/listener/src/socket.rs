@@ -132,6 +132,11 @@ impl Socket {
         Ok(())
     }
 
+    /// Hands the connection to a library that does its own reading. Nothing must have been read.
+    pub fn into_transport(self) -> (Box<dyn Transport>, Presence) {
+        (self.io, self.presence)
+    }
+
     /// Lifts the limits for unauthenticated clients, and charges later messages to the session's database.
     pub fn log_in(&mut self, session: &Session) {
         self.is_logged_in = true;

@@ -24,9 +24,6 @@ use tokio::time::{sleep, timeout};
 /// How long a cancelled write may still finish. A write that is committing cannot be taken back.
 const COMMIT_GRACE: Duration = Duration::from_secs(1);
 
-/// A stream that cannot be closed in this time is left to expire.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-
 /// How a request runs.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Options {
@@ -201,7 +198,7 @@ impl Stream {
     pub async fn close(&mut self) {
         self.is_pinned = false;
         if let Some(baton) = self.baton.take() {
-            Box::pin(close(self.session.clone(), baton)).await;
+            Box::pin(self.session.close(baton)).await;
         }
     }
 
@@ -269,19 +266,10 @@ impl Stream {
 /// A transaction must not keep the write lock after its connection has ended.
 impl Drop for Stream {
     fn drop(&mut self) {
-        if let (Some(baton), Ok(runtime)) = (self.baton.take(), tokio::runtime::Handle::try_current()) {
-            runtime.spawn(close(self.session.clone(), baton));
+        if let Some(baton) = self.baton.take() {
+            self.session.close_later(baton);
         }
     }
-}
-
-async fn close(session: Session, baton: String) {
-    let (baton, requests) = (Some(baton), vec![Request::Close]);
-    let _ = timeout(
-        CLOSE_TIMEOUT,
-        session.pipeline(PipelineRequest { baton, requests }, 0),
-    )
-    .await;
 }
 
 /// Replaces the errors about batons, which mean nothing to this client.

@@ -357,6 +357,11 @@ redis:
   # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
   # listen: 127.0.0.1:6379
 
+# SQL and the change feed over gRPC.
+grpc:
+  # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
+  # listen: 127.0.0.1:50051
+
 # Registers, sets and counters over HTTP, which can converge with those of other databases.
 buckets:
   # The URL prefixes under which a bucket may have peers, such as https://eu.example.com. Every

@@ -8,21 +8,24 @@ use orion_engine::node::Node;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-pub(super) fn router(
+pub(super) fn feed(
     node: &Node,
-    config: &Config,
     client: Client,
     permits: Arc<orion_feed::Permits>,
     stop: &CancellationToken,
-) -> Router {
+) -> Arc<orion_feed::Server> {
     let groups = Arc::clone(&node.groups);
-    let feed = orion_feed::router(orion_feed::Server {
-        client: client.clone(),
+    Arc::new(orion_feed::Server {
+        client,
         version: Box::new(move |name| Some(groups.find(name)?.1.published.load().version)),
         permits,
         stop: stop.clone(),
-    });
-    feed.merge(orion_mcp::router(orion_mcp::Server {
+    })
+}
+
+pub(super) fn router(config: &Config, feed: Arc<orion_feed::Server>) -> Router {
+    let client = feed.client.clone();
+    orion_feed::router(feed).merge(orion_mcp::router(orion_mcp::Server {
         client,
         access: match config.mcp_allow_writes {
             true => Access::Write,

@@ -1,4 +1,4 @@
-//! Connects the PostgreSQL protocol, the Redis protocol, buckets and actions to the server.
+//! Connects the PostgreSQL protocol, the Redis protocol, gRPC, buckets and actions to the server.
 
 use super::{Error, bind};
 use crate::config::Config;
@@ -13,11 +13,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 /// The ports that the configuration enables.
 pub(super) struct Listeners {
     postgres: Option<TcpListener>,
     redis: Option<TcpListener>,
+    grpc: Option<TcpListener>,
 }
 
 impl Listeners {
@@ -32,6 +34,7 @@ impl Listeners {
         Ok(Listeners {
             postgres: bind(&mut config.postgres_listen).await?,
             redis: bind(&mut config.redis_listen).await?,
+            grpc: bind(&mut config.grpc_listen).await?,
         })
     }
 }
@@ -40,6 +43,7 @@ impl Listeners {
 pub(super) struct FrontEnds {
     postgres: Arc<orion_postgres::Server>,
     redis: Arc<orion_redis::Server>,
+    grpc: Arc<orion_grpc::Server>,
     buckets: Arc<orion_buckets::Server>,
     actions: Arc<orion_actions::Server>,
     cancellable: Arc<Registry>,
@@ -51,13 +55,13 @@ impl FrontEnds {
         config: &Config,
         gateway: &Gateway,
         http: &Arc<Http<NodeDatabases>>,
-        subscribers: &Arc<orion_feed::Permits>,
+        feed: &Arc<orion_feed::Server>,
         stop: &CancellationToken,
     ) -> FrontEnds {
         let parts = orion_actions::Parts {
             http: Arc::clone(http),
             gateway: gateway.clone(),
-            subscribers: Arc::clone(subscribers),
+            subscribers: Arc::clone(&feed.permits),
             webhook_urls: config.webhook_urls.clone(),
             stop: stop.clone(),
         };
@@ -70,6 +74,12 @@ impl FrontEnds {
             config.postgres_dialect,
         );
         let redis = orion_redis::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
+        let grpc = orion_grpc::Server::new(orion_grpc::Parts {
+            gateway: gateway.clone(),
+            feed: Arc::clone(feed),
+            readiness: Arc::clone(&http.readiness),
+            messages: http.message_limits(),
+        });
 
         let peer_urls = config.bucket_peer_urls.clone();
         let buckets = orion_buckets::Server::start(Arc::clone(http), node, peer_urls, stop.clone());
@@ -77,6 +87,7 @@ impl FrontEnds {
         FrontEnds {
             postgres,
             redis,
+            grpc,
             buckets,
             actions,
             cancellable,
@@ -93,8 +104,13 @@ impl FrontEnds {
 
     /// Serves the ports until `stop`, and returns when their last connection has closed.
     pub(super) async fn serve(self, listeners: Listeners, port: Port, stop: CancellationToken) {
-        let ports: [(_, Arc<dyn Protocol>); 2] =
-            [(listeners.postgres, self.postgres), (listeners.redis, self.redis)];
+        let follow_health = || AbortOnDropHandle::new(tokio::spawn(Arc::clone(&self.grpc).follow_health()));
+        let _health = listeners.grpc.is_some().then(follow_health);
+        let ports: [(_, Arc<dyn Protocol>); 3] = [
+            (listeners.postgres, self.postgres),
+            (listeners.redis, self.redis),
+            (listeners.grpc, self.grpc),
+        ];
         let mut serving = Vec::new();
         for (listener, protocol) in ports {
             serving.extend(listener.map(|listener| port.clone().serve(listener, protocol, stop.clone())));

@@ -247,7 +247,9 @@ impl Server {
         let observer = Observer::new(&telemetry, node.id().to_string());
         let gateway = Gateway::new(Arc::clone(&http.sessions), leaders, observer);
         let subscribers = orion_feed::Permits::new(most.div_ceil(2));
-        let front_ends = FrontEnds::start(&node, &config, &gateway, &http, &subscribers, tasks.stop_token());
+        let loopback = orion_http::http::Loopback::new();
+        let feed = add_ons::feed(&node, loopback.client(), subscribers, tasks.stop_token());
+        let front_ends = FrontEnds::start(&node, &config, &gateway, &http, &feed, tasks.stop_token());
         let port = Port {
             messages: http.message_limits(),
             certificate: config.certificate.clone(),
@@ -264,9 +266,9 @@ impl Server {
             http,
             gateway,
             connections: &port.connections,
-            subscribers,
+            feed,
+            loopback,
             telemetry: &telemetry,
-            stop: tasks.stop_token(),
         };
         tasks.spawn_to_its_end(
             routes
@@ -305,6 +307,11 @@ impl Server {
         self.config.redis_listen
     }
 
+    /// Where it serves gRPC.
+    pub fn grpc_address(&self) -> Option<SocketAddr> {
+        self.config.grpc_listen
+    }
+
     /// The node behind it.
     pub fn node(&self) -> &Arc<Node> {
         &self.node
@@ -329,6 +336,9 @@ impl Server {
         }
         if let Some(address) = self.redis_address() {
             println!("  redis         {address}");
+        }
+        if let Some(address) = self.grpc_address() {
+            println!("  grpc          {address}");
         }
         println!("  data          {}", self.config.data_dir.display());
         println!("  object store  {}", self.config.object_store.url);

@@ -17,7 +17,6 @@ use orion_session::{Gateway, NodeDatabases, Sessions, Templates};
 use orion_telemetry::Telemetry;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio_util::sync::CancellationToken;
 
 /// How long bodies and results wait for memory. Clients wait equally long for the write lock.
 const MEMORY_WAIT: Duration = Duration::from_secs(10);
@@ -128,9 +127,9 @@ pub(super) struct Routes<'a> {
     /// The routes of the other protocols.
     pub(super) front_ends: Router,
     pub(super) connections: &'a Arc<Connections>,
-    pub(super) subscribers: Arc<orion_feed::Permits>,
+    pub(super) feed: Arc<orion_feed::Server>,
+    pub(super) loopback: Arc<Loopback<NodeDatabases>>,
     pub(super) telemetry: &'a Arc<Telemetry>,
-    pub(super) stop: &'a CancellationToken,
 }
 
 impl Routes<'_> {
@@ -139,9 +138,9 @@ impl Routes<'_> {
             node,
             config,
             http: shared,
+            loopback,
             ..
         } = self;
-        let loopback = Loopback::new();
         shared.templates.connect(loopback.client());
         let transfers = http::admin::transfer_router(Arc::clone(&self.admin));
         let admin = http::admin::router(Arc::clone(&self.admin));
@@ -162,7 +161,7 @@ impl Routes<'_> {
             true => metrics,
             false => shared.guard_admin(metrics),
         };
-        let add_ons = add_ons::router(node, config, loopback.client(), self.subscribers, self.stop);
+        let add_ons = add_ons::router(config, self.feed);
         let add_ons = add_ons.merge(orion_platform::router(loopback.client(), self.url));
         let others = (shared.guard_admin(admin).merge(metrics).merge(transfers))
             .merge(self.placement.fleet_router())

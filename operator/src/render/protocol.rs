@@ -12,6 +12,7 @@ const ANY_PASSWORD: &str = "none";
 pub(crate) enum Protocol {
     Postgres,
     Redis,
+    Grpc,
 }
 
 /// What a client needs to connect to a database.
@@ -27,10 +28,16 @@ pub(super) struct Login<'a> {
 impl Protocol {
     /// The protocols that are on.
     pub(crate) fn enabled(protocols: Option<Protocols>) -> impl Iterator<Item = Protocol> {
-        let Protocols { postgres, redis, .. } = protocols.unwrap_or_default();
+        let Protocols {
+            postgres,
+            redis,
+            grpc,
+            ..
+        } = protocols.unwrap_or_default();
         [
             postgres.then_some(Protocol::Postgres),
             redis.then_some(Protocol::Redis),
+            grpc.then_some(Protocol::Grpc),
         ]
         .into_iter()
         .flatten()
@@ -41,6 +48,7 @@ impl Protocol {
         match self {
             Protocol::Postgres => "postgres",
             Protocol::Redis => "redis",
+            Protocol::Grpc => "grpc",
         }
     }
 
@@ -48,6 +56,7 @@ impl Protocol {
         match self {
             Protocol::Postgres => 5432,
             Protocol::Redis => 6379,
+            Protocol::Grpc => 50051,
         }
     }
 
@@ -70,6 +79,7 @@ impl Protocol {
                 format!("postgresql://orion:{password}@{address}/{database}?sslmode={sslmode}"),
             ),
             Protocol::Redis => ("REDIS_URL", format!("{redis}://{database}:{password}@{address}")),
+            Protocol::Grpc => ("ORION_GRPC_TARGET", address),
         }
     }
 }

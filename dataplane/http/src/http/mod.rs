@@ -45,6 +45,7 @@ mod server;
 mod socket;
 mod state;
 mod status;
+mod sync;
 #[cfg(test)]
 mod tests;
 mod usage;
@@ -58,6 +59,7 @@ pub use observe::Observer;
 pub use server::Server;
 pub use state::{Http, HttpSettings};
 pub use status::{HttpError, status};
+pub use sync::is_pull;
 
 use crate::hrana::Databases;
 use axum::response::{IntoResponse, Response};

@@ -16,8 +16,11 @@ use http::StatusCode;
 use http::request::Parts;
 use orion_engine::database::IdempotencyKey;
 use orion_raft::peer::Forwarded;
-use orion_session::{Admitted, Authorized, Called, Endpoints, NodeDatabases, Output, cancel};
+use orion_session::{
+    Admitted, Authorized, Called, Endpoints, Gateway, NodeDatabases, Output, Session, cancel,
+};
 use sha2::{Digest, Sha256};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Authorizes a request, and then reads its body. `database` is the name in its path.
@@ -50,6 +53,15 @@ pub async fn receive(
 pub async fn database(parts: &mut Parts) -> Result<String, HttpError> {
     use axum::extract::FromRequestParts;
     Ok(super::path::NamePath::from_request_parts(parts, &()).await?.0)
+}
+
+/// Opens a session with the database, the token and the preferences in a request's headers.
+pub fn session(gateway: &Gateway, protocol: &'static str, parts: &Parts, client: Option<IpAddr>) -> Session {
+    let (caller, trace) = (
+        headers::caller(parts, None),
+        headers::trace_context(&parts.headers),
+    );
+    gateway.open(protocol, caller, client, parts.uri.path(), trace)
 }
 
 /// The token of a request.

@@ -36,22 +36,33 @@ const STREAM_WAIT: Duration = Duration::from_secs(10);
 
 const OCTETS: &str = "application/octet-stream";
 
-struct Replicas {
-    http: Arc<Http<Arc<Databases>>>,
+pub(super) struct Replicas {
+    pub(super) http: Arc<Http<Arc<Databases>>>,
     streams: Arc<Semaphore>,
 }
 
-type Server = State<Arc<Replicas>>;
+pub(super) type Server = State<Arc<Replicas>>;
 
-/// The parameters of all three routes. They are parsed by hand, so that an error has a code.
+/// The parameters of all routes. They are parsed by hand, so that an error has a code.
 #[derive(Deserialize)]
-struct Segments {
+pub(super) struct Segments {
     database: String,
     generation: Option<String>,
     start: Option<String>,
 }
 
-type InPath = Result<Path<Segments>, axum::extract::rejection::PathRejection>;
+impl Segments {
+    pub(super) fn name(&self) -> Option<&str> {
+        Some(self.database.as_str()).filter(|name| *name != UNNAMED)
+    }
+}
+
+pub(super) type InPath = Result<Path<Segments>, axum::extract::rejection::PathRejection>;
+
+pub(super) fn segments(path: InPath) -> Result<Segments, HttpError> {
+    let Path(segments) = path.map_err(|why| HttpError::new(Code::InvalidRequest, why.body_text()))?;
+    Ok(segments)
+}
 
 /// Returns the routes of embedded replicas. They check the database's tokens themselves.
 pub fn router(http: Arc<Http<Arc<Databases>>>) -> Router {
@@ -64,6 +75,7 @@ pub fn router(http: Arc<Http<Arc<Databases>>>) -> Router {
             get(sync).post(push),
         )
         .route("/{database}/sync/{generation}/{start}/{end}/{baton}", post(push))
+        .route("/{database}/pull-updates", post(super::sync::pull))
         .with_state(Arc::new(Replicas { http, streams }))
 }
 
@@ -79,7 +91,14 @@ pub(super) fn with_database_segment(request: &Request<Body>) -> Option<Uri> {
     let is_info = path == "/info"
         && request.method() == Method::GET
         && !request.headers().contains_key(header::UPGRADE);
-    if !is_info && !has_numbers("/export/", 1) && !has_numbers("/sync/", 3) {
+    // A database of this name takes its legacy batches as JSON.
+    let is_protobuf = |value: &http::HeaderValue| value == "application/protobuf";
+    let is_pull = path == "/pull-updates"
+        && request
+            .headers()
+            .get(header::CONTENT_TYPE)
+            .is_some_and(is_protobuf);
+    if !is_info && !is_pull && !has_numbers("/export/", 1) && !has_numbers("/sync/", 3) {
         return None;
     }
     let mut parts = request.uri().clone().into_parts();
@@ -93,14 +112,17 @@ impl Replicas {
         parts: &Parts,
         path: InPath,
     ) -> Result<(Admitted<Arc<Database>>, Segments), HttpError> {
-        let Path(segments) = path.map_err(|why| HttpError::new(Code::InvalidRequest, why.body_text()))?;
-        let name = Some(segments.database.as_str()).filter(|name| *name != UNNAMED);
-        let admitted = self.http.admit(parts, name).await?;
+        let segments = segments(path)?;
+        let admitted = self.http.admit(parts, segments.name()).await?;
         fair_queue::line_up(&admitted.database).await;
         Ok((admitted, segments))
     }
 
-    async fn reply(&self, database: &Arc<Database>, mut transfer: Transfer) -> Result<Response, HttpError> {
+    pub(super) async fn reply(
+        &self,
+        database: &Arc<Database>,
+        mut transfer: Transfer,
+    ) -> Result<Response, HttpError> {
         if transfer.is_read() {
             let body = transfer.next_chunk().await?.unwrap_or_default();
             return Ok(reply_of(
@@ -180,7 +202,7 @@ async fn sync(State(server): Server, path: InPath, parts: Parts) -> Result<Respo
 
 async fn push(State(server): Server, path: InPath, parts: Parts) -> Result<Response, HttpError> {
     server.admit(&parts, path).await?;
-    let message = "offline writes are not supported: open the embedded replica without the offline option, so that it sends its writes to the server";
+    let message = "offline writes are not supported: open the embedded replica without the offline option, so that it sends its writes to the server, or use Turso Sync";
     Err(HttpError::new(Code::InvalidRequest, message))
 }
 

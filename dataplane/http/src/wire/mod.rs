@@ -12,6 +12,7 @@ mod socket;
 #[cfg(test)]
 pub(crate) mod tests;
 
+pub use protobuf::parts;
 pub(crate) use protobuf::write_pipeline_reply as write_protobuf_reply;
 pub use socket::{ClientMessage, SocketRequest};
 pub(crate) use socket::{ServerMessage, SocketResponse};

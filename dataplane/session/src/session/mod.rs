@@ -31,6 +31,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// A stream that cannot be closed in this time is left to expire.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// A protocol's handle to its node. Cheap to clone.
 pub struct Gateway<D: Databases = NodeDatabases>(Arc<Shared<D>>);
 
@@ -288,6 +291,21 @@ impl<D: Databases> Session<D> {
                 Err(error) => self.forward_pipeline(error, pipeline).await,
             }
         })
+    }
+
+    /// Ends a stream, which rolls back its transaction, or frees the rest of a result.
+    pub async fn close(&self, baton: String) {
+        let (baton, requests) = (Some(baton), vec![Request::Close]);
+        let closing = self.pipeline(PipelineRequest { baton, requests }, 0);
+        drop(tokio::time::timeout(CLOSE_TIMEOUT, closing).await);
+    }
+
+    /// Like [`Session::close`], for a caller that cannot wait.
+    pub fn close_later(&self, baton: String) {
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            let session = self.clone();
+            runtime.spawn(async move { session.close(baton).await });
+        }
     }
 
     /// Reports the `work` for a message to traces and the audit log, if they are enabled.

@@ -6,10 +6,6 @@ use crate::hrana::Databases;
 use orion_api::hrana::{Error, Outcome, PipelineRequest, Request, Response, StatementResult};
 use orion_api::{Code, Value};
 use orion_core::memory_pool::Reservation;
-use std::time::Duration;
-
-/// A result that cannot be freed in this time is left to expire.
-const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The rows of a result that have not been fetched. Dropping it frees them.
 pub struct MoreRows<D: Databases = NodeDatabases> {
@@ -54,12 +50,8 @@ impl<D: Databases> MoreRows<D> {
 
 impl<D: Databases> Drop for MoreRows<D> {
     fn drop(&mut self) {
-        if let (Some(baton), Ok(runtime)) = (self.baton.take(), tokio::runtime::Handle::try_current()) {
-            let (session, baton, requests) = (self.session.clone(), Some(baton), vec![Request::Close]);
-            runtime.spawn(async move {
-                let closing = session.pipeline(PipelineRequest { baton, requests }, 0);
-                drop(tokio::time::timeout(DISCARD_TIMEOUT, closing).await);
-            });
+        if let Some(baton) = self.baton.take() {
+            self.session.close_later(baton);
         }
     }
 }

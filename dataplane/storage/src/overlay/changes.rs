@@ -28,6 +28,8 @@ pub struct Changes {
     snapshot: Arc<Snapshot>,
     since: Since,
     next: Option<PageNo>,
+    /// The pages that are left, if it reads certain ones.
+    chosen: Option<std::vec::IntoIter<PageNo>>,
     _held: Option<Arc<Checkpoint>>,
 }
 
@@ -40,7 +42,16 @@ impl Changes {
             snapshot: Arc::clone(snapshot),
             since: Since { version, page_count },
             next: Some(PageNo::FIRST),
+            chosen: None,
             _held: snapshot.checkpoint.as_deref().map(|at| pages.walked.hold(*at)),
+        }
+    }
+
+    /// Reads these pages instead, whether they have changed or not.
+    pub fn of_pages(pages: &Arc<Pages>, snapshot: &Arc<Snapshot>, numbers: Vec<PageNo>) -> Changes {
+        Changes {
+            chosen: Some(numbers.into_iter()),
+            ..Changes::new(pages, snapshot, Version(0), 0)
         }
     }
 
@@ -55,7 +66,17 @@ impl Changes {
             return Ok(Vec::new());
         };
         let (pages, snapshot, since) = (Arc::clone(&self.pages), Arc::clone(&self.snapshot), self.since);
-        let find = async move { changed(&pages, &snapshot, since, (from, PAGES_AT_ONCE)).await };
+        let chosen = self.chosen.as_mut().map(|rest| {
+            let numbers = Vec::from_iter(rest.take(PAGES_AT_ONCE));
+            (numbers, rest.as_slice().first().copied())
+        });
+        let find = async move {
+            let Some((numbers, next)) = chosen else {
+                return changed(&pages, &snapshot, since, (from, PAGES_AT_ONCE)).await;
+            };
+            let pages = images_of(&pages, &snapshot, numbers, None).await?;
+            Ok(Changed { pages, next })
+        };
         // The caller may be on an event loop, which must neither scan the index nor own a store connection.
         let found = AbortOnDropHandle::new(self.pages.runtime.spawn(find)).await;
         let found = found.map_err(|_| WalkError::Stopped)??;
@@ -91,9 +112,22 @@ pub(super) async fn changed(
 ) -> Result<Changed, WalkError> {
     let mut numbers = candidates(snapshot, since, from, most + 1);
     let next = (numbers.len() > most).then(|| numbers.pop()).flatten();
+    let pages = images_of(pages, snapshot, numbers, Some(since)).await?;
+    Ok(Changed { pages, next })
+}
+
+/// Reads pages, and leaves out those that the base shows to be the same as at `since`.
+async fn images_of(
+    pages: &Arc<Pages>,
+    snapshot: &Arc<Snapshot>,
+    mut numbers: Vec<PageNo>,
+    since: Option<Since>,
+) -> Result<Vec<(PageNo, Image)>, WalkError> {
     let is_in_base = |no: &PageNo| snapshot.slot(*no).is_none() && snapshot.stored_version(*no).is_some();
     // A copy of everything would only evict the cache's pages one by one.
-    let is_scan = |no: PageNo| snapshot.origin > since.version || no.get() > since.page_count;
+    let is_scan = |no: PageNo| {
+        since.is_some_and(|since| snapshot.origin > since.version || no.get() > since.page_count)
+    };
     let (mut images, mut to_read) = (Images::new(), Vec::new());
     for no in numbers.iter().copied().filter(is_in_base) {
         match (!is_scan(no)).then(|| pages.in_memory(snapshot, no)).flatten() {
@@ -103,7 +137,7 @@ pub(super) async fn changed(
     }
     let mut unchanged = HashSet::new();
     for (no, page) in read(pages, snapshot, &to_read).await? {
-        if page.version <= since.version && no.get() <= since.page_count {
+        if since.is_some_and(|since| page.version <= since.version && no.get() <= since.page_count) {
             unchanged.insert(no);
         }
         images.insert(no, page.image);
@@ -118,8 +152,7 @@ pub(super) async fn changed(
             .map(one)
             .collect::<Result<Vec<_>, ReadError>>()
     });
-    let pages = resolved.await.map_err(|_| WalkError::Stopped)??;
-    Ok(Changed { pages, next })
+    Ok(resolved.await.map_err(|_| WalkError::Stopped)??)
 }
 
 /// The first `most` pages from `from` on that may have changed.

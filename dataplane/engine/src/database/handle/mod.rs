@@ -44,7 +44,7 @@ use std::time::{Duration, Instant};
 use tokio_util::task::TaskTracker;
 
 pub(super) use readers::connect;
-pub use replicas::{Pull, Transfer};
+pub use replicas::{PagePrefix, Pull, Revision, Transfer};
 pub use restore::Content;
 pub use watchers::ReadSet;
 pub(super) use write::deadline_passed;

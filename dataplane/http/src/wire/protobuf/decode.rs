@@ -38,7 +38,7 @@ pub(in crate::wire) fn client_message(bytes: &[u8]) -> Result<ClientMessage, Mal
     })
 }
 
-fn decode<M: Message + Default>(bytes: &[u8], shape: Shape) -> Result<M, Malformed> {
+pub(super) fn decode<M: Message + Default>(bytes: &[u8], shape: Shape) -> Result<M, Malformed> {
     census::check(bytes, shape)?;
     M::decode(bytes).map_err(Malformed::new)
 }
@@ -96,7 +96,7 @@ fn socket_request(request: SocketRequestKind) -> Result<SocketRequest, Malformed
     })
 }
 
-fn statement(statement: Option<proto::Statement>) -> Result<Statement, Malformed> {
+pub(super) fn statement(statement: Option<proto::Statement>) -> Result<Statement, Malformed> {
     let statement = known(statement, "statement")?;
     let named = |arg: proto::NamedArg| {
         let value = value(known(arg.value, "value")?)?;
@@ -114,7 +114,7 @@ fn statement(statement: Option<proto::Statement>) -> Result<Statement, Malformed
     })
 }
 
-fn batch(batch: Option<proto::Batch>) -> Result<Batch, Malformed> {
+pub(super) fn batch(batch: Option<proto::Batch>) -> Result<Batch, Malformed> {
     let step = |step: proto::Step| {
         Ok(Step {
             condition: step.condition.map(condition).transpose()?,

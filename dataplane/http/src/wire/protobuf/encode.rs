@@ -146,7 +146,7 @@ fn cursor_entry(entry: CursorEntry) -> proto::CursorEntry {
     proto::CursorEntry { kind }
 }
 
-fn statement(result: StatementResult) -> proto::StatementResult {
+pub(super) fn statement(result: StatementResult) -> proto::StatementResult {
     proto::StatementResult {
         cols: each(result.cols, column),
         rows: each(result.rows, row),
@@ -155,7 +155,7 @@ fn statement(result: StatementResult) -> proto::StatementResult {
     }
 }
 
-fn batch(batch: BatchResult) -> proto::BatchResult {
+pub(super) fn batch(batch: BatchResult) -> proto::BatchResult {
     let results = (0..).zip(batch.step_results).filter_map(|(step, result)| {
         let result = statement(result?);
         Some(proto::StepResult { step, result })
@@ -185,7 +185,7 @@ fn description(result: DescribeResult) -> proto::DescribeResult {
     }
 }
 
-fn error(error: Error) -> proto::Error {
+pub(super) fn error(error: Error) -> proto::Error {
     proto::Error {
         message: error.message,
         code: Some(error.code),
@@ -201,7 +201,7 @@ fn row(values: Vec<Value>) -> proto::Row {
     proto::Row { values }
 }
 
-fn value(value: Value) -> requests::Value {
+pub(super) fn value(value: Value) -> requests::Value {
     let kind = match value {
         Value::Null => ValueKind::Null(()),
         Value::Integer(number) => ValueKind::Integer(number),

@@ -7,6 +7,7 @@
 mod census;
 mod decode;
 mod encode;
+pub mod parts;
 mod replies;
 mod requests;
 

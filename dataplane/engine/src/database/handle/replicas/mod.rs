@@ -8,11 +8,13 @@
 
 mod landings;
 mod offers;
+mod revisions;
 mod transfer;
 
 pub(super) use landings::Landings;
 pub(super) use offers::Offers;
-pub use transfer::Transfer;
+pub use revisions::Revision;
+pub use transfer::{PagePrefix, Transfer};
 
 use super::Database;
 use crate::database::{Error, RequestOptions};

@@ -1,5 +1,5 @@
-//! A [`Transfer`] encodes the pages of one version for a replica, as a file or as the frames of a
-//! transaction.
+//! A [`Transfer`] encodes the pages of one version for a replica, as a file, as the frames of a
+//! transaction, or in a protocol's own messages.
 
 use super::{content_of, not_recorded};
 use crate::database::{Database, Error};
@@ -24,8 +24,13 @@ const WAL: u8 = 2;
 /// The bytes of page 1 that tell an open connection whether its cached schema is still valid.
 const SCHEMA_COOKIE: std::ops::Range<usize> = 40..44;
 
-enum Format {
+/// Writes what a protocol puts before the image of a page.
+pub type PagePrefix = fn(&mut Vec<u8>, PageNo);
+
+pub(super) enum Format {
     File,
+    /// For a client that maintains its own schema cookie.
+    Prefixed(PagePrefix),
     /// Frames for the client at a position, of which so many have been encoded.
     Frames(Position, u32),
 }
@@ -47,7 +52,7 @@ impl Transfer {
         database: &Arc<Database>,
         snapshot: &Arc<Snapshot>,
     ) -> Result<Transfer, Error> {
-        Transfer::start(database, snapshot, Content::default(), Format::File).await
+        Transfer::since(database, snapshot, Content::default(), Format::File).await
     }
 
     /// Returns `None` if no page has changed.
@@ -57,11 +62,11 @@ impl Transfer {
         at: Position,
         since: Content,
     ) -> Result<Option<Transfer>, Error> {
-        let transfer = Transfer::start(database, snapshot, since, Format::Frames(at, 0)).await?;
-        Ok(transfer.first.is_some().then_some(transfer))
+        let transfer = Transfer::since(database, snapshot, since, Format::Frames(at, 0)).await?;
+        Ok(Some(transfer).filter(|it| !it.is_empty()))
     }
 
-    async fn start(
+    pub(super) async fn since(
         database: &Arc<Database>,
         snapshot: &Arc<Snapshot>,
         since: Content,
@@ -69,9 +74,23 @@ impl Transfer {
     ) -> Result<Transfer, Error> {
         let is_restored = since.version < database.entry.policy().restored().0;
         let since = if is_restored { Content::default() } else { since };
-        let version = Version(since.version);
+        let changes = Changes::new(
+            &database.group.pages,
+            snapshot,
+            Version(since.version),
+            since.page_count,
+        );
+        Transfer::start(database, snapshot, changes, format).await
+    }
+
+    pub(super) async fn start(
+        database: &Arc<Database>,
+        snapshot: &Arc<Snapshot>,
+        changes: Changes,
+        format: Format,
+    ) -> Result<Transfer, Error> {
         let mut transfer = Transfer {
-            changes: Changes::new(&database.group.pages, snapshot, version, since.page_count),
+            changes,
             database: Arc::clone(database),
             content: content_of(snapshot),
             format,
@@ -80,6 +99,17 @@ impl Transfer {
         };
         transfer.first = transfer.next_chunk().await?;
         Ok(transfer)
+    }
+
+    /// Whether a transfer that has not begun has no page.
+    pub fn is_empty(&self) -> bool {
+        self.first.is_none()
+    }
+
+    /// Puts bytes before the first page.
+    pub fn prepend(&mut self, mut head: Vec<u8>) {
+        head.extend(self.first.take().unwrap_or_default());
+        self.first = Some(head);
     }
 
     /// Whether no page is left to read. A short transfer is in that state from the start.
@@ -140,10 +170,15 @@ impl Transfer {
             chunk.extend_from_slice(&header);
             *encoded += 1;
         }
+        if let Format::Prefixed(prefix) = self.format {
+            prefix(chunk, *no);
+        }
         let start = chunk.len();
         chunk.extend_from_slice(image);
         if *no == PageNo::FIRST {
             chunk[start..][JOURNAL_MODE].fill(WAL);
+        }
+        if *no == PageNo::FIRST && !matches!(self.format, Format::Prefixed(_)) {
             let cookie = chunk[start..][SCHEMA_COOKIE].iter_mut();
             cookie
                 .zip(self.history_hash())
