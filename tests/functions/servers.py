@@ -52,7 +52,7 @@ def orion(folder, port, *lines):
     config = [f"data_dir: {folder}/data", f"listen: 127.0.0.1:{port}", "log: {filter: warn}", *lines]
     (folder / "orion.yaml").write_text("\n".join(config))
     with running([ORION, "server", "--config", folder / "orion.yaml"], folder / "log") as process:
-        server = Server(f"http://127.0.0.1:{port}", process)
+        server = Server(f"http://127.0.0.1:{port}", process, folder / "log")
         try:
             yield server
         finally:
@@ -62,19 +62,20 @@ def orion(folder, port, *lines):
 
 @contextlib.contextmanager
 def group(folder, *lines):
-    """Three nodes, each with its PostgreSQL port as `postgres`."""
-    ports = free_ports(9)
-    peers = [f"127.0.0.1:{port}" for port in ports[6:]]
+    """Three nodes, each with its other ports as `postgres` and `grpc`."""
+    ports = free_ports(12)
+    peers = [f"127.0.0.1:{port}" for port in ports[9:]]
     with contextlib.ExitStack() as stack:
         nodes = []
-        for http, postgres, peer in zip(ports[:3], ports[3:6], peers, strict=True):
+        for http, postgres, grpc, peer in zip(ports[:3], ports[3:6], ports[6:9], peers, strict=True):
             own = [
                 f"object_store: {{url: 'file://{folder}/objects'}}",
                 f"cluster: {{listen: '{peer}', peers: {peers}}}",
                 f"postgres: {{listen: '127.0.0.1:{postgres}', dialect: postgres}}",
+                f"grpc: {{listen: '127.0.0.1:{grpc}'}}",
             ]
             nodes.append(stack.enter_context(orion(folder / str(http), http, *own, *lines)))
-            nodes[-1].postgres = f"postgresql://test@127.0.0.1:{postgres}"
+            nodes[-1].postgres, nodes[-1].grpc = f"postgresql://test@127.0.0.1:{postgres}", f"127.0.0.1:{grpc}"
         for node in nodes:
             node.wait()
 
@@ -87,14 +88,15 @@ def group(folder, *lines):
 
 
 class Server:
-    def __init__(self, url, process):
-        self.url, self.process = url, process
+    def __init__(self, url, process, log):
+        self.url, self.process, self.log = url, process, log
 
     def crash(self):
         """Kills the process, and starts it again."""
         self.process.kill()
         self.process.wait()
-        self.process = subprocess.Popen(self.process.args, stdout=subprocess.DEVNULL)
+        with open(self.log, "a") as output:
+            self.process = subprocess.Popen(self.process.args, stdout=output, stderr=output)
         self.wait()
 
     def json(self, route, body=None):
@@ -108,7 +110,7 @@ class Server:
     def db(self, *words, status=0, env=None):
         """Runs `orion db`."""
         command = [ORION, "db", "--url", self.url, *map(str, words)]
-        done = subprocess.run(command, capture_output=True, text=True, env=os.environ | (env or {}))
+        done = subprocess.run(command, capture_output=True, text=True, check=False, env=os.environ | (env or {}))
         assert done.returncode == status, done.stderr
         return done
 

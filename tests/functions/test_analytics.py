@@ -100,7 +100,7 @@ def test_exports_of_a_hundred_databases(fleet, rng, tmp_path, monkeypatch):
 
     monkeypatch.chdir(tmp_path)
     page = (Path(__file__).parents[2] / "docs/use/analytics.md").read_text()
-    exec(re.search(r"```python\n(.*?)```", page, re.DOTALL)[1])
+    exec(re.search(r"```python\n(.*?)```", page, re.DOTALL)[1])  # noqa: S102 (the example of the manual)
 
 
 def test_the_sample_job_exports_to_a_bucket(fleet, rng):

@@ -56,7 +56,7 @@ def on_globe(x, y):
 
 
 def load(both, pairs, kind="geometry", valid_only=True):
-    ours, theirs = both
+    _, theirs = both
     if valid_only:
         check = "SELECT ST_IsValid(%s::geometry) AND ST_IsValid(%s::geometry)"
         pairs = [pair for pair in pairs if theirs.execute(check, pair).fetchone()[0]]

@@ -9,7 +9,7 @@ use orion_api::Code;
 use orion_testkit::reference::{at_root, check, read, table};
 use serde_json::Value;
 
-const ROUTES: [[&str; 3]; 26] = [
+const ROUTES: [[&str; 3]; 27] = [
     [
         "GET",
         "/",
@@ -53,6 +53,11 @@ const ROUTES: [[&str; 3]; 26] = [
         "POST",
         "/sync/{generation}/{start}/{end}/{baton}",
         "Returns 400, because offline writes are not supported.",
+    ],
+    [
+        "POST",
+        "/pull-updates",
+        "Returns pages to a client of [Turso Sync](../use/sync.md).",
     ],
     [
         "POST",

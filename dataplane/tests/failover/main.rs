@@ -34,5 +34,6 @@ mod roots;
 mod s3;
 mod site;
 mod standbys;
+mod sync;
 mod tenants;
 mod transports;

@@ -23,6 +23,7 @@ mod files;
 mod flips;
 mod formats;
 mod fuzz;
+mod grpc;
 mod idle;
 mod kubectl;
 mod loading;
