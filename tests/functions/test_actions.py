@@ -103,6 +103,19 @@ def test_advisory_locks_exclude_share_and_end(connect):
         assert value(a, "SELECT pg_try_advisory_xact_lock(hashtext('job'))")
 
 
+def test_a_lock_comes_before_a_snapshot_and_takes_a_timeout_as_in_kysely(connect):
+    a, b = connect(), connect()
+    a.execute("CREATE TABLE locked (n int)")
+    for sql in ["BEGIN ISOLATION LEVEL REPEATABLE READ", "SELECT pg_advisory_xact_lock(31)", "SELECT * FROM locked"]:
+        a.execute(sql)
+    lock = "with t as (select set_config('lock_timeout', '200', true) as v) select pg_advisory_lock(31) from t"
+    with pytest.raises(psycopg.errors.LockNotAvailable):
+        b.execute(lock)
+    a.execute("INSERT INTO locked VALUES (1); COMMIT")
+    granted = b.execute(lock)
+    assert (granted.fetchall(), [it.name for it in granted.description]) == ([("",)], ["pg_advisory_lock"])
+
+
 def test_a_deadlock_fails_one_of_its_connections(connect):
     def wait(connection, key):
         try:

@@ -145,6 +145,7 @@ impl Executor {
             pins: false,
             is_impatient: false,
             needs_rows: true,
+            has_tables: true,
         };
         self.perform(work, false).await?;
         if self.channels.sent.len() < COUNT_MAX {

@@ -38,6 +38,8 @@ pub(crate) struct Work {
     pub is_impatient: bool,
     /// Whether the caller needs all rows at once.
     pub needs_rows: bool,
+    /// Whether it reads a table. Only such a read takes the transaction's snapshot.
+    pub has_tables: bool,
 }
 
 pub(crate) struct Executor {
@@ -257,6 +259,7 @@ impl Executor {
                 pins: query.pins,
                 is_impatient: false,
                 needs_rows: false,
+                has_tables: true,
             },
             is_last,
         )
@@ -268,7 +271,7 @@ impl Executor {
         let is_read_only = self.settings.is_read_only();
         let is_alone = is_last && work.statements.len() == 1 && !work.is_impatient;
         let needs_transaction = match work.effect {
-            Effect::Reads => is_explicit && self.settings.is_serializable(),
+            Effect::Reads => work.has_tables && is_explicit && self.settings.is_serializable(),
             // Some of these fail or do nothing in a transaction.
             Effect::Maintains => is_explicit || is_read_only,
             Effect::Locks | Effect::Writes => is_explicit || is_read_only || !is_alone,

@@ -21,6 +21,8 @@ pub struct Plan {
     pub columns: Vec<Column>,
     /// How many values each row has before those columns.
     pub hidden_columns: usize,
+    /// The columns after those that only take the results of calls, and that the client does not see either.
+    pub unseen_results: usize,
     /// The calls that the connection must make for each row. Those values are their arguments.
     pub calls: Vec<SessionCall>,
     /// Whether it must fail instead of waiting for the write lock.

@@ -6,7 +6,7 @@ use crate::reader::{self, Reader, syntax};
 use crate::sql::parameter_count;
 use crate::{Column, Effect, Plan, Schema, Step, copy};
 use orion_pgtypes::{Base, Error, Result, Type, Zone, state};
-use sqlparser::ast::{SetExpr, Statement};
+use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Statement};
 
 /// A step that only checks the schema.
 const NOTHING: &str = "SELECT 1";
@@ -69,6 +69,7 @@ fn statement(
         let plan = &mut analyzer.plan;
         (plan.tag, plan.effect, plan.hidden_columns, plan.calls) =
             ("EXPLAIN", Effect::Reads, PLAN_COLUMNS, Vec::new());
+        plan.unseen_results = 0;
         plan.columns = vec![Column {
             name: "QUERY PLAN".to_owned(),
             ty: Base::Text.ty(),
@@ -111,7 +112,7 @@ fn statement(
 
 /// Translates a query, or a write of rows.
 fn rows(reader: &mut Reader, analyzer: &mut Analyzer<'_>, schema: &Schema) -> Result<Vec<String>> {
-    let query = match reader.parser.parse_statement().map_err(syntax)? {
+    let mut query = match reader.parser.parse_statement().map_err(syntax)? {
         Statement::Query(query) => query,
         statement => return Ok(vec![analyzer.write(&statement, None)?]),
     };
@@ -128,6 +129,39 @@ fn rows(reader: &mut Reader, analyzer: &mut Analyzer<'_>, schema: &Schema) -> Re
     if let Some(steps) = crate::define::set_sequence(&query, analyzer, schema)? {
         return Ok(steps);
     }
+    analyzer.plan.unseen_results = inline_setting(&mut query).map_or(0, |()| 1);
     let rows = analyzer.query(&query)?;
-    Ok(vec![analyzer.result(rows)?])
+    let sql = analyzer.result(rows)?;
+    analyzer.plan.columns.drain(..analyzer.plan.unseen_results);
+    Ok(vec![sql])
+}
+
+/// Turns `WITH s AS (SELECT set_config(…)) SELECT … FROM s` into one SELECT that starts with that call. Kysely sets the
+/// timeout of its lock in this way.
+fn inline_setting(query: &mut Query) -> Option<()> {
+    let ([shared], SetExpr::Select(select)) = (&query.with.as_ref()?.cte_tables[..], &mut *query.body) else {
+        return None;
+    };
+    let item = shared.query.body.as_select()?.projection.first()?;
+    let (SelectItem::UnnamedExpr(Expr::Function(call))
+    | SelectItem::ExprWithAlias {
+        expr: Expr::Function(call),
+        ..
+    }) = item
+    else {
+        return None;
+    };
+    let is_plain = call.name.to_string().eq_ignore_ascii_case("set_config")
+        && shared.query.to_string() == format!("SELECT {item}")
+        && matches!(&select.from[..], [table] if table.to_string() == shared.alias.to_string())
+        && query.order_by.is_none()
+        && matches!(
+            &select.projection[..],
+            [SelectItem::UnnamedExpr(Expr::Function(_))]
+        );
+    is_plain.then_some(())?;
+    select.projection.insert(0, item.clone());
+    select.from.clear();
+    query.with = None;
+    Some(())
 }

@@ -142,8 +142,6 @@ impl Sender {
                 Ok(_) => Ok(true),
                 Err(Failure::Database(error)) => Err(error.clone()),
                 Err(Failure::Receiver(why)) => self.store(State::Active, Some(why)).await,
-                // After a restore in place, the feed may still have the stored position.
-                Err(Failure::Lasting(_)) if self.position != self.row.position => Ok(false),
                 Err(Failure::Lasting(why)) => {
                     tracing::warn!(
                         database = database.name(),
@@ -179,6 +177,10 @@ impl Sender {
     async fn deliver(&mut self) -> Result<bool, Failure> {
         let server = Arc::clone(&self.server);
         let _turn = server.deliveries.acquire().await;
+        if self.row.restored != Some(super::restored(&self.database)) {
+            let why = "the database was restored in place, so the receiver may have changes that are undone";
+            return Err(Failure::Lasting(why.to_owned()));
+        }
         let webhook: Webhook = decode(&self.row.definition).map_err(HttpError::from)?;
         let position = self
             .position

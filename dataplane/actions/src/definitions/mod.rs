@@ -15,8 +15,8 @@ pub(crate) use routes::router;
 
 use crate::now_ms;
 use crate::rows::{self, select, text};
-use orion_api::{Code, DatabaseId, Value};
-use orion_engine::database::Access;
+use orion_api::{Code, DatabaseId, Value, Version};
+use orion_engine::database::{Access, Database};
 use orion_session::{Abort, Job, Transaction};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 const SCHEMA: &[&str] = &[
     "CREATE TABLE IF NOT EXISTS _orion_actions (kind TEXT NOT NULL, name TEXT NOT NULL, definition TEXT NOT NULL, \
      database_id TEXT NOT NULL, state TEXT NOT NULL, salt INTEGER NOT NULL, due_ms INTEGER, last_ms INTEGER, \
-     position TEXT, error TEXT, PRIMARY KEY (kind, name))",
+     position TEXT, restored INTEGER, error TEXT, PRIMARY KEY (kind, name))",
     "CREATE INDEX IF NOT EXISTS _orion_actions_due ON _orion_actions (kind, state, database_id, due_ms)",
 ];
 
@@ -52,6 +52,14 @@ impl Kind {
             Kind::Schedule => "schedule",
             Kind::Ttl => "ttl",
             Kind::Webhook => "webhook",
+        }
+    }
+
+    /// The condition for a row by its kind and its name. A table's name has no case.
+    fn is_named(self) -> &'static str {
+        match self {
+            Kind::Ttl => "kind = ? AND name = ? COLLATE NOCASE",
+            _ => "kind = ? AND name = ?",
         }
     }
 
@@ -92,6 +100,8 @@ pub(crate) struct Row {
     pub last_ms: Option<i64>,
     /// How far a webhook has delivered the change feed.
     pub position: Option<String>,
+    /// The database's last restore in place when a webhook got its first position.
+    pub restored: Option<Version>,
     /// Why its last attempt has failed.
     pub error: Option<String>,
 }
@@ -105,8 +115,8 @@ impl Row {
     ) -> Result<Vec<Row>, Abort> {
         let sql = format!(
             "SELECT json_object('kind', kind, 'name', name, 'definition', definition, 'database_id', database_id, \
-             'state', state, 'salt', salt, 'due_ms', due_ms, 'last_ms', last_ms, 'position', position, 'error', error) \
-             FROM _orion_actions WHERE {condition}"
+             'state', state, 'salt', salt, 'due_ms', due_ms, 'last_ms', last_ms, 'position', position, \
+             'restored', restored, 'error', error) FROM _orion_actions WHERE {condition}"
         );
         select(transaction, &sql, args)
     }
@@ -126,12 +136,7 @@ impl Row {
     }
 
     fn find(transaction: &mut Transaction<'_>, kind: Kind, name: &str) -> Result<Option<Row>, Abort> {
-        Ok(Row::all(
-            transaction,
-            "kind = ? AND name = ?",
-            [text(kind.as_str()), text(name)],
-        )?
-        .pop())
+        Ok(Row::all(transaction, kind.is_named(), [text(kind.as_str()), text(name)])?.pop())
     }
 
     fn get(transaction: &mut Transaction<'_>, kind: Kind, name: &str) -> Result<Row, Abort> {
@@ -154,7 +159,7 @@ impl Row {
     fn store(&self, transaction: &mut Transaction<'_>) -> Result<(), Abort> {
         let sql = "REPLACE INTO _orion_actions SELECT ?1 ->> 'kind', ?1 ->> 'name', ?1 ->> 'definition', \
             ?1 ->> 'database_id', ?1 ->> 'state', ?1 ->> 'salt', ?1 ->> 'due_ms', ?1 ->> 'last_ms', ?1 ->> 'position', \
-            ?1 ->> 'error'";
+            ?1 ->> 'restored', ?1 ->> 'error'";
         transaction
             .execute(sql, [Value::Text(rows::encode(self))])
             .map(drop)
@@ -173,7 +178,12 @@ impl Row {
 
     /// Makes it act in this database on what happens from `since_ms` on. A webhook that was only paused goes on where
     /// it was.
-    fn start(&mut self, transaction: &mut Transaction<'_>, since_ms: Option<i64>) -> Result<(), Abort> {
+    fn start(
+        &mut self,
+        transaction: &mut Transaction<'_>,
+        since_ms: Option<i64>,
+        restored: Version,
+    ) -> Result<(), Abort> {
         if self.database_id != transaction.database || self.state == State::Stopped {
             (self.position, self.last_ms) = (None, None);
         }
@@ -181,7 +191,7 @@ impl Row {
         match self.kind {
             Kind::Procedure | Kind::Ttl => Ok(()),
             Kind::Schedule => schedules::plan(self, since_ms.unwrap_or_else(now_ms)),
-            Kind::Webhook => webhooks::place(self, transaction, since_ms),
+            Kind::Webhook => webhooks::place(self, transaction, since_ms, restored),
         }
     }
 }
@@ -194,12 +204,18 @@ pub(crate) fn has_copies(transaction: &mut Transaction<'_>) -> Result<bool, Abor
     Ok(!Row::all(transaction, &format!("{COPIES} LIMIT 1"), [database])?.is_empty())
 }
 
-/// Starts the rows that a database has copied from its template at `created_ms`.
-pub(crate) fn start_copies(created_ms: i64) -> Job<()> {
+/// The version of a database's last restore in place.
+pub(crate) fn restored(database: &Database) -> Version {
+    database.entry().policy().restored()
+}
+
+/// Starts the rows that a database has copied from its template.
+pub(crate) fn start_copies(database: &Database) -> Job<()> {
+    let (created_ms, restored) = (database.entry().created_at_ms.cast_signed(), restored(database));
     job("actions: start copies", Access::Write, move |transaction| {
         let database = text(transaction.database);
         for mut row in Row::all(transaction, COPIES, [database])? {
-            row.start(transaction, Some(created_ms))?;
+            row.start(transaction, Some(created_ms), restored)?;
             row.store(transaction)?;
         }
         Ok(())

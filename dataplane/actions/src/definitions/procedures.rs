@@ -3,6 +3,7 @@
 use super::{Kind, Row, SCHEMA};
 use crate::request::{Reply, Request};
 use crate::statements::{self, Named, Outcome, Statement};
+use orion_api::Code;
 use orion_engine::database::Access;
 use orion_session::{Abort, Error, Job, Transaction};
 use serde::{Deserialize, Serialize};
@@ -21,6 +22,26 @@ impl Procedure {
 
 pub(super) fn check(row: &Row, transaction: &mut Transaction<'_>) -> Result<(), Abort> {
     statements::check_prepares(transaction, &row.parsed::<Procedure>()?.statements)
+}
+
+/// Fails if the procedure is missing, or has a parameter that `args` lacks.
+pub(super) fn check_arguments(
+    transaction: &mut Transaction<'_>,
+    name: &str,
+    args: &Named,
+) -> Result<(), Abort> {
+    let procedure: Procedure = Row::get(transaction, Kind::Procedure, name)?.parsed()?;
+    let takes_args = |it: &&Statement| !matches!(it, Statement::Full { args: Some(_), .. });
+    for statement in procedure.statements.iter().filter(takes_args) {
+        for parameter in transaction.describe_for_client(statement.sql())?.params {
+            let parameter = parameter.name.as_deref().unwrap_or("?");
+            if !args.contains_key(parameter) && !args.contains_key(&parameter[1..]) {
+                let message = format!("args has no value for the procedure's parameter {parameter}");
+                return Err(Abort::new(Code::InvalidRequest, message));
+            }
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn run(

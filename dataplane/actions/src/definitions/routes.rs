@@ -86,6 +86,7 @@ async fn define(Extension(kind): Extension<Kind>, mut request: Request) -> Reply
         request.name.clone(),
         request.authorized.database().name().to_owned(),
     );
+    let restored = super::restored(request.authorized.database());
     let job = job("actions: define", Access::Write, move |transaction| {
         let mut row = match Row::find(transaction, kind, &name)? {
             Some(row) if row.definition == definition => return describe(&row, transaction),
@@ -100,7 +101,7 @@ async fn define(Extension(kind): Extension<Kind>, mut request: Request) -> Reply
             Kind::Webhook => webhooks::check_feed(transaction, &database)?,
         }
         if matches!(row.state_in(transaction.database), State::Active | State::Done) {
-            row.start(transaction, None)?;
+            row.start(transaction, None, restored)?;
         }
         row.store(transaction)?;
         describe(&row, transaction)
@@ -127,6 +128,7 @@ fn new_row(transaction: &mut Transaction<'_>, kind: Kind, name: &str) -> Result<
         due_ms: None,
         last_ms: None,
         position: None,
+        restored: None,
         error: None,
     })
 }
@@ -135,7 +137,7 @@ async fn delete(Extension(kind): Extension<Kind>, mut request: Request) -> Reply
     check_writes(&mut request.authorized)?;
     let name = request.name.clone();
     let job = job("actions: delete", Access::Write, move |transaction| {
-        let sql = "DELETE FROM _orion_actions WHERE kind = ? AND name = ?";
+        let sql = &format!("DELETE FROM _orion_actions WHERE {}", kind.is_named());
         Ok(json!({"deleted": transaction.execute(sql, [text(kind.as_str()), text(&name)])? > 0}))
     });
     request.reply(job).await
@@ -159,10 +161,11 @@ async fn resume(Extension(kind): Extension<Kind>, mut request: Request) -> Reply
     check_writes(&mut request.authorized)?;
     keeper::set_alarm(&request.server, request.authorized.database()).await?;
     let name = request.name.clone();
+    let restored = super::restored(request.authorized.database());
     let job = job("actions: resume", Access::Write, move |transaction| {
         let mut row = Row::get(transaction, kind, &name)?;
         if matches!(row.state_in(transaction.database), State::Paused | State::Stopped) {
-            row.start(transaction, None)?;
+            row.start(transaction, None, restored)?;
             row.store(transaction)?;
         }
         describe(&row, transaction)

@@ -3,7 +3,7 @@
 //! INVARIANT: each due time commits once. A firing checks and advances `due_ms` in the transaction that runs the
 //! procedure. Tested by `actions_miss_nothing_through_kills_and_a_move`.
 
-use super::{Kind, Row, State, job, procedures};
+use super::{Row, State, job, procedures};
 use crate::rows::abort;
 use crate::statements::Named;
 use crate::{invalid, is_transient, now_ms, run, run_metered};
@@ -18,6 +18,9 @@ use serde::{Deserialize, Serialize};
 
 /// How long a schedule that is done stays, so that its outcome can be read.
 const DONE_KEPT_MS: i64 = 7 * 24 * 3600 * 1000;
+
+/// The argument that has the due time.
+const DUE: &str = "due_ms";
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -81,7 +84,11 @@ fn time_zone(name: Option<&str>) -> Result<TimeZone, Error> {
 }
 
 pub(super) fn check(row: &Row, transaction: &mut Transaction<'_>) -> Result<(), Abort> {
-    Row::get(transaction, Kind::Procedure, &row.parsed::<Schedule>()?.procedure).map(drop)
+    let Schedule {
+        procedure, mut args, ..
+    } = row.parsed()?;
+    args.insert(DUE.to_owned(), Argument(Value::Null));
+    procedures::check_arguments(transaction, &procedure, &args)
 }
 
 /// Sets the first due time.
@@ -103,7 +110,7 @@ pub(crate) async fn fire(database: &Database, row: &Row) -> Result<(), Error> {
         let Schedule {
             procedure, mut args, ..
         } = due.parsed()?;
-        args.entry("due_ms".to_owned())
+        args.entry(DUE.to_owned())
             .or_insert(Argument(Value::Integer(due_ms)));
         procedures::run(transaction, &procedure, &args).map(drop)
     });

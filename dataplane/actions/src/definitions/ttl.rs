@@ -54,10 +54,11 @@ impl Terms {
         } = row.parsed()?;
         let it = format!("it.{}", quoted(&column));
         // 1e11 is in 1973 as milliseconds and in the year 5138 as seconds, so a wrong unit deletes nothing.
+        // Applications often store 0 or -1 for "never".
         let is_number = format!("typeof({it}) IN ('integer', 'real')");
         let (is_time, time_ms, is_near) = match format {
             Format::Seconds => (
-                format!("{is_number} AND {it} < 1e11"),
+                format!("{is_number} AND +{it} > 0 AND {it} < 1e11"),
                 format!("{it} * 1000"),
                 format!("{it} <= ?1 / 1e3"),
             ),
@@ -117,7 +118,8 @@ pub(super) fn check(row: &Row, transaction: &mut Transaction<'_>) -> Result<(), 
         is_time,
         ..
     } = Terms::of(row)?;
-    let sql = format!("SELECT {is_time}, quote({column}) FROM {table} it WHERE {column} NOT NULL LIMIT 1");
+    let sql =
+        format!("SELECT {is_time}, quote({column}) FROM {table} it WHERE {column} NOT IN (0, -1) LIMIT 1");
     match &transaction.run_for_client(&sql, Args::NONE)?.rows.concat()[..] {
         [Value::Integer(0), Value::Text(value)] => Err(Abort::new(
             Code::InvalidRequest,

@@ -142,11 +142,7 @@ impl Keeper {
         let version = seen.version.0;
         self.start_tasks(&database, &look);
         if look.has_copies {
-            run(
-                &database,
-                definitions::start_copies(self.entry.created_at_ms.cast_signed()),
-            )
-            .await?;
+            run(&database, definitions::start_copies(&database)).await?;
         } else if alarm == INHERITED
             && [&look.schedules, &look.ttls, &look.webhooks]
                 .iter()
@@ -179,7 +175,9 @@ impl Keeper {
         };
         let handles = || (Arc::clone(&self.server), Arc::clone(database));
         for row in &look.webhooks {
-            let has_backlog = row.position.is_none() || row.position != look.feed_end;
+            let has_backlog = row.position.is_none()
+                || row.position != look.feed_end
+                || row.restored != Some(definitions::restored(database));
             keep(
                 format!("webhook {} {}", row.salt, row.definition),
                 has_backlog,

@@ -17,6 +17,7 @@ use crate::request::check_writes;
 use crate::rows::encode;
 use crate::{Server, run};
 use orion_api::Code;
+use orion_api::permissions::Action;
 use orion_session::{Authorized, Error};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -128,6 +129,7 @@ async fn acquire(
     ttl: Option<Duration>,
     wait: Duration,
 ) -> Result<Option<Lease>, Error> {
+    request.options().check_all_tables(&Action::DATA)?;
     let database = Arc::clone(request.database());
     let (waits, deadline) = (server.waits.of(&database), Instant::now() + wait.min(WAIT_MAX));
     let _place = waits.join(claim)?;

@@ -41,7 +41,7 @@ fn job<T>(
     access: Access,
     body: impl Fn(&mut Transaction<'_>) -> Result<T, Abort> + Send + Sync + 'static,
 ) -> Job<T> {
-    Job::new(name, access, SCHEMA, body).keeping_to_rights()
+    Job::new(name, access, SCHEMA, body)
 }
 
 /// The leases for which `condition` holds, with `?1` as its argument.

@@ -74,7 +74,10 @@ struct Committed {
 }
 
 async fn handle(State(server): State<Arc<Server>>, parts: Parts, body: Body) -> Reply {
-    if parts.headers.contains_key("idempotency-key") {
+    if ["x-orion-idempotency-key", "idempotency-key"]
+        .iter()
+        .any(|it| parts.headers.contains_key(*it))
+    {
         let message =
             "a transaction across databases takes no idempotency key; let it insert a unique row instead";
         return Err(invalid(message).into());

@@ -157,12 +157,14 @@ impl Executor {
             pins: plan.pins,
             is_impatient: plan.is_impatient,
             needs_rows: !plan.calls.is_empty(),
+            // The grant of a lock is a write, which would outdate a snapshot.
+            has_tables: plan.calls.is_empty() || plan.steps.iter().any(|it| it.sql.contains(" FROM ")),
         };
         let mut output = self.perform(work, is_last).await?;
         if plan.columns.is_empty() || plan.copy.as_ref().is_some_and(|copy| copy.insert.is_some()) {
             output.discard_rows();
         }
-        output.hidden_columns = plan.hidden_columns;
+        output.hidden_columns = plan.hidden_columns + plan.unseen_results;
         for row in output
             .result
             .rows
@@ -176,6 +178,7 @@ impl Executor {
                 row[call.column] =
                     Box::pin(self.call(&call.function, arguments, &mut output.warning)).await?;
             }
+            row.drain(..plan.unseen_results);
         }
         output.notices.extend(
             plan.notices

@@ -38,6 +38,12 @@ async fn a_procedure_commits_all_of_its_statements_or_none() {
             .await;
         assert!(defined.expect_err(sql).contains(cause));
     }
+    let lacks_text = json!({"procedure": "swap", "args": {"id": 1}, "cron": "0 0 * * *"});
+    assert!(
+        api.refused("PUT /app/schedules/s", lacks_text, Code::InvalidRequest)
+            .await
+            .contains(":text")
+    );
     api.refused("POST /app/procedures/bad", "", Code::NotFound).await;
 }
 
@@ -95,7 +101,7 @@ async fn only_rows_with_a_time_that_has_passed_expire() {
             "seconds",
             "1000",
             "unixepoch() - 58",
-            "(unixepoch()), (1e12), ('2001-01-01')",
+            "(unixepoch()), (0), (1e12), ('2001-01-01')",
         ),
         (
             "milliseconds",
@@ -128,6 +134,12 @@ async fn only_rows_with_a_time_that_has_passed_expire() {
             "{format}"
         );
     }
+    api.ok("PUT /app/ttl/TEXT", json!({"column": "at", "seconds": 999}))
+        .await;
+    assert_eq!(
+        api.ok("GET /app/ttl/text", "").await["definition"]["seconds"],
+        999
+    );
     let mistaken = json!({"column": "at", "seconds": 1, "format": "seconds"});
     site.sql("app", "DELETE FROM milliseconds WHERE at < 1e11")
         .await
@@ -209,9 +221,11 @@ async fn no_action_has_more_rights_than_its_token() {
             .expect_err("refused");
     }
     for api in [&reader, &limited] {
-        api.send("POST /app/procedures/t", "").await.expect_err("refused");
+        for route in ["POST /app/procedures/t", "POST /app/locks/l"] {
+            let error = api.send(route, "").await.expect_err(route);
+            assert!(error.contains("AUTH"), "{route}: {error}");
+        }
     }
-    reader.send("POST /app/locks/l", "").await.expect_err("refused");
     for database in ["app", "other"] {
         assert_eq!(integer(&site, database, COUNT).await, 1);
     }

@@ -127,4 +127,18 @@ async fn a_webhook_retries_in_order_and_follows_no_redirect() {
         last.filter(|it| *it == 253).ok_or(last)
     })
     .await;
+
+    let version = site.database("app").await.version;
+    site.insert("app", 1).await;
+    site.db(&format!("restore app --in-place --at v{version}"))
+        .await
+        .expect("restored");
+    let stopped = api.until("/app/webhooks/w", |it| it["state"] == "stopped").await;
+    assert!(
+        stopped["error"].to_string().contains("restored in place"),
+        "{stopped}"
+    );
+    api.ok("POST /app/webhooks/w/resume", "").await;
+    site.insert("app", 1).await;
+    api.until("/app/webhooks/w", is_current).await;
 }
