@@ -60,7 +60,7 @@ def test_the_servers_descriptors_are_those_of_the_proto_file(generated):
 
 def test_statements_batches_and_changes(client):
     call, pb = client.call, client.pb
-    values = [pb.Value(**it) for it in [{"null": {}}, {"integer": -(2**63)}, {"float": 2.0}, {"text": "é\0"}, {"blob": b"\xff"}]]
+    values = [pb.Value(**it) for it in [{"null": {}}, {"integer": -(2**63)}, {"float": 2.0}, {"float": -1e999}, {"text": "é\0"}, {"blob": b"\xff"}]]
     for value in values:
         result = call("Execute", pb.Stmt(sql="INSERT INTO t (v) VALUES (?) RETURNING v", args=[value]))
         assert (result.cols[0].name, list(result.rows[0].values), result.affected_row_count) == ("v", [value], 1)

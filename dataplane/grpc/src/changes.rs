@@ -4,13 +4,15 @@ use crate::call::{Call, Replies};
 use crate::{Server, status};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use orion_api::Code;
 use orion_api::hrana::Argument;
+use orion_api::{Code, Value};
 use orion_feed::{Item, Start};
 use orion_http::http::HttpError;
 use orion_http::wire::parts;
 use prost::Message;
+use serde::de::Error;
 use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tonic::Status;
@@ -57,10 +59,19 @@ struct Change {
 }
 
 fn row<'de, D: Deserializer<'de>>(json: D) -> Result<Row, D::Error> {
-    let values = BTreeMap::<String, Argument>::deserialize(json)?.into_iter();
-    Ok(values
-        .map(|(name, it)| (name, parts::encode_value(it.0).into()))
-        .collect())
+    let encode = |(name, json): (String, &RawValue)| {
+        let value = match json.get().parse::<f64>() {
+            // serde_json refuses the feed's form of an infinite number.
+            Ok(number) if number.is_infinite() => Value::Real(number),
+            _ => {
+                serde_json::from_str::<Argument>(json.get())
+                    .map_err(D::Error::custom)?
+                    .0
+            }
+        };
+        Ok((name, parts::encode_value(value).into()))
+    };
+    BTreeMap::deserialize(json)?.into_iter().map(encode).collect()
 }
 
 fn encode(Item { position, event }: Item) -> Result<Vec<u8>, Status> {
@@ -105,7 +116,11 @@ pub(crate) async fn subscribe(mut call: Call, server: Arc<Server>) -> Result<Rep
         .map_err(refusal)
         .map_ok(|items| stream::iter(items).map(encode));
     // The feed ends only when the server stops.
-    let stopped =
-        stream::once(async { Err(Status::unavailable(orion_listener::Ended::Stopping.to_string())) });
+    let stopped = stream::once(async {
+        Err(status::of(
+            Code::Unavailable,
+            orion_listener::Ended::Stopping.to_string(),
+        ))
+    });
     Ok(changes.try_flatten().chain(stopped).boxed())
 }

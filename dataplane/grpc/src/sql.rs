@@ -118,14 +118,23 @@ impl Transaction {
         if self.has_ended {
             return Ok(None);
         }
-        let rolled_back =
-            || Status::aborted("the transaction was rolled back, because the call ended without COMMIT");
+        let rolled_back = || {
+            status::of(
+                Code::StreamExpired,
+                "the transaction was rolled back, because the call ended without COMMIT",
+            )
+        };
         let message = self.call.next().await?.ok_or_else(rolled_back)?;
         let statement = parts::decode_statement(&message).map_err(malformed)?;
         if self.baton.is_none() && !begins(&statement) {
-            self.run(Statement::new("BEGIN IMMEDIATE"), 0)
-                .await?
-                .map_err(status::of_error)?;
+            match self.run(Statement::new("BEGIN IMMEDIATE"), 0).await {
+                // The token may only read.
+                Err(refusal) if refusal.code() == tonic::Code::PermissionDenied => {
+                    self.run(Statement::new("BEGIN"), 0).await
+                }
+                begun => begun,
+            }?
+            .map_err(status::of_error)?;
         }
         Ok(Some(parts::encode_outcome(
             self.run(statement, message.len()).await?,
@@ -157,7 +166,11 @@ impl Transaction {
         );
         match outcomes.pop() {
             Some(Outcome::Ok(Response::Execute(result))) => Ok(Ok(result)),
-            Some(Outcome::Error(error)) if self.has_ended => Err(status::of_error(error)),
+            Some(Outcome::Error(error))
+                if self.has_ended || error.known_code() == Some(Code::TransactionTimeout) =>
+            {
+                Err(status::of_error(error))
+            }
             Some(Outcome::Error(error)) => Ok(Err(error)),
             _ => Err(no_result()),
         }

@@ -12,7 +12,7 @@ pub(crate) fn of(code: Code, message: impl Into<String>) -> Status {
 pub(crate) fn of_error(error: Error) -> Status {
     let code = error.known_code().unwrap_or(Code::Internal);
     let status = match code.kind() {
-        _ if code == Code::StreamExpired => Grpc::Aborted,
+        _ if matches!(code, Code::StreamExpired | Code::TransactionTimeout) => Grpc::Aborted,
         Kind::Invalid => Grpc::InvalidArgument,
         Kind::Unauthenticated => Grpc::Unauthenticated,
         Kind::Forbidden => Grpc::PermissionDenied,

@@ -52,7 +52,9 @@ async fn a_call_needs_a_token_and_a_valid_message() {
         free_port([127, 0, 0, 1].into()),
     );
     let token = "the-long-token-of-an-app";
-    let settings = format!("grpc: {{listen: '127.0.0.1:{port}'}}\nauth: {{tokens: [{{token: {token}}}]}}");
+    let settings = format!(
+        "grpc: {{listen: '127.0.0.1:{port}'}}\nauth: {{tokens: [{{token: {token}}}, {{token: the-long-token-of-a-reader, access: ro}}]}}"
+    );
     let mut config = config(dir.path(), &settings);
     config.default_database = Some("app".parse().expect("a name"));
     let server = Running::start(config).await.expect("starts");
@@ -85,5 +87,10 @@ async fn a_call_needs_a_token_and_a_valid_message() {
         Ok(0)
     );
     assert_eq!(call(port, token, "Query", &[b"SELECT * FROM t"]).await, Ok(2));
+    let reads: &[&[u8]] = &[b"SELECT * FROM t", b"COMMIT"];
+    assert_eq!(
+        call(port, "the-long-token-of-a-reader", "Transaction", reads).await,
+        Ok(0)
+    );
     server.stop().await;
 }
