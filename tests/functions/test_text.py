@@ -4,6 +4,7 @@ import base64
 
 import pytest
 import sqlean
+from rapidfuzz.distance import OSA
 
 LETTERS = "abcdeXYZ éÉñÑøØłŁçÇäÄßæŒžŽőάΆσΣйЙжЖḉỆ한字'-_1"
 ASCII = "abcdehwABCptsk"
@@ -35,25 +36,27 @@ def texts(rng, letters, most=12):
     return ["".join(rng.choices(letters, k=rng.randint(0, most))) for _ in range(1000)]
 
 
-def test_case_and_accents(compare, rng):
+def test_case_and_accents(compare, db, rng):
     rows = [(it, rng.choice([it.swapcase(), it.upper(), it[::-1]])) for it in texts(rng, LETTERS)]
     compare(rows, ["text_lower(a)", "text_casefold(a)", "unaccent(a)", "a = b COLLATE text_nocase"])
     # sqlean writes past the end of its buffer if a capital has more bytes than its small letter, and it does not
     # take Hangul for letters.
     compare([row for row in rows if not set("ß한") & set(row[0])], ["text_upper(a)", "text_title(a)"])
-    compare(list(zip(texts(rng, "aÉé%%_", 5), texts(rng, "aAéÉ", 5), strict=True)), ["text_like(a, b)"])
+    compare(list(zip(texts(rng, "aÉé%%_", 5), texts(rng, "aAéÉ", 5), strict=True)), [])
+    # The reference is SQLite's LIKE, because sqlean finds no match for '%b%' in 'b'.
+    assert db.rows("SELECT * FROM t WHERE text_like(a, b) != (text_lower(b) LIKE text_lower(a))") == []
 
 
-def test_fuzzy_matching(compare, rng):
+def test_fuzzy_matching(compare, db, rng):
     names = "fuzzy_leven fuzzy_damlev fuzzy_hamming levenshtein dlevenshtein"
     for letters in [ASCII, "abc"]:
         rows = list(zip(texts(rng, letters), texts(rng, letters), strict=True))
         compare(rows, [f"{name}(a, b)" for name in names.split()] + ["fuzzy_soundex(a)"])
+        # The reference is RapidFuzz, because sqlean miscounts some swaps.
+        assert db.rows("SELECT fuzzy_osadist(a, b) FROM t ORDER BY rowid") == [(OSA.distance(*it),) for it in rows]
         # sqlean's similarity is wrong if the first text is the longer one, or has fewer than three characters.
         ordered = [sorted(row, key=len) for row in rows if min(map(len, row)) > 2]
         compare(ordered, ["fuzzy_jarowin(a, b)", "jaro_winkler(a, b)"])
-        # sqlean misses a swap among the first characters after the common prefix.
-        compare([(f"12{a}", f"34{b}") for a, b in rows], ["fuzzy_osadist(a, b)"])
 
 
 def test_hashes_and_encodings(compare, rng):
