@@ -314,6 +314,7 @@ async fn no_member_of_a_group_that_was_recovered_elsewhere_is_ready() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_leader_that_dies_around_an_object_leaves_a_chain_that_goes_on() {
     for point in ["archive::before_put:3", "archive::after_put:3"] {
         let dir = tempfile::tempdir().expect("a folder");

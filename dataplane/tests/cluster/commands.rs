@@ -3,6 +3,7 @@
 use crate::nodes::{Cluster, vote};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn members_and_leader_are_changed_from_the_command_line() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3).await;

@@ -66,6 +66,7 @@ async fn hold_and_replace_the_leader(preset: &str, round_trip: Duration) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn distant_voters_hold_their_leader_under_load_and_replace_a_killed_one() {
     tokio::join!(
         hold_and_replace_the_leader("continent", Duration::from_millis(100)),

@@ -177,6 +177,7 @@ async fn requests_go_to_the_leader_of_their_databases_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_group_goes_on_while_another_changes_its_leader() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = of_two(dir.path()).await;

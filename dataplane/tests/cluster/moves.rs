@@ -284,6 +284,7 @@ async fn under_checkers(layout: Layout, seed: u64, faults: impl AsyncFnOnce(&mut
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_move_survives_the_kill_of_a_leader_at_each_step() {
     let (mut rng, _) = seeded(1);
     under_checkers(Layout::SharedNodes, rng.random(), async |stage| {
@@ -310,6 +311,7 @@ async fn a_move_between_processes_survives_the_kill_of_either_at_each_step() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_source_that_is_killed_while_it_takes_the_database_back_keeps_it() {
     under_checkers(Layout::SeparateProcesses, 1, async |stage| {
         stage

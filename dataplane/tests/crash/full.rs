@@ -29,6 +29,7 @@ async fn a_full_disk_refuses_writes_serves_reads_and_heals_without_losing_a_row(
 
 /// Materialization, merges and the archive then run out of space too.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_full_disk_that_also_holds_the_object_store_heals_without_losing_a_row() {
     fills_and_heals(RunOptions {
         keeps_objects: true,

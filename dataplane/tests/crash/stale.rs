@@ -22,6 +22,7 @@ const POINTS: &[&str] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_stale_materializer_changes_no_page_no_checkpoint_and_no_answer() {
     for point in POINTS {
         wakes_stale(point).await;

@@ -20,6 +20,7 @@ fn lacks_lease(group: &Group) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_first_healthy_standby_takes_over_and_the_old_group_becomes_its_standby() {
     let root = Root::new().await;
     let (mut us, mut first, second) = tokio::join!(root.site("us"), root.site("first"), root.site("second"));

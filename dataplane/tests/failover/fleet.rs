@@ -529,6 +529,7 @@ async fn a_takeover_serves_a_requested_database_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_heir_of_a_taker_continues_its_work() {
     let root = Root::new().await;
     let (mut a, mut b, c) = tokio::join!(

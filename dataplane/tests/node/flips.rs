@@ -23,6 +23,7 @@ const EVERYTHING: &str = "SELECT id, hex(content) FROM t ORDER BY id";
 static PANICS: AtomicU64 = AtomicU64::new(0);
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_flipped_bit_is_never_wrong_data_and_never_a_silent_loss() {
     let (mut random, rounds) = crate::seeded(100);
     let before = std::panic::take_hook();

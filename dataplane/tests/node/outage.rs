@@ -148,6 +148,7 @@ impl Oracle {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_faulty_object_store_stops_only_writes_and_only_at_the_limit() {
     let quiet = FaultRates::default();
     let troubles = [

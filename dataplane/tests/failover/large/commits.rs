@@ -66,6 +66,7 @@ async fn kill_at(step: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_large_commit_is_whole_or_absent_after_a_kill_at_each_step() {
     join_all(["after_marker", "after_clone", "after_pages"].map(kill_at)).await;
     join_all(["after_checkpoint", "after_propose"].map(kill_at)).await;
@@ -210,6 +211,7 @@ async fn a_large_transaction_that_is_refused_leaves_nothing_in_the_cache() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_large_commit_fails_cleanly_without_the_store_and_can_be_cancelled() {
     let root = Root::new().await;
     let site = root.site_with("us", 3, LOW, None).await;

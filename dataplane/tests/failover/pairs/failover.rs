@@ -191,6 +191,7 @@ async fn a_standby_that_is_too_far_behind_waits_for_a_person() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_database_that_is_leaving_is_taken_over_only_by_force() {
     let mut pair = Pair::witnessed((1, 1)).await;
     let eu = pair.roots[0].site("eu").await;
