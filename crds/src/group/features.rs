@@ -131,6 +131,9 @@ pub struct Protocols {
     /// Whether to serve the Redis protocol on port 6379, and add `REDIS_URL` to the Secrets of Databases.
     #[serde(default)]
     pub redis: bool,
+    /// Whether to serve the MySQL protocol on port 3306, and add `MYSQL_URL` to the Secrets of Databases.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub mysql: bool,
     /// Whether to serve gRPC on port 50051, and add `ORION_GRPC_TARGET` to the Secrets of Databases.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub grpc: bool,

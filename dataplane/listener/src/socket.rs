@@ -139,8 +139,13 @@ impl Socket {
 
     /// Lifts the limits for unauthenticated clients, and charges later messages to the session's database.
     pub fn log_in(&mut self, session: &Session) {
+        self.log_in_to(Some(session));
+    }
+
+    /// Like [`Socket::log_in`], for a client whose token is valid and who may have no database yet.
+    pub fn log_in_to(&mut self, session: Option<&Session>) {
         self.is_logged_in = true;
-        self.reservation = Reservation::for_database(self.reservation.pool(), session.database());
+        self.reservation = Reservation::for_database(self.reservation.pool(), session.and_then(Session::database));
         self.reserved = 0;
     }
 

@@ -97,6 +97,23 @@ pub mod state {
         RAISE_EXCEPTION = "P0001",
         INTERNAL_ERROR = "XX000",
         DATA_CORRUPTED = "XX001",
+        // Conditions that only MySQL tells apart. The digits are its error number.
+        UNKNOWN_TABLE = "M1051",
+        DUPLICATE_KEY_NAME = "M1061",
+        INVALID_DEFAULT = "M1067",
+        KEY_COLUMN_MISSING = "M1072",
+        WRONG_AUTO_KEY = "M1075",
+        CANNOT_DROP = "M1091",
+        VALUE_COUNT = "M1136",
+        KEY_WITHOUT_LENGTH = "M1170",
+        COLUMN_OUT_OF_RANGE = "M1264",
+        DATA_TRUNCATED = "M1265",
+        TRUNCATED_VALUE = "M1292",
+        NO_DEFAULT = "M1364",
+        INCORRECT_VALUE = "M1366",
+        TRUNCATE_REFERENCED = "M1701",
+        INVALID_JSON = "M3140",
+        INVALID_JSON_PATH = "M3143",
     }
 }
 

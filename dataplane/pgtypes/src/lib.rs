@@ -14,6 +14,8 @@
 //!
 //! [`text`] and [`binary`] convert from and to the formats of the wire. [`install`] gives a SQLite connection
 //! the [`functions`], and collations for the types whose working form does not sort by itself.
+//!
+//! [`mysql`] has MySQL's rules for the same working forms.
 
 pub mod array;
 pub mod binary;
@@ -21,6 +23,7 @@ pub mod cast;
 mod error;
 pub mod functions;
 mod json;
+pub mod mysql;
 mod numeric;
 mod raw;
 mod shapes;

@@ -226,6 +226,10 @@ impl Numeric {
         Numeric { digits, scale }
     }
 
+    pub fn to_float(&self) -> f64 {
+        self.to_string().parse().unwrap_or(f64::INFINITY)
+    }
+
     pub fn to_integer(&self) -> Option<i64> {
         i64::try_from(self.rounded(0, Rounding::Nearest).digits).ok()
     }
@@ -249,7 +253,7 @@ impl Numeric {
         if let Some(integer) = self.to_integer().filter(|_| is_whole) {
             return (Value::Integer(integer), true);
         }
-        let real = self.to_string().parse().unwrap_or(f64::INFINITY);
+        let real = self.to_float();
         let is_exact = Numeric::read(Raw::Real(real)).is_ok_and(|read| read.compare(self).is_eq());
         // SQLite turns a whole float into an integer, whose digits are not those of the float's shortest
         // form.

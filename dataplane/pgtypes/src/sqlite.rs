@@ -47,6 +47,7 @@ pub fn install(connection: &Connection) -> rusqlite::Result<()> {
     })?;
     connection.create_window_function("pg_fold", 2, flags, Fold { keeps_values: false })?;
     connection.create_window_function("pg_fold_window", 2, flags, Fold { keeps_values: true })?;
+    crate::mysql::install(connection)?;
     connection.create_collation("pg_numeric", |a, b| {
         ordered(a, b, Numeric::parse, Numeric::compare)
     })?;
@@ -81,11 +82,11 @@ fn bind(context: &Context<'_>) -> rusqlite::Result<Bound> {
     raw::string(name).and_then(Bound::new).map_err(failure)
 }
 
-fn failure(error: Error) -> rusqlite::Error {
+pub(crate) fn failure(error: Error) -> rusqlite::Error {
     rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_ERROR), Some(error.to_sqlite()))
 }
 
-struct Output(Value);
+pub(crate) struct Output(pub Value);
 
 impl ToSql for Output {
     fn to_sql(&self, to: Assign) -> rusqlite::Result<()> {

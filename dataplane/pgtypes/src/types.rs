@@ -1,5 +1,6 @@
 //! The types, with their names and oids.
 
+use crate::mysql::{self, Traits};
 use crate::shapes;
 use std::fmt::{self, Display};
 
@@ -110,7 +111,7 @@ const ALIASES: [(&str, Base); 6] = [
 ];
 
 /// PostgreSQL adds the size of a value's header to a length or a precision.
-const HEADER: i32 = 4;
+pub(crate) const HEADER: i32 = 4;
 
 /// Whether a type is an array.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -132,6 +133,8 @@ pub struct Type {
     pub shape: Shape,
     /// The length or the precision as PostgreSQL encodes it, or -1.
     pub modifier: i32,
+    /// What only MySQL's dialect distinguishes.
+    pub traits: Traits,
 }
 
 impl Base {
@@ -141,6 +144,7 @@ impl Base {
             base: self,
             shape: Shape::Scalar,
             modifier: -1,
+            traits: Traits::NONE,
         }
     }
 
@@ -197,6 +201,12 @@ impl Base {
 impl Type {
     /// Reads a type's name in any of PostgreSQL's spellings.
     pub fn parse(text: &str) -> Option<Type> {
+        if let Some((ty, traits)) = text.split_once('/') {
+            return Some(Type {
+                traits: Traits::parse(traits)?,
+                ..Type::parse(ty)?
+            });
+        }
         let lower = text.trim().to_ascii_lowercase();
         let mut schemas = ["pg_catalog.", "\"pg_catalog\"."].into_iter();
         let lower = schemas.find_map(|it| lower.strip_prefix(it)).unwrap_or(&lower);
@@ -349,9 +359,12 @@ impl Type {
         }
     }
 
-    /// The type without its modifier.
+    /// The type without its modifier and its traits.
     pub fn plain(self) -> Type {
-        Type { modifier: -1, ..self }
+        Type {
+            shape: self.shape,
+            ..self.base.ty()
+        }
     }
 
     /// The `n` of `varchar(n)` or `char(n)`.
@@ -375,7 +388,7 @@ impl Type {
             Some(Base::Interval) => Some("pg_interval"),
             Some(Base::Jsonb) => Some("pg_jsonb"),
             Some(Base::Bpchar) => Some("RTRIM"),
-            Some(_) => None,
+            Some(_) => self.traits.is_caseless.then_some(mysql::COLLATION),
         }
     }
 
@@ -413,8 +426,8 @@ impl Type {
 impl Display for Type {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.shape {
-            Shape::Scalar => write!(f, "{}{}", self.base.info().1, self.arguments()),
-            Shape::Array => write!(f, "{}[]", self.element()),
+            Shape::Scalar => write!(f, "{}{}{}", self.base.info().1, self.arguments(), self.traits),
+            Shape::Array => write!(f, "{}{}[]", self.base.info().1, self.arguments()),
             Shape::Vector => f.write_str(self.vector().1),
         }
     }

@@ -1,8 +1,9 @@
 //! The message loop of a connection that has logged in: simple and extended queries.
 
-use crate::error::{Error, state};
+use crate::error::{Error, Report, state};
 use crate::executor::Executor;
-use crate::prepared::{Memory, Portal, Prepared, Reply};
+use orion_dialect::Memory;
+use crate::prepared::{Portal, Prepared, Reply};
 use crate::sql::{Command, Script};
 use crate::wire::Wire;
 use crate::{copy, rows};

@@ -1,8 +1,5 @@
 //! Runs commands, and keeps the state of the connection's transaction.
 //!
-//! SQLite's transaction begins only with the first statement that needs it. Under READ COMMITTED that is the
-//! first write: each earlier read sees the newest state, and holds no snapshot that could conflict or expire.
-//!
 //! Several statements in one Query, or before one Sync, form an *implicit* transaction at READ COMMITTED.
 //!
 //! INVARIANT: after an error in a transaction nothing runs until a rollback, as in PostgreSQL. So the rest of
@@ -14,17 +11,14 @@ use crate::error::{Error, state};
 use crate::rows::{self, Basis, Column, Output};
 use crate::settings::Settings;
 use crate::sql::{self, Command, Effect, Lock, Modes, Query, SetDuration, Source};
-use crate::stream::{Options, Stream};
-use crate::typed::{Belief, Call, Cursors, now_micros};
+use crate::typed::{Belief, Call, Cursors};
+use orion_dialect::{Options, Savepoint, Stream, now_micros};
 use crate::values::Kind;
 use orion_api::Value;
 use orion_api::hrana::Statement;
 use pgwire::messages::response::TransactionStatus;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// LIMIT: the size of the names of early savepoints. One more savepoint begins SQLite's transaction.
-const EARLY_SAVEPOINT_BYTES_MAX: usize = 1 << 10;
 
 /// How long NOWAIT waits for the write lock. Every write takes it for a moment, whichever rows it changes.
 const NOWAIT: Duration = Duration::from_millis(500);
@@ -59,12 +53,9 @@ pub(crate) struct Executor {
 #[derive(Default)]
 struct Transaction {
     is_explicit: bool,
-    /// Whether SQLite was told to begin.
-    has_begun: bool,
-    /// Whether it was also told to take the write lock.
+    sqlite: orion_dialect::Transaction,
+    /// Whether SQLite was told to take the write lock.
     has_write_lock: bool,
-    /// The savepoints from before that, which are created when it begins.
-    early_savepoints: Vec<String>,
     has_savepoints: bool,
     has_failed: bool,
 }
@@ -105,7 +96,7 @@ impl Executor {
     pub fn has_write_lock(&self) -> bool {
         self.transaction
             .as_ref()
-            .is_some_and(|it| it.has_write_lock && it.has_begun)
+            .is_some_and(|it| it.has_write_lock && it.sqlite.has_begun())
     }
 
     /// Fails if the transaction has failed, unless `command` can end that state.
@@ -202,9 +193,9 @@ impl Executor {
             Command::Savepoint(_) | Command::Release(_) | Command::RollbackTo(_) if is_idle => {
                 return Err(no_transaction());
             }
-            Command::Savepoint(name) | Command::Release(name) | Command::RollbackTo(name) => {
-                self.savepoint(command, name).await?
-            }
+            Command::Savepoint(name) => self.savepoint(Savepoint::Create, name).await?,
+            Command::Release(name) => self.savepoint(Savepoint::Release, name).await?,
+            Command::RollbackTo(name) => self.savepoint(Savepoint::RollBack, name).await?,
             Command::SetTransaction(modes) => {
                 output.warning = is_idle.then(no_transaction);
                 self.set_modes(*modes)?;
@@ -327,7 +318,7 @@ impl Executor {
     /// Begins SQLite's transaction with the write lock, unless it has begun. After a timeout it has not, so a
     /// rollback to a savepoint still works.
     async fn lock_within(&mut self, patience: Duration) -> Result<(), Error> {
-        let savepoints = self.transaction.get_or_insert_default().early_savepoints.clone();
+        let before = self.transaction.get_or_insert_default().sqlite.clone();
         let mut begin = self.begin_statements(Lock::Immediate);
         let Some(last) = begin.pop() else {
             return Ok(());
@@ -344,7 +335,7 @@ impl Executor {
             .as_mut()
             .filter(|_| locked.is_err() && !self.stream.is_open())
         {
-            (transaction.has_begun, transaction.early_savepoints) = (false, savepoints);
+            transaction.sqlite = before;
         }
         locked.map(drop)
     }
@@ -387,9 +378,7 @@ impl Executor {
             .iter()
             .map(|kind| orion_pgtypes::Type::of_oid(kind.as_ref()?.info().oid))
             .collect();
-        let translation = self
-            .belief
-            .translate(text, &orion_pgtypes::Zone::default(), &declared);
+        let translation = self.translate(text, &orion_pgtypes::Zone::default(), &declared);
         let Some(plan) = translation
             .as_ref()
             .ok()
@@ -437,25 +426,21 @@ impl Executor {
     fn has_begun(&self) -> bool {
         self.transaction
             .as_ref()
-            .is_some_and(|transaction| transaction.has_begun)
+            .is_some_and(|transaction| transaction.sqlite.has_begun())
     }
 
     /// Returns the statements that begin SQLite's transaction, unless it has begun. The caller must run them.
     fn begin_statements(&mut self, lock: Lock) -> Vec<String> {
-        let transaction = self.transaction.get_or_insert_default();
-        if std::mem::replace(&mut transaction.has_begun, true) {
-            return Vec::new();
-        }
-        let begin = match lock {
+        let begin = self.begin_statement(lock);
+        self.transaction.get_or_insert_default().sqlite.begin(begin)
+    }
+
+    fn begin_statement(&self, lock: Lock) -> &'static str {
+        match lock {
             _ if self.settings.is_read_only() => "BEGIN TRANSACTION READONLY",
             Lock::Deferred => "BEGIN",
             Lock::Immediate => "BEGIN IMMEDIATE",
-        };
-        let savepoints = transaction
-            .early_savepoints
-            .drain(..)
-            .map(|name| format!("SAVEPOINT {name}"));
-        std::iter::once(begin.to_owned()).chain(savepoints).collect()
+        }
     }
 
     async fn begin(&mut self, modes: Modes, lock: Lock) -> Result<(), Error> {
@@ -467,7 +452,12 @@ impl Executor {
         if lock == Lock::Immediate
             && let Some(sql) = self.begin_statements(lock).pop()
         {
-            self.execute_within(Vec::new(), sql).await?;
+            let options = Options {
+                stays_open: true,
+                timeout: self.settings.statement_timeout(),
+                ..Options::default()
+            };
+            self.stream.execute(Vec::new(), Statement::new(sql), options).await?;
         }
         Ok(())
     }
@@ -481,52 +471,13 @@ impl Executor {
         Ok(())
     }
 
-    async fn savepoint(&mut self, command: &Command, name: &str) -> Result<(), Error> {
-        let missing = |why| {
-            Error::new(
-                state::INVALID_SAVEPOINT_SPECIFICATION,
-                format!("savepoint {name} {why}"),
-            )
-        };
+    async fn savepoint(&mut self, command: Savepoint, name: &str) -> Result<(), Error> {
         self.channels.forget_sent();
-        let has_begun = self.has_begun();
-        let early = &mut self.transaction.get_or_insert_default().early_savepoints;
-        let has_room = early.iter().map(String::len).sum::<usize>() + name.len() <= EARLY_SAVEPOINT_BYTES_MAX;
-        let found = early.iter().rposition(|other| other.eq_ignore_ascii_case(name));
-        let found = found.ok_or_else(|| missing("does not exist"));
-        match command {
-            Command::Savepoint(_) if !has_begun && has_room => early.push(name.to_owned()),
-            Command::Release(_) if !has_begun => early.truncate(found?),
-            Command::RollbackTo(_) if !has_begun => early.truncate(found? + 1),
-            _ if has_begun && !self.stream.is_open() => {
-                return Err(missing("is gone, because the whole transaction was rolled back"));
-            }
-            Command::RollbackTo(_) => {
-                self.execute_within(Vec::new(), format!("ROLLBACK TO {name}"))
-                    .await?
-            }
-            _ => {
-                let begin = self.begin_statements(Lock::Deferred);
-                self.execute_within(begin, format!("{} {name}", command.tag()))
-                    .await?;
-            }
-        }
-        if let Some(transaction) = &mut self.transaction {
-            (transaction.has_savepoints, transaction.has_failed) = (true, false);
-        }
+        let (begin, timeout) = (self.begin_statement(Lock::Deferred), self.settings.statement_timeout());
+        let transaction = self.transaction.get_or_insert_default();
+        transaction.sqlite.savepoint(&mut self.stream, command, name, begin, timeout).await?;
+        (transaction.has_savepoints, transaction.has_failed) = (true, false);
         Ok(())
-    }
-
-    async fn execute_within(&mut self, begin: Vec<String>, sql: String) -> Result<(), Error> {
-        let options = Options {
-            stays_open: true,
-            timeout: self.settings.statement_timeout(),
-            ..Options::default()
-        };
-        self.stream
-            .execute(begin, Statement::new(sql), options)
-            .await
-            .map(drop)
     }
 
     /// Forgets the transaction. Returns whether SQLite's had begun.
@@ -537,7 +488,7 @@ impl Executor {
         self.began_at = None;
         self.transaction
             .take()
-            .is_some_and(|transaction| transaction.has_begun)
+            .is_some_and(|transaction| transaction.sqlite.has_begun())
     }
 
     async fn commit(&mut self) -> Result<(), Error> {
@@ -594,7 +545,7 @@ impl Executor {
         if transaction.has_savepoints {
             return Ok(());
         }
-        if transaction.has_begun {
+        if transaction.sqlite.has_begun() {
             self.stream.roll_back().await?;
         }
         self.release_transaction_locks().await;

@@ -4,8 +4,8 @@
 //! - `connection` handles simple and extended queries. `prepared` holds their statements and portals.
 //! - `sql` classifies a statement. In SQLite's dialect it also translates the PostgreSQL syntax that drivers
 //!   generate, and infers types. `typed` runs PostgreSQL's dialect, and `copy` its COPY.
-//! - `executor` keeps the transaction state and the `settings`. It runs statements as Hrana pipelines on a
-//!   `stream`, so they are authorized, limited and forwarded like those of any other client.
+//! - `executor` keeps the transaction state and the `settings`. It runs statements on a stream of
+//!   `orion-dialect`.
 //! - `advisory` has the connection's advisory locks, and `channels` its LISTEN and NOTIFY.
 //! - `values` converts values, `rows` describes and encodes results, and `catalog` emulates `pg_catalog` in
 //!   SQLite's dialect.
@@ -28,7 +28,6 @@ mod rows;
 mod settings;
 mod sql;
 mod startup;
-mod stream;
 mod typed;
 mod values;
 mod wire;
@@ -70,7 +69,7 @@ impl Server {
         actions: Arc<orion_actions::Server>,
         dialect: Dialect,
     ) -> Arc<Server> {
-        let caches = Arc::default();
+        let caches = typed::Caches::new(|schema, _| schema);
         Arc::new(Server {
             gateway,
             registry,

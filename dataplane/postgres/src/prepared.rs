@@ -9,7 +9,7 @@
 //! `a_described_type_never_changes`.
 
 use crate::Dialect;
-use crate::error::{Error, state};
+use crate::error::{Error, stale_plan, state};
 use crate::executor::Executor;
 use crate::rows::{self, Basis, Column, Output};
 use crate::sql::{self, Command, Effect, Hints, Source};
@@ -17,7 +17,7 @@ use crate::typed::{Call, Translation};
 use crate::values::{self, Format, Kind, ParameterType};
 use bytes::Bytes;
 use orion_api::Value;
-use orion_core::memory_pool::Reservation;
+use orion_dialect::{Charge, Memory};
 use parking_lot::Mutex;
 use pgwire::messages::extendedquery::{Bind, Parse};
 use postgres_types::Type;
@@ -29,37 +29,6 @@ const OVERHEAD_BYTES: usize = 512;
 
 /// The approximate size of a parameter or a column without its text.
 const ITEM_BYTES: usize = 64;
-
-/// Counts what a connection keeps toward the node's memory pool for request bodies.
-#[derive(Clone)]
-pub(crate) struct Memory(Arc<Mutex<(Reservation, u64)>>);
-
-/// A part of [`Memory`], which is released when this is dropped.
-struct Charge(Memory, u64);
-
-impl Memory {
-    pub fn new(reservation: Reservation) -> Memory {
-        Memory(Arc::new(Mutex::new((reservation, 0))))
-    }
-
-    fn charge(&self, bytes: usize) -> Result<Charge, Error> {
-        let ((reservation, total), bytes) = (&mut *self.0.lock(), bytes as u64);
-        if *total + bytes > reservation.pool().limit() / 2 || !reservation.try_take(bytes) {
-            let message = "the node has no memory for more prepared statements or portals (limits.body_bytes_total); close some";
-            return Err(Error::new(state::OUT_OF_MEMORY, message));
-        }
-        *total += bytes;
-        Ok(Charge(self.clone(), bytes))
-    }
-}
-
-impl Drop for Charge {
-    fn drop(&mut self) {
-        let (reservation, total) = &mut *self.0.0.lock();
-        *total -= self.1;
-        reservation.cover(*total);
-    }
-}
 
 pub(crate) struct Prepared {
     pub command: Command,
@@ -181,7 +150,7 @@ impl Prepared {
     }
 
     fn fix(&self, columns: Vec<Column>) -> Result<Arc<[Column]>, Error> {
-        let charge = self.charge.0.charge(size_of_columns(&columns))?;
+        let charge = self.charge.memory().charge(size_of_columns(&columns))?;
         Ok(Arc::clone(&self.fixed.lock().insert((columns.into(), charge)).0))
     }
 
@@ -212,7 +181,7 @@ impl Prepared {
             let described = &self.description(executor).await?.columns;
             match output.has_columns(described) {
                 true => columns.clone_from(described),
-                false if must_match => return Err(Error::stale_plan()),
+                false if must_match => return Err(stale_plan()),
                 false => {}
             }
         }
@@ -231,7 +200,7 @@ impl Prepared {
         executor: &mut Executor,
     ) -> Result<(), Error> {
         if !output.has_columns(fixed) {
-            return Err(Error::stale_plan());
+            return Err(stale_plan());
         }
         for (index, column) in fixed.iter().enumerate() {
             match column.basis {
@@ -240,7 +209,7 @@ impl Prepared {
                 Basis::Statement if column.source.decltype.is_none() && !output.is_of_type(index, column) => {
                     let current = Box::pin(self.describe(executor)).await?.columns;
                     if current.get(index).is_none_or(|it| it.kind != column.kind) {
-                        return Err(Error::stale_plan());
+                        return Err(stale_plan());
                     }
                 }
                 // This client gets a number as a number from a statement that it has not prepared.
@@ -271,7 +240,7 @@ impl Prepared {
         };
         Ok(Description {
             inferred,
-            _charge: self.charge.0.charge(size_of_columns(&columns))?,
+            _charge: self.charge.memory().charge(size_of_columns(&columns))?,
             columns,
         })
     }
@@ -334,7 +303,7 @@ impl Prepared {
             .portal_name
             .map_or(0, |name| name.len() + orion_core::memory_pool::GRAIN as usize);
         Ok(Portal {
-            _charge: self.charge.0.charge(OVERHEAD_BYTES + bytes + named)?,
+            _charge: self.charge.memory().charge(OVERHEAD_BYTES + bytes + named)?,
             statement: self,
             args,
             encoded: (encoded, message.parameter_format_codes),
@@ -424,7 +393,7 @@ impl Portal {
                 .map(|it| &it.source)
                 .ne(current.iter().map(|it| &it.source))
             {
-                return Err(Error::stale_plan());
+                return Err(stale_plan());
             }
         }
         let output = executor

@@ -5,7 +5,7 @@
 //! them: a column without such a type, or with a value that does not fit it, gets the narrowest that they
 //! fit.
 
-use crate::error::{Error, state};
+use crate::error::{Error, Report, state};
 use crate::sql::{Command, Hints};
 use crate::typed::Translation;
 use crate::values::{self, Format, Kind};

@@ -7,8 +7,7 @@ use crate::Server;
 use crate::error::{Error, state};
 use crate::executor::Executor;
 use crate::settings::Settings;
-use crate::stream::Stream;
-use crate::typed::Belief;
+use orion_dialect::{Belief, Stream};
 use crate::wire::Wire;
 use orion_session::cancel::Registry;
 use orion_session::{Gateway, Login, Session};
@@ -115,6 +114,6 @@ async fn authenticate(wire: &mut Wire, gateway: &Gateway, database: &str) -> Res
     let Received::PasswordMessageFamily(message) = wire.receive().await? else {
         return Err(Error::protocol("expected a password"));
     };
-    let password = message.into_password()?.password;
+    let password = message.into_password().map_err(crate::error::malformed)?.password;
     Ok(gateway.log_in(login(Some(&password))).await?)
 }

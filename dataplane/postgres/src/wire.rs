@@ -1,6 +1,6 @@
 //! Reads and writes the messages of one connection.
 
-use crate::error::{Error, state};
+use crate::error::{Error, Report, malformed, state};
 use bytes::BytesMut;
 use orion_listener::{Ended, Socket};
 use pgwire::messages::response::ErrorResponse;
@@ -39,7 +39,7 @@ impl Wire {
                 let bytes_max = self.socket.bytes_max();
                 check(self.socket.input(), bytes_max)?;
             }
-            if let Some(message) = PgWireFrontendMessage::decode(self.socket.input(), &self.context)? {
+            if let Some(message) = PgWireFrontendMessage::decode(self.socket.input(), &self.context).map_err(malformed)? {
                 return Ok(message);
             }
             self.socket.fill().await?;

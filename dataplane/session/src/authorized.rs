@@ -40,6 +40,11 @@ impl Authorized {
         &self.admitted.database
     }
 
+    /// The name under which the database was found.
+    pub fn name(&self) -> &str {
+        &self.admitted.name
+    }
+
     /// The request's client, for calls to other members on its behalf.
     pub fn caller(&self) -> &Caller {
         &self.caller

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use orion_api::NodeId;
 use parking_lot::Mutex;
+use sha2::{Digest, Sha256};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -20,6 +21,12 @@ pub const ROUTE: &str = "/_orion/postgres/cancel";
 
 /// A process id and its secret.
 pub type Key = (i32, i32);
+
+/// The secret of all connections with this token, on every node.
+pub fn secret_of(token: &str) -> i32 {
+    let hash = Sha256::new().chain_update("cancel ").chain_update(token).finalize();
+    i32::from_le_bytes([hash[0], hash[1], hash[2], hash[3]])
+}
 
 /// The connections of this node, by their keys.
 pub struct Registry {
@@ -38,7 +45,11 @@ pub struct Registration {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.registry.connections.lock().remove(&self.key);
+        let mut connections = self.registry.connections.lock();
+        // Another registration may have the same key. The map has one reference, and this has the other.
+        if Arc::strong_count(&std::mem::take(&mut self.cancelled)) == 2 {
+            connections.remove(&self.key);
+        }
     }
 }
 
@@ -51,9 +62,19 @@ impl Registry {
 
     /// Gives a connection its key.
     pub fn register(self: &Arc<Self>) -> Registration {
-        let pid = rand::random::<i32>() & i32::MAX & !NODE_BITS | tag(self.members.own_id());
-        let (key, cancelled) = ((pid, rand::random()), Arc::<Notify>::default());
-        self.connections.lock().insert(key, Arc::clone(&cancelled));
+        self.register_with(self.new_process_id(), rand::random())
+    }
+
+    /// Chooses a process id for a connection to this node.
+    pub fn new_process_id(&self) -> i32 {
+        rand::random::<i32>() & i32::MAX & !NODE_BITS | tag(self.members.own_id())
+    }
+
+    /// Like [`Registry::register`], for a protocol whose clients know only the process id. If a connection has that key
+    /// already, both are cancelled together.
+    pub fn register_with(self: &Arc<Self>, pid: i32, secret: i32) -> Registration {
+        let key = (pid, secret);
+        let cancelled = Arc::clone(self.connections.lock().entry(key).or_default());
         Registration {
             registry: Arc::clone(self),
             key,

@@ -56,6 +56,8 @@ pub struct Config {
     pub postgres_dialect: orion_postgres::Dialect,
     /// Where the Redis protocol is served. `None` disables it.
     pub redis_listen: Option<SocketAddr>,
+    /// Where the MySQL protocol is served. `None` disables it.
+    pub mysql_listen: Option<SocketAddr>,
     /// Where gRPC is served. `None` disables it.
     pub grpc_listen: Option<SocketAddr>,
     /// The URL that is advertised to clients, if it differs from the listen address.

@@ -352,6 +352,11 @@ postgres:
   # What the SQL on this port means: postgres or sqlite. Without this key it is sqlite.
   dialect: postgres
 
+# MySQL's wire protocol, with MySQL's dialect.
+mysql:
+  # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.
+  # listen: 127.0.0.1:3306
+
 # Redis's protocol. Its data is stored in tables of the selected database.
 redis:
   # The address to listen on. Without one, the protocol is off. Tokens and TLS apply as for HTTP.

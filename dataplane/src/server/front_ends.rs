@@ -1,4 +1,4 @@
-//! Connects the PostgreSQL protocol, the Redis protocol, gRPC, buckets and actions to the server.
+//! Connects the PostgreSQL, MySQL and Redis protocols, gRPC, buckets and actions to the server.
 
 use super::{Error, bind};
 use crate::config::Config;
@@ -18,6 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 /// The ports that the configuration enables.
 pub(super) struct Listeners {
     postgres: Option<TcpListener>,
+    mysql: Option<TcpListener>,
     redis: Option<TcpListener>,
     grpc: Option<TcpListener>,
 }
@@ -33,6 +34,7 @@ impl Listeners {
         };
         Ok(Listeners {
             postgres: bind(&mut config.postgres_listen).await?,
+            mysql: bind(&mut config.mysql_listen).await?,
             redis: bind(&mut config.redis_listen).await?,
             grpc: bind(&mut config.grpc_listen).await?,
         })
@@ -42,6 +44,7 @@ impl Listeners {
 /// The front ends of a node. They exist even without their ports, because other nodes forward to them.
 pub(super) struct FrontEnds {
     postgres: Arc<orion_postgres::Server>,
+    mysql: Arc<orion_mysql::Server>,
     redis: Arc<orion_redis::Server>,
     grpc: Arc<orion_grpc::Server>,
     buckets: Arc<orion_buckets::Server>,
@@ -73,6 +76,7 @@ impl FrontEnds {
             Arc::clone(&actions),
             config.postgres_dialect,
         );
+        let mysql = orion_mysql::Server::new(gateway.clone(), Arc::clone(&cancellable));
         let redis = orion_redis::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
         let grpc = orion_grpc::Server::new(orion_grpc::Parts {
             gateway: gateway.clone(),
@@ -86,6 +90,7 @@ impl FrontEnds {
 
         FrontEnds {
             postgres,
+            mysql,
             redis,
             grpc,
             buckets,
@@ -106,8 +111,9 @@ impl FrontEnds {
     pub(super) async fn serve(self, listeners: Listeners, port: Port, stop: CancellationToken) {
         let follow_health = || AbortOnDropHandle::new(tokio::spawn(Arc::clone(&self.grpc).follow_health()));
         let _health = listeners.grpc.is_some().then(follow_health);
-        let ports: [(_, Arc<dyn Protocol>); 3] = [
+        let ports: [(_, Arc<dyn Protocol>); 4] = [
             (listeners.postgres, self.postgres),
+            (listeners.mysql, self.mysql),
             (listeners.redis, self.redis),
             (listeners.grpc, self.grpc),
         ];

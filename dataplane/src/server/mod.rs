@@ -307,6 +307,11 @@ impl Server {
         self.config.redis_listen
     }
 
+    /// Where it serves the MySQL protocol.
+    pub fn mysql_address(&self) -> Option<SocketAddr> {
+        self.config.mysql_listen
+    }
+
     /// Where it serves gRPC.
     pub fn grpc_address(&self) -> Option<SocketAddr> {
         self.config.grpc_listen
@@ -336,6 +341,9 @@ impl Server {
         }
         if let Some(address) = self.redis_address() {
             println!("  redis         {address}");
+        }
+        if let Some(address) = self.mysql_address() {
+            println!("  mysql         {address}");
         }
         if let Some(address) = self.grpc_address() {
             println!("  grpc          {address}");

@@ -69,10 +69,7 @@ pub(crate) fn translate(
         if reader.sees("FROM") {
             for name in &columns {
                 let ty = table.columns[table.position(name).ok_or_else(|| no_column(table, name))?].ty;
-                analyzer.plan.columns.push(Column {
-                    name: name.clone(),
-                    ty,
-                });
+                analyzer.plan.columns.push(Column::new(name, ty));
             }
             let row = list((1..=columns.len()).map(|number| format!("${number}")));
             let text = format!(

@@ -1,12 +1,13 @@
-//! Types PostgreSQL's SQL by the schema, and generates SQLite's SQL with the same meaning.
+//! Types PostgreSQL's or MySQL's SQL by the schema, and generates SQLite's SQL with the same meaning.
 //!
 //! INVARIANT: a statement is translated whole or refused. No part of the client's text reaches SQLite as it
-//! was written. Tested against a real PostgreSQL by `tests/postgres`.
+//! was written. Tested against real servers by `tests/postgres` and `tests/mysql`.
 //!
 //! - `reader` wraps the `sqlparser` crate, and `statement` chooses what handles a statement.
 //! - `analyze` handles queries and writes of rows, `define` changes of the schema, and `copy` the options of
 //!   COPY.
 //! - `schema` reads the definitions that SQLite stores, and `catalog` shows them as `pg_catalog`.
+//! - [`mysql`] is the entry for MySQL's dialect, which shares all of these.
 //!
 //! The crate does no I/O. The values and functions that a [`Plan`] uses are those of `orion-pgtypes`.
 
@@ -14,6 +15,7 @@ mod analyze;
 mod catalog;
 mod copy;
 mod define;
+pub mod mysql;
 mod plan;
 mod reader;
 mod schema;
@@ -23,6 +25,12 @@ mod statement;
 mod tests;
 
 pub use copy::{Copy, CopyFormat};
-pub use plan::{Argument, Column, Effect, Plan, SessionCall, Step};
+pub use plan::{Argument, Column, Counting, Effect, Number, Plan, SessionCall, Step};
 pub use schema::{Object, Schema};
 pub use statement::translate;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Dialect {
+    Postgres,
+    Mysql,
+}

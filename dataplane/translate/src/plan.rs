@@ -33,6 +33,43 @@ pub struct Plan {
     pub notices: Vec<String>,
     /// The direction and the format, if it is a COPY.
     pub copy: Option<Copy>,
+    /// In MySQL's dialect, how the affected rows are counted.
+    pub counting: Counting,
+    /// In MySQL's dialect, where each inserted row gets its AUTO_INCREMENT number. One entry may stand for all rows.
+    /// If the write returns rows, they are those numbers.
+    pub numbers: Vec<Number>,
+    /// Whether a violated foreign key is probably one of the changed table, and not one that refers to it.
+    pub sets_references: bool,
+}
+
+/// How MySQL counts the rows of a write. From `Update` on, the write is the second of three steps, and the last
+/// one returns its [`Tally`](orion_pgtypes::mysql::Tally).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Counting {
+    /// It changes the schema, or nothing.
+    #[default]
+    Nothing,
+    /// As SQLite does.
+    Rows,
+    /// INSERT IGNORE.
+    Ignore,
+    /// UPDATE.
+    Update,
+    /// INSERT with ON DUPLICATE KEY UPDATE.
+    Upsert,
+    /// REPLACE.
+    Replace,
+}
+
+/// Where a row gets its AUTO_INCREMENT number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Number {
+    /// From the table's counter.
+    Generated,
+    /// From the statement.
+    Given,
+    /// From the parameter with this index, unless that is zero.
+    Parameter(usize),
 }
 
 /// A call of a function that acts on the connection, such as `set_config` or `pg_advisory_lock`.
@@ -87,6 +124,22 @@ pub struct Column {
     pub name: String,
     /// Its type.
     pub ty: Type,
+    /// Whether it cannot be NULL.
+    pub is_required: bool,
+    /// In MySQL's dialect, the name or the alias of the table that it is from.
+    pub table: String,
+}
+
+impl Column {
+    /// A computed column.
+    pub fn new(name: impl Into<String>, ty: Type) -> Column {
+        Column {
+            name: name.into(),
+            ty,
+            is_required: false,
+            table: String::new(),
+        }
+    }
 }
 
 impl Plan {

@@ -3,6 +3,7 @@
 //! Queries and writes of rows come as its syntax tree. Other statements are read word by word with its
 //! parser, so that an option which we do not know is refused and cannot be overlooked.
 
+use crate::{Dialect, mysql};
 use orion_pgtypes::text::NAME_BYTES_MAX;
 use orion_pgtypes::{Error, Result, Type, state};
 use sqlparser::ast::{DataType, Expr, Ident, ObjectName, Query};
@@ -26,6 +27,9 @@ pub(crate) struct Reader {
     pub parser: Parser<'static>,
     /// The highest number of a parameter.
     pub parameters: usize,
+    pub dialect: Dialect,
+    /// In MySQL's dialect, the text to which the spans of the tokens refer.
+    source: String,
 }
 
 pub(crate) fn syntax(error: ParserError) -> Error {
@@ -49,9 +53,19 @@ pub(crate) fn unsupported(what: &str, part: &dyn Display) -> Error {
 
 /// Lets `read` read all of `text`, on a stack that is large enough.
 pub(crate) fn read<T>(text: &str, read: impl FnOnce(&mut Reader) -> Result<T>) -> Result<T> {
-    let tokens = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize_with_location();
-    let mut tokens = tokens.map_err(|error| syntax(error.into()))?;
-    strengthen_locks(&mut tokens);
+    read_in(Dialect::Postgres, text, read)
+}
+
+pub(crate) fn read_in<T>(dialect: Dialect, text: &str, read: impl FnOnce(&mut Reader) -> Result<T>) -> Result<T> {
+    let (tokens, grammar, source): (_, &'static dyn sqlparser::dialect::Dialect, _) = match dialect {
+        Dialect::Mysql => (mysql::syntax::tokens(text, TOKENS_MAX)?, &mysql::syntax::Syntax, text),
+        Dialect::Postgres => {
+            let tokens = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize_with_location();
+            let mut tokens = tokens.map_err(|error| syntax(error.into()))?;
+            strengthen_locks(&mut tokens);
+            (tokens, &PostgreSqlDialect {}, "")
+        }
+    };
     if tokens.len() > TOKENS_MAX {
         return Err(too_complex("is too long; split it"));
     }
@@ -64,10 +78,12 @@ pub(crate) fn read<T>(text: &str, read: impl FnOnce(&mut Reader) -> Result<T>) -
         STACK_BYTES + tokens.len() * STACK_BYTES_PER_TOKEN,
     );
     stacker::maybe_grow(stack, stack, || {
-        let parser = Parser::new(&PostgreSqlDialect {}).with_recursion_limit(DEPTH_MAX);
+        let parser = Parser::new(grammar).with_recursion_limit(DEPTH_MAX);
         let mut reader = Reader {
             parser: parser.with_tokens_with_locations(tokens),
             parameters,
+            dialect,
+            source: source.to_owned(),
         };
         let result = read(&mut reader)?;
         reader.end().map(|()| result)
@@ -102,8 +118,11 @@ pub(crate) fn parameter_index(name: &str) -> Option<usize> {
     usize::from(name.strip_prefix('$')?.parse::<u16>().ok()?).checked_sub(1)
 }
 
-/// A name as PostgreSQL folds and shortens it.
+/// A name as PostgreSQL folds and shortens it. The case of a name in MySQL's backticks never counts.
 pub(crate) fn name_of(ident: &Ident) -> String {
+    if ident.quote_style == Some('`') {
+        return ident.value.to_ascii_lowercase();
+    }
     let name = &ident.value[..ident.value.floor_char_boundary(NAME_BYTES_MAX)];
     if ident.quote_style.is_some() {
         name.to_owned()
@@ -131,6 +150,14 @@ pub(crate) fn renamed(source: &str, old: &str, new: &str) -> String {
         }
     };
     tokens.iter().enumerate().map(text).collect()
+}
+
+/// The name that a definition or an alias gives.
+pub(crate) fn given_name(ident: &Ident, dialect: Dialect) -> String {
+    match dialect {
+        Dialect::Postgres => name_of(ident),
+        Dialect::Mysql => ident.value.clone(),
+    }
 }
 
 pub(crate) fn parts_of(name: &ObjectName) -> Vec<String> {
@@ -220,14 +247,40 @@ impl Reader {
 
     pub fn name(&mut self) -> Result<String> {
         match self.parser.peek_token_ref().token {
-            Token::Word(_) => Ok(name_of(&self.parser.parse_identifier().map_err(syntax)?)),
+            Token::Word(_) => Ok(given_name(&self.parser.parse_identifier().map_err(syntax)?, self.dialect)),
             _ => Err(self.unexpected()),
         }
     }
 
     /// Reads a name that may have a schema.
     pub fn path(&mut self) -> Result<Vec<String>> {
-        Ok(parts_of(&self.parser.parse_object_name(false).map_err(syntax)?))
+        let name = self.parser.parse_object_name(false).map_err(syntax)?;
+        let parts = name.0.iter().map(|part| part.as_ident().map(|it| given_name(it, self.dialect)));
+        Ok(parts.map(Option::unwrap_or_default).collect())
+    }
+
+    /// In MySQL's dialect, returns what `read` reads together with its text.
+    pub fn spelled<T>(&mut self, read: impl FnOnce(&mut Reader) -> Result<T>) -> Result<(T, String)> {
+        let start = self.parser.peek_token_ref().span.start.column as usize;
+        let result = read(self)?;
+        let end = self.parser.get_current_token().span.end.column as usize;
+        Ok((result, self.source.get(start..end).unwrap_or_default().to_owned()))
+    }
+
+    /// Removes any one token.
+    pub fn skip(&mut self) -> Result<()> {
+        match self.is_at_end() {
+            true => Err(self.unexpected()),
+            false => {
+                self.parser.advance_token();
+                Ok(())
+            }
+        }
+    }
+
+    /// Removes the rest of the statement.
+    pub fn rest(&mut self) {
+        while self.skip().is_ok() {}
     }
 
     pub fn list<T>(&mut self, item: &mut dyn FnMut(&mut Reader) -> Result<T>) -> Result<Vec<T>> {

@@ -4,7 +4,7 @@ use crate::analyze::{Analyzer, Destination};
 use crate::define::Change;
 use crate::reader::{self, Reader, syntax};
 use crate::sql::parameter_count;
-use crate::{Column, Effect, Plan, Schema, Step, copy};
+use crate::{Column, Plan, Schema, Step, copy};
 use orion_pgtypes::{Base, Error, Result, Type, Zone, state};
 use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Statement};
 
@@ -28,13 +28,18 @@ const COMMANDS: &str = "ALTER CALL CHECKPOINT CLUSTER COMMENT CREATE DISCARD DO 
 
 /// Translates one statement. `parameters` has the types that the client has declared.
 pub fn translate(text: &str, schema: &Schema, zone: &Zone, parameters: &[Option<Type>]) -> Result<Plan> {
-    let (mut plan, mut steps) = reader::read(text, |reader| {
+    let (plan, steps) = reader::read(text, |reader| {
         let mut parameters = parameters.to_vec();
         parameters.resize(parameters.len().max(reader.parameters), None);
         let mut analyzer = Analyzer::new(schema, zone, Destination::Statement, parameters);
         let steps = statement(reader, &mut analyzer, schema, zone)?;
         Ok((analyzer.finish(), steps))
     })?;
+    Ok(bind(plan, steps, schema))
+}
+
+/// Gives a plan its steps, and binds them to the schema.
+pub(crate) fn bind(mut plan: Plan, mut steps: Vec<String>, schema: &Schema) -> Plan {
     steps.extend(steps.is_empty().then(|| NOTHING.to_owned()));
     steps[0].insert_str(0, &schema.fingerprint().guard().to_string());
     let has_arguments = plan.parameters.len() + plan.arguments.len() > 0;
@@ -43,7 +48,19 @@ pub fn translate(text: &str, schema: &Schema, zone: &Zone, parameters: &[Option<
         sql,
     };
     plan.steps = steps.into_iter().map(step).collect();
-    Ok(plan)
+    plan
+}
+
+/// Makes the plan that of an EXPLAIN of `sql`, and returns its steps.
+pub(crate) fn explain(sql: &str, analyzer: &mut Analyzer<'_>) -> Vec<String> {
+    analyzer.plan = Plan {
+        tag: "EXPLAIN",
+        hidden_columns: PLAN_COLUMNS,
+        columns: vec![Column::new("QUERY PLAN", Base::Text.ty())],
+        arguments: std::mem::take(&mut analyzer.plan.arguments),
+        ..Plan::default()
+    };
+    vec![format!("EXPLAIN QUERY PLAN {sql}")]
 }
 
 fn statement(
@@ -66,15 +83,7 @@ fn statement(
             return Err(Error::unsupported("EXPLAIN with options"));
         }
         let sql = rows(reader, analyzer, schema)?.pop().unwrap_or_default();
-        let plan = &mut analyzer.plan;
-        (plan.tag, plan.effect, plan.hidden_columns, plan.calls) =
-            ("EXPLAIN", Effect::Reads, PLAN_COLUMNS, Vec::new());
-        plan.unseen_results = 0;
-        plan.columns = vec![Column {
-            name: "QUERY PLAN".to_owned(),
-            ty: Base::Text.ty(),
-        }];
-        return Ok(vec![format!("EXPLAIN QUERY PLAN {sql}")]);
+        return Ok(explain(&sql, analyzer));
     }
     if let Some(steps) = Change::translate(reader, analyzer, schema, zone)? {
         return Ok(steps);

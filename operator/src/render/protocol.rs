@@ -12,6 +12,7 @@ const ANY_PASSWORD: &str = "none";
 pub(crate) enum Protocol {
     Postgres,
     Redis,
+    Mysql,
     Grpc,
 }
 
@@ -31,12 +32,14 @@ impl Protocol {
         let Protocols {
             postgres,
             redis,
+            mysql,
             grpc,
             ..
         } = protocols.unwrap_or_default();
         [
             postgres.then_some(Protocol::Postgres),
             redis.then_some(Protocol::Redis),
+            mysql.then_some(Protocol::Mysql),
             grpc.then_some(Protocol::Grpc),
         ]
         .into_iter()
@@ -48,6 +51,7 @@ impl Protocol {
         match self {
             Protocol::Postgres => "postgres",
             Protocol::Redis => "redis",
+            Protocol::Mysql => "mysql",
             Protocol::Grpc => "grpc",
         }
     }
@@ -56,6 +60,7 @@ impl Protocol {
         match self {
             Protocol::Postgres => 5432,
             Protocol::Redis => 6379,
+            Protocol::Mysql => 3306,
             Protocol::Grpc => 50051,
         }
     }
@@ -79,6 +84,7 @@ impl Protocol {
                 format!("postgresql://orion:{password}@{address}/{database}?sslmode={sslmode}"),
             ),
             Protocol::Redis => ("REDIS_URL", format!("{redis}://{database}:{password}@{address}")),
+            Protocol::Mysql => ("MYSQL_URL", format!("mysql://orion:{password}@{address}/{database}")),
             Protocol::Grpc => ("ORION_GRPC_TARGET", address),
         }
     }

@@ -381,7 +381,7 @@ fn a_protocol_opens_its_port_in_the_pods_the_client_services_and_the_policy() {
                 .map(|port| port[key].clone()),
         )
     };
-    for (name, port) in [("postgres", 5432), ("redis", 6379), ("grpc", 50051)] {
+    for (name, port) in [("postgres", 5432), ("redis", 6379), ("mysql", 3306), ("grpc", 50051)] {
         let mut group = small();
         group.spec.protocols = serde_json::from_value(json!({ name: true })).expect("protocols");
         let set = statefulset(&context(&group), template(&group, &first));
@@ -418,6 +418,7 @@ fn a_secret_has_a_url_for_each_protocol() {
                 postgres: true,
                 postgres_dialect: None,
                 redis: true,
+                mysql: true,
                 grpc: false,
             }),
         };
@@ -426,7 +427,7 @@ fn a_secret_has_a_url_for_each_protocol() {
             token,
         }];
         let objects = database_objects(&database(), home, "web.app", &tokens);
-        ["DATABASE_URL", "REDIS_URL"].map(|key| {
+        ["DATABASE_URL", "MYSQL_URL", "REDIS_URL"].map(|key| {
             let data = objects.secrets[0]["data"][key].as_str().expect("it is there");
             String::from_utf8(STANDARD.decode(data).expect("base64")).expect("text")
         })
@@ -435,6 +436,7 @@ fn a_secret_has_a_url_for_each_protocol() {
         urls(Some("PEM"), "a.b-_.c"),
         [
             "postgresql://orion:a.b-_.c@main.prod.svc:5432/web.app?sslmode=verify-full",
+            "mysql://orion:a.b-_.c@main.prod.svc:3306/web.app",
             "rediss://web.app:a.b-_.c@main.prod.svc:6379"
         ]
     );
@@ -443,6 +445,7 @@ fn a_secret_has_a_url_for_each_protocol() {
             urls(None, token),
             [
                 format!("postgresql://orion:{password}@app.web.svc:5432/web.app?sslmode=disable"),
+                format!("mysql://orion:{password}@app.web.svc:3306/web.app"),
                 format!("redis://web.app:{password}@app.web.svc:6379")
             ]
         );

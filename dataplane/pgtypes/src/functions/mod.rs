@@ -1,10 +1,12 @@
 //! The functions and operators that SQLite lacks, or defines differently.
 //!
-//! A name that starts with an underscore is a helper of the translator.
+//! A name that starts with an underscore is a helper of the translator. Those that start with `_my_` serve
+//! MySQL's dialect.
 
 mod arrays;
 mod formatting;
 mod jsons;
+mod mysql;
 mod numbers;
 mod patterns;
 mod strings;
@@ -15,6 +17,7 @@ pub use strings::quote_identifier;
 
 use crate::cast::{self, Context};
 use crate::json::Jsonb;
+use crate::mysql::Strictness;
 use crate::numeric::Numeric;
 use crate::raw::{self, IntoValue};
 use crate::signature::{self, Signature};
@@ -98,6 +101,10 @@ static FUNCTIONS: LazyLock<BTreeMap<String, Vec<(Signature, Function)>>> = LazyL
         formatting::FUNCTIONS,
         jsons::FUNCTIONS,
         arrays::FUNCTIONS,
+        mysql::numbers::FUNCTIONS,
+        mysql::strings::FUNCTIONS,
+        mysql::times::FUNCTIONS,
+        mysql::jsons::FUNCTIONS,
     ];
     let mut functions = BTreeMap::<_, Vec<_>>::new();
     for function in tables.into_iter().flatten() {
@@ -122,12 +129,18 @@ pub(crate) struct Bound {
     types: Vec<Type>,
     result: Type,
     zone: Zone,
+    strictness: Strictness,
     regex: patterns::Cache,
 }
 
 impl Bound {
-    /// Reads a text such as `date_trunc text timestamptz timestamptz @Europe/Berlin`.
+    /// Reads a text such as `date_trunc text timestamptz timestamptz @Europe/Berlin`. A last `!` stands for
+    /// MySQL's strict mode.
     pub fn new(text: &str) -> Result<Bound> {
+        let (text, strictness) = match text.strip_suffix(" !") {
+            Some(text) => (text, Strictness::Strict),
+            None => (text, Strictness::Lenient),
+        };
         let (call, zone) = match text.rsplit_once(" @") {
             Some((call, zone)) => (call, Zone::of_setting(zone)?),
             None => (text, Zone::default()),
@@ -143,6 +156,7 @@ impl Bound {
                 types,
                 result,
                 zone,
+                strictness,
                 regex: patterns::Cache::default(),
             })
         };

@@ -89,24 +89,36 @@ fn compiled(call: &Call<'_>, flags: &str) -> Result<Arc<Compiled>> {
         )));
     }
     let (source, is_lazy) = rewrite(pattern, flags.contains('i'))?;
-    let build = |kind| {
-        let config = Regex::config()
-            .match_kind(kind)
-            .nfa_size_limit(Some(PROGRAM_BYTES_MAX));
-        let built = Regex::builder().configure(config).build(&source);
-        built.map_err(|_| {
-            Error::new(
-                state::INVALID_REGULAR_EXPRESSION,
-                "the regular expression is invalid or too large",
-            )
-        })
-    };
+    let build = |kind| build(&source, kind);
     let compiled = Arc::new(Compiled {
         first: build(MatchKind::LeftmostFirst)?,
         longest: (!is_lazy).then(|| build(MatchKind::All)).transpose()?,
     });
     *cache = Some((pattern.to_owned(), flags.to_owned(), Arc::clone(&compiled)));
     Ok(compiled)
+}
+
+fn build(source: &str, kind: MatchKind) -> Result<Regex> {
+    let config = Regex::config()
+        .match_kind(kind)
+        .nfa_size_limit(Some(PROGRAM_BYTES_MAX));
+    Regex::builder().configure(config).build(source).map_err(|_| {
+        Error::new(
+            state::INVALID_REGULAR_EXPRESSION,
+            "the regular expression is invalid or too large",
+        )
+    })
+}
+
+/// Whether a text has a match of an expression that is in the syntax of the regex crates already.
+pub(super) fn is_match(call: &Call<'_>, text: &str, source: String) -> Result<bool> {
+    check_product(source.len() * 64, text.len())?;
+    let cache = &mut *call.regex.0.lock();
+    if cache.as_ref().is_none_or(|it| it.0 != source) {
+        let (first, longest) = (build(&source, MatchKind::LeftmostFirst)?, None);
+        *cache = Some((source, String::new(), Arc::new(Compiled { first, longest })));
+    }
+    Ok(cache.as_ref().is_some_and(|it| it.2.first.is_match(text)))
 }
 
 /// Returns the expression in the syntax of the regex crates, and whether its quantifiers are lazy.

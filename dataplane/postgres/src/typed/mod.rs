@@ -4,12 +4,10 @@
 //! fails before it has had an effect, and the schema turns out to be another, it is translated again.
 
 mod cursors;
-mod schemas;
 
 pub(crate) use cursors::Cursors;
-pub(crate) use schemas::{Belief, Caches, Translation};
 
-use crate::error::{Error, state};
+use crate::error::{Error, Report, stale_plan, state};
 use crate::executor::{Executor, Work};
 use crate::rows::{Column, Output};
 use crate::sql::{Effect, SetDuration};
@@ -17,13 +15,14 @@ use crate::values::Format;
 use bytes::Bytes;
 use orion_api::Value;
 use orion_api::hrana::Statement;
+use orion_dialect::now_micros;
 use orion_pgtypes::{Base, Type, Zone, binary, text, timestamp_of_micros};
 use orion_translate::Argument;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 
-/// LIMIT: how often a statement is translated while the schema keeps changing, or a follower lags.
-const ATTEMPTS_MAX: u32 = 12;
+pub(crate) type Belief = orion_dialect::Belief<Arc<[Column]>>;
+pub(crate) type Caches = orion_dialect::Caches<Arc<[Column]>>;
+pub(crate) type Translation = orion_dialect::Translation<Arc<[Column]>>;
 
 /// A statement with its parameters as the client sent them.
 #[derive(Clone, Copy)]
@@ -50,12 +49,6 @@ impl<'a> Call<'a> {
     }
 }
 
-pub(crate) fn now_micros() -> i64 {
-    SystemTime::UNIX_EPOCH
-        .elapsed()
-        .map_or(0, |time| time.as_micros() as i64)
-}
-
 fn decode(row: &[Option<Bytes>], types: &[Type], formats: &[i16], zone: &Zone) -> Result<Vec<Value>, Error> {
     if row.len() < types.len() {
         return Err(Error::new(
@@ -79,45 +72,41 @@ impl Executor {
         text: &str,
         declared: &[Option<Type>],
     ) -> Result<Arc<Translation>, Error> {
-        for attempt in 1..ATTEMPTS_MAX {
-            match self.belief.refresh(&mut self.stream).await {
-                Err(error) if error.is_outdated() => pause(attempt).await,
-                refreshed => {
-                    refreshed?;
-                    return self.belief.translate(text, &*self.settings.zone()?, declared);
-                }
-            }
-        }
-        Err(Error::outdated())
+        self.belief.update(&mut self.stream).await?;
+        let zone = self.settings.zone()?;
+        self.translate(text, &zone, declared)
+    }
+
+    /// Translates a statement for the schema that the connection last saw.
+    pub fn translate(&self, text: &str, zone: &Zone, declared: &[Option<Type>]) -> Result<Arc<Translation>, Error> {
+        self.belief.translate(text, zone.name(), declared, |schema| {
+            let plan = orion_translate::translate(text, schema, zone, declared)?;
+            Ok((plan.columns.iter().map(Column::typed).collect(), plan))
+        })
     }
 
     pub async fn run_typed(&mut self, call: Call<'_>, is_last: bool) -> Result<Output, Error> {
         let mut attempt = 0;
         loop {
-            let error = match self.attempt(call, is_last).await {
-                Err(error) if error.depends_on_schema && attempt < ATTEMPTS_MAX => error,
-                result => return result.map_err(|error| error.in_postgres_words(self.belief.schema())),
-            };
             attempt += 1;
-            match Box::pin(self.belief.refresh(&mut self.stream)).await {
-                Ok(true) => {}
-                Ok(false) if !error.is_outdated() => return Err(error),
-                Err(error) if !error.is_outdated() => return Err(error),
-                // The node that answers reads is behind the leader.
-                Ok(false) | Err(_) => Box::pin(pause(attempt)).await,
-            }
+            let error = match self.attempt(call, is_last).await {
+                Err(error) => error,
+                done => return done,
+            };
+            let recovered = Box::pin(self.belief.recover(&mut self.stream, error, attempt)).await;
+            recovered.map_err(|error| error.in_postgres_words(self.belief.schema()))?;
         }
     }
 
     async fn attempt(&mut self, call: Call<'_>, is_last: bool) -> Result<Output, Error> {
         let zone = self.settings.zone()?;
-        let translation = self.belief.translate(call.text, &zone, call.declared)?;
+        let translation = self.translate(call.text, &zone, call.declared)?;
         let plan = &translation.plan;
         if call
             .columns
             .is_some_and(|columns| plan.copy.is_none() && !Column::are_alike(columns, &translation.columns))
         {
-            return Err(Error::stale_plan().by_schema());
+            return Err(stale_plan().by_schema());
         }
         if plan.columns.iter().any(|column| column.ty.base == Base::Interval) {
             self.settings.check_interval_style()?;
@@ -240,6 +229,3 @@ impl Executor {
     }
 }
 
-async fn pause(attempt: u32) {
-    tokio::time::sleep(Duration::from_millis(1 << attempt.min(9))).await;
-}

@@ -1,6 +1,6 @@
 //! Refuses a statement that was translated for another schema.
 //!
-//! The PostgreSQL front end translates with a cached schema, and starts the SQL with that schema's
+//! The PostgreSQL and MySQL front ends translate with a cached schema, and start the SQL with that schema's
 //! [`Fingerprint`]. The number in SQLite's header could not serve for this: a rollback, a restore and a new
 //! database of the same name all repeat it.
 //!
@@ -22,7 +22,7 @@ impl Connection {
     pub(super) fn check_fingerprint(&self, expected: Fingerprint) -> rusqlite::Result<()> {
         if self.link.backend().format_level() < POSTGRES_DIALECT_FORMAT {
             return Err(refusal(
-                "PostgreSQL's dialect needs format level 6; upgrade all members of the group and finalize the upgrade (SQLSTATE 0A000)",
+                "this dialect needs format level 6; upgrade all members of the group and finalize the upgrade (SQLSTATE 0A000)",
             ));
         }
         let known = self.fingerprint.take();

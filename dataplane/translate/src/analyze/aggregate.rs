@@ -16,12 +16,14 @@ use sqlparser::ast::{
 /// The clauses of an aggregate's call, in SQLite's dialect.
 #[derive(Clone, Default)]
 pub(super) struct Decoration {
-    is_distinct: bool,
-    order: String,
+    pub is_distinct: bool,
+    pub order: String,
     /// FILTER and OVER.
-    after: String,
+    pub after: String,
     /// Whether rows leave the window.
-    moves: bool,
+    pub moves: bool,
+    /// That of MySQL's GROUP_CONCAT.
+    pub separator: Option<Typed>,
 }
 
 impl Analyzer<'_> {
@@ -77,6 +79,9 @@ impl Analyzer<'_> {
                 decoration.order = format!(" ORDER BY {} NULLS LAST", key(first)?);
             }
         }
+        if self.is_mysql() {
+            return self.mysql_aggregate(name, arguments, decoration);
+        }
         self.decorated(name, arguments, decoration)
     }
 
@@ -110,6 +115,9 @@ impl Analyzer<'_> {
         for clause in &list.clauses {
             match clause {
                 FunctionArgumentClause::OrderBy(order) => decoration.order = self.order_clause(order)?.0,
+                FunctionArgumentClause::Separator(text) if self.is_mysql() => {
+                    decoration.separator = Some(self.mysql_literal(&text.value)?)
+                }
                 other => return Err(unsupported("the clause", other)),
             }
         }
@@ -189,7 +197,7 @@ impl Analyzer<'_> {
         for term in order {
             let value = self.expr(&term.expr)?;
             let value = self.settled(value)?;
-            terms.extend(sort_term(&value, term)?);
+            terms.extend(sort_term(&value, term, self.dialect)?);
             values.push(value);
         }
         Ok((

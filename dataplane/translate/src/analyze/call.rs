@@ -192,9 +192,9 @@ impl Analyzer<'_> {
         Ok((choice, arguments))
     }
 
-    /// Analyzes an expression of a definition, which is in PostgreSQL's dialect.
+    /// Analyzes an expression of a definition, which is in the statement's dialect.
     pub(super) fn expand(&mut self, body: &str, expansion: Expansion) -> Result<Typed> {
-        let expr = reader::read(body, Reader::expr)?;
+        let expr = reader::read_in(self.dialect, body, Reader::expr)?;
         let outer = self.expansion.replace(expansion);
         let value = self.expr(&expr);
         self.expansion = outer;

@@ -66,6 +66,9 @@ impl Analyzer<'_> {
 
     pub(crate) fn coerce(&mut self, value: Typed, to: Type, context: Context) -> Result<Typed> {
         let from = value.ty;
+        if self.is_mysql() {
+            return self.mysql_convert(value, to);
+        }
         if from == to {
             return Ok(value);
         }
@@ -192,7 +195,7 @@ impl Analyzer<'_> {
 
     /// Makes a literal or a parameter that has met no type a text.
     pub(crate) fn settled(&mut self, value: Typed) -> Result<Typed> {
-        if value.ty.is(Base::Unknown) {
+        if value.ty.is(Base::Unknown) && !self.is_mysql() {
             self.first_type(value, Base::Text.ty())
         } else {
             Ok(value)
@@ -201,6 +204,9 @@ impl Analyzer<'_> {
 
     /// Converts values to their common type.
     pub(super) fn unify(&mut self, values: Vec<Typed>, construct: &str) -> Result<Vec<Typed>> {
+        if self.is_mysql() {
+            return self.mysql_branches(values);
+        }
         let ty = common_type(
             &values.iter().map(|value| value.ty).collect::<Vec<_>>(),
             construct,
@@ -215,6 +221,9 @@ impl Analyzer<'_> {
     }
 
     pub(crate) fn as_boolean(&mut self, value: Typed, construct: &str) -> Result<Typed> {
+        if self.is_mysql() {
+            return self.mysql_truth(value);
+        }
         if !value.ty.is(Base::Bool) && !value.ty.is(Base::Unknown) {
             let ty = value.ty.plain().sql_name();
             let message = format_args!("argument of {construct} must be type boolean, not type {ty}");
@@ -250,7 +259,7 @@ impl Analyzer<'_> {
     pub(crate) fn convert_output(&mut self, value: Typed) -> Result<Typed> {
         match value.ty {
             ty if ty.base == Base::Record => Err(Error::unsupported("a record as a column of the result")),
-            ty if is_named_oid(ty) => {
+            ty if is_named_oid(ty) && !self.is_mysql() => {
                 let (oid, name) = (
                     value.sql.clone(),
                     self.coerce(value, Base::Text.ty(), Context::Explicit)?.sql,

@@ -2,7 +2,9 @@
 
 use super::coerce::common_type;
 use super::{Analyzer, Typed};
+use crate::Dialect;
 use crate::sql::list;
+use orion_pgtypes::mysql::Name;
 use orion_pgtypes::cast::Context;
 use orion_pgtypes::functions::like_to_glob;
 use orion_pgtypes::{Base, Error, Result, Type, Value, array, state};
@@ -12,6 +14,7 @@ use sqlparser::ast::{OrderByExpr, OrderBySort};
 pub(super) fn check_ordered(ty: Type) -> Result<()> {
     let name = || ty.plain().sql_name();
     match ty.base {
+        Base::Json if ty.traits.name.is_some() => Err(Error::unsupported("sorting or grouping by JSON")),
         Base::Json => Err(Error::new(
             state::UNDEFINED_FUNCTION,
             format_args!("type {} cannot be compared; use jsonb", name()),
@@ -28,7 +31,7 @@ pub(super) fn check_ordered(ty: Type) -> Result<()> {
 pub(super) fn untyped() -> Error {
     Error::new(
         state::DATATYPE_MISMATCH,
-        "a column has no type that PostgreSQL knows; cast it, as in column::text",
+        "a column has no type that this dialect knows; cast it to a string first",
     )
 }
 
@@ -48,14 +51,17 @@ pub(super) fn keys(values: &[Typed]) -> Result<Vec<String>> {
     Ok(stored.unwrap_or_else(|| values.iter().map(Typed::collated).collect()))
 }
 
-/// A term of ORDER BY. PostgreSQL sorts NULL after all values, and SQLite before them.
-pub(super) fn sort_term(value: &Typed, order: &OrderByExpr) -> Result<Option<String>> {
+/// A term of ORDER BY. PostgreSQL sorts NULL after all values, and SQLite and MySQL before them.
+pub(super) fn sort_term(value: &Typed, order: &OrderByExpr, dialect: Dialect) -> Result<Option<String>> {
+    if value.ty.traits.name == Some(Name::Enum) && value.stored.is_none() {
+        return Err(Error::unsupported("sorting by an enum that is a column of a view or a subquery"));
+    }
     let is_descending = match &order.options.sort {
         Some(OrderBySort::Using(_)) => return Err(Error::unsupported("ORDER BY with USING")),
         sort => matches!(sort, Some(OrderBySort::Desc)),
     };
     let nulls = match order.options.nulls_first.unwrap_or(is_descending) {
-        _ if value.is_never_null => "",
+        _ if value.is_never_null || (dialect == Dialect::Mysql && order.options.nulls_first.is_none()) => "",
         true => " NULLS FIRST",
         false => " NULLS LAST",
     };
@@ -127,6 +133,9 @@ impl Analyzer<'_> {
         left: Typed,
         right: Typed,
     ) -> Result<(String, String)> {
+        if self.is_mysql() {
+            return self.mysql_comparable(left, right);
+        }
         let ty = comparison_type(operator, left.ty, right.ty)?;
         let both = [
             self.coerce(left, ty, Context::Implicit)?,
@@ -138,6 +147,9 @@ impl Analyzer<'_> {
 
     /// Compares two values or two records with an operator of SQLite.
     pub(super) fn compare(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
+        if let Some(test) = self.mysql_json_test(operator, &left, &right)? {
+            return Ok(test);
+        }
         let pairs = pairs(left, right)?
             .into_iter()
             .map(|(left, right)| self.comparable(operator, left, right));
@@ -251,7 +263,7 @@ impl Analyzer<'_> {
 }
 
 /// Joins conditions with OR in a balanced tree, because SQLite limits the depth of an expression.
-fn any_of(tests: &[String]) -> String {
+pub(super) fn any_of(tests: &[String]) -> String {
     match tests {
         [] => "0".to_owned(),
         [only] => only.clone(),

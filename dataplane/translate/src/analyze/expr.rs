@@ -40,7 +40,7 @@ pub(super) fn symbol_of(operator: &BinaryOperator) -> String {
     .replace("!=", "<>")
 }
 
-fn repeatable(value: Typed, construct: &str) -> Result<Typed> {
+pub(super) fn repeatable(value: Typed, construct: &str) -> Result<Typed> {
     match is_volatile(&value.sql) && value.sql.contains("random()") {
         true => Err(Error::unsupported(format_args!(
             "a random value as the operand of {construct}"
@@ -52,7 +52,10 @@ fn repeatable(value: Typed, construct: &str) -> Result<Typed> {
 impl Analyzer<'_> {
     pub(crate) fn expr(&mut self, expr: &Expr) -> Result<Typed> {
         let uses = self.scope().uses.len();
-        let typed = self.deeper(|this| this.any_expr(expr))?;
+        let typed = self.deeper(|this| match this.is_mysql() {
+            true => this.mysql_expr(expr),
+            false => this.any_expr(expr),
+        })?;
         if typed.sql.len() > SQL_BYTES_MAX {
             return Err(reader::too_complex("is too long once it is translated"));
         }
@@ -77,7 +80,7 @@ impl Analyzer<'_> {
         self.call(name, arguments)
     }
 
-    fn any_expr(&mut self, expr: &Expr) -> Result<Typed> {
+    pub(super) fn any_expr(&mut self, expr: &Expr) -> Result<Typed> {
         match expr {
             Expr::Identifier(name)
                 if name.quote_style.is_none() && KEYWORD_FUNCTIONS.contains(&&*name_of(name)) =>
@@ -335,7 +338,7 @@ impl Analyzer<'_> {
         }
     }
 
-    fn literal(&mut self, value: &ast::Value) -> Result<Typed> {
+    pub(super) fn literal(&mut self, value: &ast::Value) -> Result<Typed> {
         use ast::Value::*;
         match value {
             Number(digits, false) => self.number(digits),

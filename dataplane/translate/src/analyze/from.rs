@@ -8,7 +8,7 @@ use super::{Analyzer, Destination, Field, Rows, Typed};
 use crate::reader::{self, Reader, name_of, parts_of, unsupported};
 use crate::schema::{Column, Table};
 use crate::sql::{list, quoted, unless};
-use crate::{Argument, catalog};
+use crate::{Argument, Dialect, catalog, mysql};
 use orion_pgtypes::{Base, Error, Result, Type, state};
 use sqlparser::ast::{Expr, Join, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableWithJoins};
 use std::sync::Arc;
@@ -52,10 +52,10 @@ impl Analyzer<'_> {
         let mut sql = self.factor(&item.relation)?;
         for join in &item.joins {
             let (keyword, constraint) = match &join.join_operator {
-                Join(JoinConstraint::None) | Inner(JoinConstraint::None) => {
+                Join(JoinConstraint::None) | Inner(JoinConstraint::None) if !self.is_mysql() => {
                     return Err(Error::new(state::SYNTAX_ERROR, "JOIN needs ON or USING"));
                 }
-                Join(constraint) | Inner(constraint) | CrossJoin(constraint) => ("", constraint),
+                Join(constraint) | Inner(constraint) | CrossJoin(constraint) | StraightJoin(constraint) => ("", constraint),
                 Left(constraint) | LeftOuter(constraint) => (" LEFT", constraint),
                 Right(constraint) | RightOuter(constraint) => (" RIGHT", constraint),
                 FullOuter(constraint) => (" FULL", constraint),
@@ -97,8 +97,14 @@ impl Analyzer<'_> {
     fn merge(&mut self, names: &[String], keyword: &str, start: usize, middle: usize) -> Result<String> {
         let mut right = self.scope().columns.split_off(middle);
         let mut left = self.scope().columns.split_off(start);
-        let mut tests = vec!["1".to_owned()];
-        for name in names {
+        let (mut tests, mut names) = (vec!["1".to_owned()], names.to_vec());
+        if self.is_mysql() {
+            if !matches!(keyword, "" | " LEFT") {
+                return Err(Error::unsupported("USING or NATURAL in a right join"));
+            }
+            names.sort_by_key(|name| left.iter().position(|column| column.is_named(name)));
+        }
+        for name in &names {
             let take = |side: &mut Vec<Field>| {
                 let missing = || {
                     Error::new(
@@ -115,6 +121,7 @@ impl Analyzer<'_> {
             let mut both = self.unify(vec![first.value.clone(), second.value], "JOIN/USING")?;
             let value = match keyword {
                 " FULL" => Typed::new(format!("coalesce({}, {})", both[0].sql, both[1].sql), both[0].ty),
+                _ if self.is_mysql() => first.value.clone(),
                 _ => both.remove(usize::from(keyword == " RIGHT")),
             };
             self.scope().columns.push(Field { value, ..first });
@@ -132,8 +139,12 @@ impl Analyzer<'_> {
                 with_hints,
                 version: None,
                 sample: None,
+                partitions,
                 ..
-            } if with_hints.is_empty() => (alias, self.table(&parts_of(name))?),
+            } if with_hints.is_empty() && partitions.is_empty() => (alias, self.table(&parts_of(name))?),
+            other @ (TableFactor::Table { .. } | TableFactor::Function { .. } | TableFactor::UNNEST { .. }) if self.is_mysql() => {
+                return Err(unsupported("in FROM, the item", other));
+            }
             TableFactor::Table {
                 name,
                 alias,
@@ -206,7 +217,12 @@ impl Analyzer<'_> {
         };
         if let Some(alias) = alias {
             relation.name = name_of(&alias.name);
-            rename(&mut relation.columns, alias)?;
+            rename(&mut relation.columns, alias, self.dialect)?;
+        }
+        if self.is_mysql() {
+            let table = alias.as_ref().map(|it| &it.name.value).or(relation.table.as_ref());
+            let table = table.unwrap_or(&relation.name);
+            (relation.columns.iter_mut()).for_each(|it| (it.ignores_case, it.table) = (true, table.clone()));
         }
         self.scope().add(relation).map(|()| sql)
     }
@@ -346,12 +362,16 @@ impl Analyzer<'_> {
 
     fn table(&mut self, path: &[String]) -> Result<Source> {
         let name = path.last().cloned().unwrap_or_default();
+        let entry = match self.dialect {
+            Dialect::Postgres => catalog::find(path, self.expansion.is_some()),
+            Dialect::Mysql => mysql::catalog::find(path),
+        };
         let shared = self
             .shared
             .iter_mut()
             .rev()
             .find(|shared| path.len() == 1 && shared.name == name && self.expansion.is_none());
-        let shared = match (shared, catalog::find(path, self.expansion.is_some())) {
+        let shared = match (shared, entry) {
             (Some(shared), _) => {
                 shared.uses += 1;
                 shared.clone()
@@ -404,8 +424,9 @@ impl Analyzer<'_> {
             std::mem::take(&mut self.shared),
         );
         let outer_expansion = std::mem::replace(&mut self.expansion, expansion);
+        let dialect = std::mem::replace(&mut self.dialect, Dialect::Postgres);
         let rows = reader::read(source, |reader| self.query(&*reader.query()?));
-        ((self.scopes, self.shared), self.expansion) = (outer, outer_expansion);
+        ((self.scopes, self.shared), self.expansion, self.dialect) = (outer, outer_expansion, dialect);
         rows
     }
 
@@ -458,6 +479,7 @@ pub(crate) fn table_columns<'t>(schema: &crate::Schema, table: &'t Table) -> &'t
     view.typed.get_or_init(|| {
         let zone = orion_pgtypes::Zone::default();
         let mut analyzer = Analyzer::new(schema, &zone, Destination::Schema, Vec::new());
+        analyzer.dialect = Dialect::Postgres;
         // SQLite has described the view, so it does not use itself.
         let rows = reader::read(&view.query, |reader: &mut Reader| {
             analyzer.query(&*reader.query()?)

@@ -3,6 +3,8 @@
 //! Every table gets an alias and every column is qualified, so SQLite's own rules for names never apply. An
 //! alias depends only on the depth of its query and its place there. Equal expressions thus have equal SQL,
 //! which is how GROUP BY and DISTINCT recognize them.
+//!
+//! The files here have PostgreSQL's rules. Where MySQL's differ, they call `mysql`.
 
 mod aggregate;
 mod call;
@@ -11,6 +13,7 @@ mod compare;
 mod expr;
 mod from;
 mod labels;
+mod mysql;
 mod overload;
 mod query;
 mod scope;
@@ -21,14 +24,16 @@ mod write;
 
 pub(crate) use compare::key;
 pub(crate) use from::table_columns;
+pub(crate) use mysql::label_of;
 #[cfg(test)]
 pub(crate) use overload::signatures;
 pub(crate) use query::Rows;
 pub(crate) use scope::Field;
 
+use crate::mysql::Modes;
 use crate::schema::Schema;
 use crate::sql::literal;
-use crate::{Argument, Effect, Plan, reader};
+use crate::{Argument, Dialect, Effect, Plan, reader};
 use orion_pgtypes::{Base, Error, Result, Type, Value, Zone, cast, raw};
 use scope::Scope;
 
@@ -48,7 +53,8 @@ pub(crate) struct Typed {
     pub sql: String,
     pub ty: Type,
     pub origin: Origin,
-    /// For a `numeric`, the same value as an integer or a float. Only this form can use an index.
+    /// For a `numeric`, the same value as an integer or a float. Only this form can use an index. For an `enum`, the
+    /// number by which it sorts.
     pub stored: Option<String>,
     pub is_never_null: bool,
     /// The members of a record.
@@ -153,6 +159,10 @@ pub(crate) struct Analyzer<'a> {
     schema: &'a Schema,
     zone: &'a Zone,
     destination: Destination,
+    dialect: Dialect,
+    /// In MySQL's dialect, the text of the statement and the connection's modes.
+    pub source: &'a str,
+    pub modes: Modes,
     /// What is known of the statement so far.
     pub plan: Plan,
     parameters: Vec<Option<Type>>,
@@ -181,6 +191,9 @@ impl<'a> Analyzer<'a> {
             schema,
             zone,
             destination,
+            dialect: schema.dialect(),
+            source: "",
+            modes: Modes::default(),
             plan: Plan::default(),
             parameters,
             uses_zone: false,
@@ -203,6 +216,10 @@ impl<'a> Analyzer<'a> {
                 .collect(),
             ..self.plan
         }
+    }
+
+    fn is_mysql(&self) -> bool {
+        self.dialect == Dialect::Mysql
     }
 
     /// Runs one level of the recursion.

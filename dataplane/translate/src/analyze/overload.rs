@@ -46,6 +46,7 @@ pub(super) static DEFINITIONS: LazyLock<BTreeMap<String, Vec<Definition>>> = Laz
     let text = [
         include_str!("functions.txt"),
         include_str!("extensions.txt"),
+        include_str!("mysql/functions.txt"),
         include_str!("../catalog/functions.txt"),
     ]
     .concat()

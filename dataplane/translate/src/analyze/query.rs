@@ -3,9 +3,9 @@
 use super::coerce::common_type;
 use super::compare::{check_ordered, sort_term};
 use super::{Analyzer, Field, Typed, is_volatile};
-use crate::reader::{name_of, unsupported};
+use crate::reader::{given_name, name_of, unsupported};
 use crate::sql::{list, unless};
-use crate::{Column, Effect};
+use crate::{Column, Dialect, Effect};
 use orion_pgtypes::cast::Context;
 use orion_pgtypes::{Base, Error, Result, Type, Value, state};
 use sqlparser::ast::{
@@ -69,6 +69,7 @@ pub(super) fn rebuild(
             value,
             name: field.name.clone(),
             ignores_case: field.ignores_case,
+            table: String::new(),
         }
     };
     fields.iter().map(field).collect()
@@ -83,7 +84,7 @@ pub(super) fn columns_of(fields: &[Field], alias: &str) -> Vec<Field> {
 }
 
 /// Applies the names in `alias (a, b)`.
-pub(super) fn rename(columns: &mut [Field], alias: &TableAlias) -> Result<()> {
+pub(super) fn rename(columns: &mut [Field], alias: &TableAlias, dialect: Dialect) -> Result<()> {
     if alias.columns.len() > columns.len() || alias.columns.iter().any(|column| column.data_type.is_some()) {
         let message = format_args!(
             "\"{}\" has {} columns, which its list of names does not fit",
@@ -93,7 +94,7 @@ pub(super) fn rename(columns: &mut [Field], alias: &TableAlias) -> Result<()> {
         return Err(Error::new(state::INVALID_COLUMN_REFERENCE, message));
     }
     for (column, name) in columns.iter_mut().zip(&alias.columns) {
-        (column.name, column.ignores_case) = (name_of(&name.name), false);
+        (column.name, column.ignores_case) = (given_name(&name.name, dialect), dialect == Dialect::Mysql);
     }
     Ok(())
 }
@@ -257,7 +258,10 @@ impl Analyzer<'_> {
             .items
             .iter()
             .zip(&right.items)
-            .map(|(a, b)| common_type(&[a.value.ty, b.value.ty], &keyword));
+            .map(|(a, b)| match self.dialect {
+                Dialect::Postgres => common_type(&[a.value.ty, b.value.ty], &keyword),
+                Dialect::Mysql => super::mysql::common_type(&[a.value.ty, b.value.ty]),
+            });
         let types = types.collect::<Result<Vec<_>>>()?;
         for ty in types
             .iter()
@@ -344,7 +348,7 @@ impl Analyzer<'_> {
         for term in order {
             let index = super::select::named_item(&rows.items, &term.expr, "ORDER BY")?;
             let index = index.ok_or_else(|| unsupported("after a set operation, ORDER BY", &term.expr))?;
-            terms.extend(sort_term(&rows.items[index].value, term)?);
+            terms.extend(sort_term(&rows.items[index].value, term, self.dialect)?);
         }
         rows.rest += &format!(" ORDER BY {}", list(terms));
         Ok(Rows {
@@ -361,7 +365,8 @@ impl Analyzer<'_> {
                 limit,
                 offset,
                 limit_by,
-            }) if limit_by.is_empty() => (limit.as_ref(), offset.as_ref()),
+            }) if limit_by.is_empty() => (limit.as_ref(), offset.as_ref().map(|it| &it.value)),
+            Some(LimitClause::OffsetCommaLimit { offset, limit }) => (Some(limit), Some(offset)),
             Some(other) => return Err(unsupported("the clause", other)),
         };
         let limit = match &query.fetch {
@@ -377,7 +382,7 @@ impl Analyzer<'_> {
             None => limit.map(|limit| self.count(limit, "LIMIT", "-1")).transpose()?,
         };
         let offset = offset
-            .map(|offset| self.count(&offset.value, "OFFSET", "0"))
+            .map(|offset| self.count(offset, "OFFSET", "0"))
             .transpose()?;
         let is_single = limit.as_deref() == Some("1");
         Ok((limit.is_some() || offset.is_some()).then(|| {
@@ -391,7 +396,11 @@ impl Analyzer<'_> {
         }))
     }
 
-    fn count(&mut self, expr: &Expr, clause: &str, for_null: &str) -> Result<String> {
+    pub(super) fn count(&mut self, expr: &Expr, clause: &str, for_null: &str) -> Result<String> {
+        // MySQL's clients ask for all rows with the largest unsigned number.
+        if self.is_mysql() && expr.to_string().parse() == Ok(u64::MAX) {
+            return Ok(i64::MAX.to_string());
+        }
         let value = self.scoped(|this| this.expr(expr))?;
         let count = self.coerce(value, Base::Int8.ty(), Context::Assignment)?;
         let (sql, message) = (&count.sql, format!("{clause} must not be negative"));
@@ -444,7 +453,7 @@ impl Analyzer<'_> {
         columns
             .iter_mut()
             .for_each(|column| column.value.is_never_null &= rest.is_none());
-        rename(&mut columns, &cte.alias)?;
+        rename(&mut columns, &cte.alias, self.dialect)?;
         let shared = self.new_shared(name_of(&cte.alias.name), columns);
         let (sql_name, index) = (shared.sql_name.clone(), self.shared.len());
         self.shared.push(shared);
@@ -494,6 +503,8 @@ impl Analyzer<'_> {
             self.plan.columns.push(Column {
                 name: item.name.clone(),
                 ty: item.value.ty,
+                is_required: item.value.is_never_null,
+                table: item.table.clone(),
             });
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use super::{Analyzer, Typed};
 use crate::schema::{Column, Table};
-use crate::sql::quoted;
+use crate::sql::{quoted, string};
 use orion_pgtypes::{Base, Error, Result, state};
 use sqlparser::ast::WindowSpec;
 
@@ -11,8 +11,10 @@ use sqlparser::ast::WindowSpec;
 pub(crate) struct Field {
     pub name: String,
     pub value: Typed,
-    /// SQLite's dialect has named it, where case does not count.
+    /// SQLite's or MySQL's dialect has named it, where case does not count.
     pub ignores_case: bool,
+    /// In MySQL's dialect, the relation that has it.
+    pub table: String,
 }
 
 impl Field {
@@ -21,6 +23,7 @@ impl Field {
             name: name.into(),
             value,
             ignores_case: false,
+            table: String::new(),
         }
     }
 
@@ -67,6 +70,10 @@ pub(super) struct Scope {
     pub named_windows: Vec<(String, WindowSpec)>,
     /// The arrays of the set-returning functions in the result list.
     pub sets: Vec<String>,
+    /// In MySQL's dialect, the text of each item of the result list.
+    pub labels: Vec<String>,
+    /// In MySQL's dialect, the result list, once HAVING and ORDER BY may use its names.
+    pub items: Vec<Field>,
 }
 
 impl Scope {
@@ -177,7 +184,9 @@ impl Analyzer<'_> {
             }
         }
         match qualifier.last() {
+            Some(_) if self.is_mysql() => Err(missing()),
             Some(table) => Err(no_relation(table)),
+            None if self.is_mysql() => Err(missing()),
             None => self.whole_row(name).map_err(|_| missing()),
         }
     }
@@ -216,7 +225,8 @@ impl Analyzer<'_> {
                 table.view.is_some(),
                 format!("{prefix}{}", quoted(&column.name)),
             ),
-            ignores_case: !column.is_own,
+            ignores_case: !column.heeds_case,
+            table: String::new(),
         };
         Relation {
             name: self.schema.split(&table.name).1.to_owned(),
@@ -232,11 +242,19 @@ impl Analyzer<'_> {
 ///
 /// Other clients write times in many forms. Only our own columns have a check that keeps them to one, so only
 /// these are compared as they are stored, and can use an index.
-fn read_column(column: &Column, is_of_view: bool, sql: String) -> Typed {
+pub(super) fn read_column(column: &Column, is_of_view: bool, sql: String) -> Typed {
     let ty = column.ty;
     let loaded = format!("pg('_load {ty} {ty}', {sql})");
     let typed = match ty.scalar() {
         _ if column.is_own && is_of_view => Typed::new(sql, ty),
+        _ if !column.extras.members.is_empty() => {
+            let members = column.extras.members.iter().zip(1..);
+            let branches = members.map(|(member, number)| format!(" WHEN {} THEN {number}", string(member)));
+            Typed {
+                stored: Some(format!("(CASE {sql}{} END)", String::from_iter(branches))),
+                ..Typed::new(sql, ty)
+            }
+        }
         Some(Base::Numeric) => Typed {
             stored: Some(sql),
             ..Typed::new(loaded, ty)

@@ -5,7 +5,8 @@ use super::compare::{check_ordered, key, sort_term};
 use super::labels::label;
 use super::query::leaves;
 use super::{Analyzer, Field, Rows, Typed, scope};
-use crate::reader::{name_of, parts_of, unsupported};
+use crate::Dialect;
+use crate::reader::{given_name, name_of, parts_of, unsupported};
 use crate::sql::list;
 use orion_pgtypes::{Base, Error, Result, state};
 use sqlparser::ast::{
@@ -70,7 +71,8 @@ impl Analyzer<'_> {
     pub(super) fn select(&mut self, select: &Select, order: &[OrderByExpr]) -> Result<Rows> {
         check_clauses(select)?;
         let mut from = self.from(&select.from)?;
-        let filter = select
+        self.mysql_labels(select);
+        let mut filter = select
             .selection
             .as_ref()
             .map(|it| self.condition(it, "WHERE"))
@@ -89,14 +91,18 @@ impl Analyzer<'_> {
         self.scope().uses.clear();
         self.scope().groups = groups.iter().map(|group| group.sql.clone()).collect();
 
-        (self.scope().allows_aggregates, self.scope().allows_windows) = (true, false);
-        let having = select
+        (self.scope().allows_aggregates, self.scope().allows_windows) = (true, true);
+        let mut items = self.items(&select.projection, select.from.is_empty())?;
+        if self.is_mysql() && (select.having.is_some() || !order.is_empty()) {
+            self.scope().items = items.clone();
+        }
+        self.scope().allows_windows = false;
+        let mut having = select
             .having
             .as_ref()
             .map(|it| self.condition(it, "HAVING"))
             .transpose()?;
         self.scope().allows_windows = true;
-        let mut items = self.items(&select.projection, select.from.is_empty())?;
         let sorts = order
             .iter()
             .map(|term| self.term(&mut items, &term.expr, "ORDER BY"))
@@ -108,6 +114,10 @@ impl Analyzer<'_> {
                 .collect::<Result<_>>()?,
             _ => Vec::new(),
         };
+        // In MySQL, HAVING alone does not make one group of all rows.
+        if self.is_mysql() && groups.is_empty() && self.scope().aggregates == 0 {
+            filter = [filter, having.take()].into_iter().flatten().reduce(|a, b| format!("{a} AND {b}"));
+        }
         let is_grouped = !groups.is_empty() || having.is_some() || self.scope().aggregates > 0;
         if is_grouped {
             self.check_grouped()?;
@@ -166,7 +176,7 @@ impl Analyzer<'_> {
         match &select.distinct {
             Some(Distinct::On(_)) => self.distinct_on(rows, distinct_on, sorts, order),
             Some(Distinct::Distinct) => self.distinct(rows, &sorts, order),
-            Some(Distinct::All) | None => ordered(rows, &sorts, order),
+            Some(Distinct::All) | None => ordered(rows, &sorts, order, self.dialect),
         }
     }
 
@@ -200,7 +210,8 @@ impl Analyzer<'_> {
 
     /// The value of a term that may name an item of the result list.
     fn term(&mut self, items: &mut [Field], expr: &Expr, clause: &str) -> Result<Typed> {
-        let Some(index) = named_item(items, expr, clause)? else {
+        let is_null = self.is_mysql() && matches!(expr, Expr::Value(it) if it.value == ast::Value::Null);
+        let Some(index) = (if is_null { None } else { named_item(items, expr, clause)? }) else {
             let value = self.expr(expr)?;
             return self.settled(value);
         };
@@ -211,10 +222,10 @@ impl Analyzer<'_> {
     /// Analyzes a result list.
     pub(super) fn items(&mut self, projection: &[SelectItem], has_no_tables: bool) -> Result<Vec<Field>> {
         let mut items = Vec::new();
-        for item in projection {
+        for (index, item) in projection.iter().enumerate() {
             let (expr, name) = match item {
                 SelectItem::UnnamedExpr(expr) => (expr, None),
-                SelectItem::ExprWithAlias { expr, alias } => (expr, Some(name_of(alias))),
+                SelectItem::ExprWithAlias { expr, alias } => (expr, Some(given_name(alias, self.dialect))),
                 SelectItem::Wildcard(options) if options.to_string().is_empty() => {
                     let scope = self.scope();
                     if scope.relations.is_empty() {
@@ -239,7 +250,7 @@ impl Analyzer<'_> {
                 other => return Err(unsupported("the item", other)),
             };
             let uses = self.scope().uses.len();
-            let value = match has_no_tables {
+            let value = match has_no_tables && !self.is_mysql() {
                 true => self.session_call(expr, &mut items)?,
                 false => None,
             };
@@ -247,7 +258,10 @@ impl Analyzer<'_> {
             if value.value().is_some() {
                 self.scope().uses.truncate(uses);
             }
-            items.push(Field::new(name.unwrap_or_else(|| label(expr)), value));
+            items.push(match self.dialect {
+                Dialect::Postgres => Field::new(name.unwrap_or_else(|| label(expr)), value),
+                Dialect::Mysql => self.mysql_item(index, expr, name, value),
+            });
         }
         Ok(items)
     }
@@ -306,6 +320,7 @@ impl Analyzer<'_> {
             },
             sorts,
             order,
+            self.dialect,
         )
     }
 
@@ -338,7 +353,7 @@ impl Analyzer<'_> {
             .iter()
             .map(key)
             .collect::<Result<Vec<_>>>()?;
-        let within = ordered(Rows::default(), &values(&rows, count..count + sort_count), order)?.rest;
+        let within = ordered(Rows::default(), &values(&rows, count..count + sort_count), order, self.dialect)?.rest;
         let number = format!("row_number() OVER (PARTITION BY {}{within})", list(partition));
         rows.items
             .push(Field::new("", Typed::new(number, Base::Int8.ty())));
@@ -346,15 +361,15 @@ impl Analyzer<'_> {
         rows.rest += &format!(" WHERE _rows.c{} = 1", leaves(&rows.items).len());
         let sorts = values(&rows, count..count + sort_count);
         rows.items.truncate(count);
-        ordered(rows, &sorts, order)
+        ordered(rows, &sorts, order, self.dialect)
     }
 }
 
-fn ordered(mut rows: Rows, sorts: &[Typed], order: &[OrderByExpr]) -> Result<Rows> {
+pub(super) fn ordered(mut rows: Rows, sorts: &[Typed], order: &[OrderByExpr], dialect: Dialect) -> Result<Rows> {
     let terms = sorts
         .iter()
         .zip(order)
-        .filter_map(|(value, term)| sort_term(value, term).transpose());
+        .filter_map(|(value, term)| sort_term(value, term, dialect).transpose());
     let terms = terms.collect::<Result<Vec<_>>>()?;
     if !terms.is_empty() {
         rows.rest += &format!(" ORDER BY {}", list(terms));

@@ -18,18 +18,18 @@ use sqlparser::ast::{
     TableWithJoins, Update, UpdateTableFromKind, With,
 };
 
-fn is_default(expr: &Expr) -> bool {
+pub(super) fn is_default(expr: &Expr) -> bool {
     matches!(expr, Expr::Identifier(name) if name.quote_style.is_none() && name.value.eq_ignore_ascii_case("default"))
 }
 
-fn position(table: &Table, name: &ObjectName) -> Result<usize> {
+pub(super) fn position(table: &Table, name: &ObjectName) -> Result<usize> {
     match &parts_of(name)[..] {
         [name] => table.position(name).ok_or_else(|| no_column(table, name)),
         _ => Err(no_column(table, &name.to_string())),
     }
 }
 
-fn check_once(table: &Table, positions: &[usize]) -> Result<()> {
+pub(super) fn check_once(table: &Table, positions: &[usize]) -> Result<()> {
     match (0..positions.len()).find(|index| positions[..*index].contains(&positions[*index])) {
         Some(index) => {
             let name = &table.columns[positions[index]].name;
@@ -42,7 +42,7 @@ fn check_once(table: &Table, positions: &[usize]) -> Result<()> {
     }
 }
 
-fn check_settable(column: &Column, overrides: bool) -> Result<()> {
+pub(super) fn check_settable(column: &Column, overrides: bool) -> Result<()> {
     match column.clause(&Rule::Generated).is_some()
         || (column.numbering == Some(Numbering::Always) && !overrides)
     {
@@ -69,7 +69,7 @@ impl<'a> Analyzer<'a> {
         Ok(with_clause(&self.all_shared(with)) + &sql)
     }
 
-    fn target(&self, name: &ObjectName) -> Result<&'a Table> {
+    pub(super) fn target(&self, name: &ObjectName) -> Result<&'a Table> {
         match self.schema.table(&parts_of(name))? {
             table if table.view.is_some() => Err(Error::unsupported(format_args!(
                 "a write to the view \"{}\"",
@@ -80,7 +80,7 @@ impl<'a> Analyzer<'a> {
     }
 
     /// The table of an UPDATE or a DELETE, with the name by which the statement knows it.
-    fn named_target(&self, target: &TableWithJoins) -> Result<(&'a Table, String)> {
+    pub(super) fn named_target(&self, target: &TableWithJoins) -> Result<(&'a Table, String)> {
         match &target.relation {
             TableFactor::Table {
                 name,
@@ -100,7 +100,7 @@ impl<'a> Analyzer<'a> {
     }
 
     /// Makes the table the only relation of the statement's scope.
-    fn enter_target(&mut self, table: &Table, name: &str) -> Result<()> {
+    pub(super) fn enter_target(&mut self, table: &Table, name: &str) -> Result<()> {
         let relation = self.relation_of(table, &table.columns, &format!("{}.", quoted(&table.name)));
         (self.scope().relations, self.scope().columns) = (Vec::new(), Vec::new());
         self.scope().add(Relation {
@@ -112,6 +112,9 @@ impl<'a> Analyzer<'a> {
     /// Returns the SQL of what a column stores for a value.
     pub(crate) fn assign(&mut self, value: Typed, column: &Column) -> Result<String> {
         let ty = column.ty;
+        if self.is_mysql() && !ty.is(Base::Dynamic) {
+            return self.mysql_assign(value, column);
+        }
         if ty.is(Base::Dynamic) && !value.ty.is(Base::Record) {
             let value = self.settled(value)?;
             return Ok(if value.ty.is(Base::Numeric) {
@@ -137,6 +140,9 @@ impl<'a> Analyzer<'a> {
     /// Like [`Analyzer::assign`], but NULL is an error for the rowid, which SQLite would number.
     fn assign_at(&mut self, value: Typed, table: &Table, position: usize) -> Result<String> {
         let (column, is_never_null) = (&table.columns[position], value.is_never_null);
+        if self.is_mysql() && column.numbering.is_some() {
+            return self.mysql_number(value, column);
+        }
         let sql = self.assign(value, column)?;
         Ok(if is_never_null || table.rowid() != Some(position) {
             sql
@@ -146,16 +152,18 @@ impl<'a> Analyzer<'a> {
     }
 
     /// The SQL for DEFAULT. A default is translated anew, so that `now()` is the time of the transaction.
-    fn default(&mut self, table: &Table, position: usize) -> Result<String> {
+    pub(super) fn default(&mut self, table: &Table, position: usize) -> Result<String> {
         let column = &table.columns[position];
         let value = match column.clause(&Rule::Default) {
+            _ if column.numbering.is_some() && self.is_mysql() => Typed::constant(Value::Null, Base::Unknown.ty()),
             _ if column.numbering.is_some() => return Ok("NULL".to_owned()),
+            None if self.is_mysql() && column.is_required() => return super::mysql::implicit_default(column),
             Some(clause) => match clause
                 .source
                 .as_ref()
-                .filter(|_| clause.expression.contains("'now'"))
+                .filter(|_| clause.expression.contains("'now'") && column.is_mysql() == self.is_mysql())
             {
-                Some(source) => reader::read(source, |reader| self.expr(&reader.expr()?))?,
+                Some(source) => reader::read_in(self.dialect, source, |reader| self.expr(&reader.expr()?))?,
                 None => return Ok(format!("({})", clause.expression)),
             },
             None => Typed::constant(Value::Null, Base::Unknown.ty()),
@@ -248,8 +256,11 @@ impl<'a> Analyzer<'a> {
             let uses_clock = column
                 .clause(&Rule::Default)
                 .is_some_and(|it| it.source.is_some() && it.expression.contains("'now'"));
-            let is_needed =
-                uses_clock || count == 0 || (table.rowid() == Some(position) && column.numbering.is_none());
+            let lacks_default = column.clause(&Rule::Default).or(column.clause(&Rule::Generated)).is_none();
+            let is_needed = uses_clock
+                || count == 0
+                || (table.rowid() == Some(position) && column.numbering.is_none())
+                || (self.is_mysql() && column.is_required() && lacks_default);
             if is_needed && !positions.contains(&position) {
                 positions.push(position);
             }
@@ -257,7 +268,7 @@ impl<'a> Analyzer<'a> {
         Ok(())
     }
 
-    fn inserted_values(
+    pub(super) fn inserted_values(
         &mut self,
         table: &Table,
         positions: &mut Vec<usize>,
@@ -421,7 +432,7 @@ impl<'a> Analyzer<'a> {
         Ok(list(sql))
     }
 
-    fn filter(&mut self, filter: Option<&Expr>) -> Result<String> {
+    pub(super) fn filter(&mut self, filter: Option<&Expr>) -> Result<String> {
         filter.map_or(Ok(String::new()), |filter| {
             Ok(format!(" WHERE {}", self.condition(filter, "WHERE")?))
         })

@@ -8,6 +8,7 @@ mod rows;
 
 pub(crate) use rows::rows;
 
+use orion_pgtypes::mysql::Class;
 use orion_pgtypes::{Base, Type};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -66,12 +67,11 @@ pub(crate) fn find(path: &[String], sees_private: bool) -> Option<Entry> {
     entry.copied()
 }
 
-/// The names and types in a list such as `oid oid, name name`.
+/// The names and types in a list such as `oid oid, name name`. A column without a type is a text of MySQL.
 pub(crate) fn columns(list: &'static str) -> impl Iterator<Item = (&'static str, Type)> {
-    let column = |column: &'static str| {
-        column
-            .split_once(' ')
-            .map(|(name, ty)| (name, Type::parse(ty).unwrap_or(Base::Text.ty())))
+    let column = |column: &'static str| match column.split_once(' ') {
+        Some((name, ty)) => (name, Type::parse(ty).unwrap_or(Base::Text.ty())),
+        None => (column, Class::Text.ty()),
     };
-    list.split(", ").filter_map(column)
+    list.split(", ").map(column)
 }

@@ -53,6 +53,9 @@ const KNOWN_OIDS: [(&str, u32); 5] = [
 /// The rows of each of the [`RELATIONS`].
 pub(crate) fn rows(schema: &Schema) -> &[Arc<str>] {
     schema.catalog.get_or_init(|| {
+        if schema.dialect() == crate::Dialect::Mysql {
+            return crate::mysql::catalog::rows(schema);
+        }
         let mut rows = Rows {
             schema,
             relations: Vec::new(),

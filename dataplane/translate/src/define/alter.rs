@@ -14,12 +14,12 @@ impl Change<'_> {
         let is_optional = reader.take("IF EXISTS");
         reader.take("ONLY");
         let name = match self.schema.table(&reader.path()?) {
+            // Its notes have sources in MySQL's dialect.
+            Ok(table) if table.is_mysql() => return Err(Error::unsupported("ALTER TABLE of a table from MySQL's dialect")),
             Ok(table) => table.name.clone(),
             Err(error) => {
                 self.excuse(is_optional, error)?;
-                while !reader.is_at_end() {
-                    reader.parser.advance_token();
-                }
+                reader.rest();
                 return Ok("ALTER TABLE");
             }
         };

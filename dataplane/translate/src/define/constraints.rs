@@ -16,12 +16,12 @@ use orion_pgtypes::{Base, Error, Result, Type, state};
 use sqlparser::ast::Expr;
 
 pub(super) struct Constraint {
-    name: Option<String>,
-    columns: Vec<String>,
-    kind: Kind,
+    pub name: Option<String>,
+    pub columns: Vec<String>,
+    pub kind: Kind,
 }
 
-enum Kind {
+pub(super) enum Kind {
     Primary,
     Unique,
     Check(Box<Expr>),
@@ -121,8 +121,27 @@ fn is_comparable(left: Type, right: Type) -> bool {
         && (class(left) == class(right) || left.is(Base::Dynamic) || right.is(Base::Dynamic))
 }
 
+/// Adds a foreign key. `body` starts with REFERENCES.
+pub(super) fn add_reference(draft: &mut Draft, name: &str, columns: &[String], body: &str) {
+                match (
+                    columns,
+                    columns.first().and_then(|name| draft.table.position(name)),
+                ) {
+                    ([only], Some(position)) => draft.table.columns[position].clauses.push(Clause::parse(
+                        Some(name),
+                        body,
+                        Some(only),
+                    )),
+                    _ => draft.table.constraints.push(Clause::parse(
+                        Some(name),
+                        &format!("FOREIGN KEY ({}) {body}", names(columns)),
+                        None,
+                    )),
+                }
+}
+
 /// The names as the table spells them.
-fn spelled(table: &Table, names: &[String]) -> Result<Vec<String>> {
+pub(super) fn spelled(table: &Table, names: &[String]) -> Result<Vec<String>> {
     let spelled = |name: &String| {
         Ok(
             table.columns[table.position(name).ok_or_else(|| no_column(table, name))?]
@@ -235,26 +254,8 @@ impl Change<'_> {
                 };
                 let referenced = self.referenced(&parent, &referenced, &draft.table, &columns)?;
                 let name = self.name_for(draft, name, &columns, "fkey")?;
-                let body = format!(
-                    "REFERENCES {} ({}){options}",
-                    quoted(&parent.table.name),
-                    names(&referenced)
-                );
-                match (
-                    &columns[..],
-                    columns.first().and_then(|name| draft.table.position(name)),
-                ) {
-                    ([only], Some(position)) => draft.table.columns[position].clauses.push(Clause::parse(
-                        Some(&name),
-                        &body,
-                        Some(only),
-                    )),
-                    _ => draft.table.constraints.push(Clause::parse(
-                        Some(&name),
-                        &format!("FOREIGN KEY ({}) {body}", names(&columns)),
-                        None,
-                    )),
-                }
+                let body = format!("REFERENCES {} ({}){options}", quoted(&parent.table.name), names(&referenced));
+                add_reference(draft, &name, &columns, &body);
             }
         }
         Ok(())

@@ -60,9 +60,7 @@ impl Change<'_> {
         let name = self.schema.name_of(&reader.path()?)?;
         if let Err(error) = self.check_free(&name, is_temporary) {
             self.excuse(is_optional, error)?;
-            while !reader.is_at_end() {
-                reader.parser.advance_token();
-            }
+            reader.rest();
             return Ok("CREATE TABLE");
         }
         let mut draft = Draft {

@@ -4,14 +4,17 @@ use super::alter::no_constraint;
 use super::{Change, Draft};
 use crate::reader::Reader;
 use crate::schema::tokens::words;
-use crate::schema::{Clause, Index, PUBLIC, Role, Rule, Table};
+use crate::schema::{Clause, Index, PUBLIC, Role, Rule, Schema, Table};
+use crate::Dialect;
 use crate::sql::quoted;
 use orion_pgtypes::{Error, Result, state};
 
-fn depends(what: &str, dependent: &str) -> Error {
-    let message = format_args!(
-        "cannot drop {what} because \"{dependent}\" depends on it; use CASCADE to drop that too"
-    );
+pub(super) fn depends(schema: &Schema, what: &str, dependent: &str) -> Error {
+    let advice = match schema.dialect() {
+        Dialect::Postgres => "use CASCADE to drop that too",
+        Dialect::Mysql => "drop that view or foreign key first",
+    };
+    let message = format_args!("cannot drop {what} because \"{dependent}\" depends on it; {advice}");
     Error::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message)
 }
 
@@ -75,7 +78,7 @@ impl Change<'_> {
                         "CASCADE to \"{name}\", a view in SQLite's dialect,"
                     )));
                 }
-                Some(_) => return Err(depends(column.unwrap_or(table), name)),
+                Some(_) => return Err(depends(&self.schema, column.unwrap_or(table), name)),
                 None => {}
             }
         }
@@ -98,7 +101,7 @@ impl Change<'_> {
             .collect();
         for (child, clause) in found {
             if !cascades {
-                return Err(depends(table, &child));
+                return Err(depends(&self.schema, table, &child));
             }
             self.notices
                 .push(format!("drop cascades to a foreign key of table {child}"));
@@ -178,7 +181,7 @@ impl Change<'_> {
             });
             let names: Vec<String> = tables.map(|table| table.name.clone()).collect();
             if let Some(first) = names.first().filter(|_| !cascades) {
-                return Err(depends(&schema, first));
+                return Err(depends(&self.schema, &schema, first));
             }
             names
                 .iter()
@@ -213,7 +216,7 @@ impl Change<'_> {
     }
 
     /// Drops an index or a key by its name in SQLite, with the foreign keys that need it.
-    fn drop_key(&mut self, table: &str, name: &str, cascades: bool) -> Result<()> {
+    pub(super) fn drop_key(&mut self, table: &str, name: &str, cascades: bool) -> Result<()> {
         let (keys, others): (Vec<Index>, Vec<Index>) = self
             .schema
             .keys(&self.draft_of(table)?.table)

@@ -9,11 +9,14 @@ mod constraints;
 mod create;
 mod drop;
 mod maintain;
+mod mysql;
 mod redefine;
 
 pub(crate) use maintain::set_sequence;
+pub(crate) use mysql::collated;
 
-use crate::Effect;
+use crate::mysql::Modes;
+use crate::{Dialect, Effect};
 use crate::analyze::{Analyzer, Destination};
 use crate::reader::Reader;
 use crate::schema::{Index, Schema, Table};
@@ -23,6 +26,7 @@ use orion_pgtypes::{Error, Result, Zone, state};
 pub(crate) struct Change<'a> {
     schema: Schema,
     zone: &'a Zone,
+    modes: Modes,
     steps: Vec<String>,
     notices: Vec<String>,
     effect: Effect,
@@ -110,12 +114,17 @@ impl Change<'_> {
         schema: &Schema,
         zone: &Zone,
     ) -> Result<Option<Vec<String>>> {
-        let Some((_, handler)) = HANDLERS.iter().find(|(words, _)| reader.take(words)) else {
+        let handlers = match schema.dialect() {
+            Dialect::Postgres => &HANDLERS[..],
+            Dialect::Mysql => mysql::HANDLERS,
+        };
+        let Some((_, handler)) = handlers.iter().find(|(words, _)| reader.take(words)) else {
             return Ok(None);
         };
         let mut change = Change {
             schema: schema.clone(),
             zone,
+            modes: analyzer.modes,
             steps: Vec::new(),
             notices: Vec::new(),
             effect: Effect::Writes,

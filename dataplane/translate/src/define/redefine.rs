@@ -46,6 +46,7 @@ fn is_in_place(
     };
     conversions.is_empty()
         && old.constraints == new.constraints
+        && old.extras == new.extras
         && old.rowid() == new.rowid()
         && old.columns.len() <= new.columns.len()
         && old.columns.iter().zip(&new.columns).all(keeps_layout)

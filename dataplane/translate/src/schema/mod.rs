@@ -8,8 +8,9 @@ mod table;
 pub(crate) mod tokens;
 
 pub(crate) use index::{Index, Part, Role};
-pub(crate) use table::{ACTIONS, Clause, Column, Numbering, PRIVATE, Rule, Table};
+pub(crate) use table::{ACTIONS, Clause, Column, Extras, Numbering, PRIVATE, Rule, Table};
 
+use crate::Dialect;
 use orion_pgtypes::text::NAME_BYTES_MAX;
 use orion_pgtypes::{Base, Error, Fingerprint, Result, state};
 use std::collections::BTreeMap;
@@ -64,6 +65,8 @@ pub struct Schema {
     /// The schemas other than `public`, with their oids.
     pub(crate) namespaces: BTreeMap<String, u32>,
     pub(crate) catalog: OnceLock<Vec<Arc<str>>>,
+    /// The name of the database, if the schema is for MySQL's dialect.
+    database: Option<String>,
 }
 
 /// A constraint under the name that PostgreSQL would give it.
@@ -92,6 +95,7 @@ impl Schema {
             triggers: Vec::new(),
             namespaces: BTreeMap::new(),
             catalog: OnceLock::new(),
+            database: None,
         };
         for object in objects
             .iter()
@@ -147,6 +151,23 @@ impl Schema {
         schema
     }
 
+    /// Makes it the schema that MySQL's dialect sees, in which the case of names does not count.
+    pub fn for_mysql(mut self, database: &str) -> Schema {
+        let columns = self.tables.values_mut().flat_map(|table| &mut table.columns);
+        columns.for_each(|column| column.heeds_case = false);
+        self.namespaces.clear();
+        self.database = Some(database.to_owned());
+        self
+    }
+
+    pub(crate) fn dialect(&self) -> Dialect {
+        self.database.as_ref().map_or(Dialect::Postgres, |_| Dialect::Mysql)
+    }
+
+    pub(crate) fn database(&self) -> &str {
+        self.database.as_deref().unwrap_or_default()
+    }
+
     /// What identifies it.
     pub fn fingerprint(&self) -> Fingerprint {
         self.fingerprint
@@ -172,7 +193,10 @@ impl Schema {
             .find(|key| key.is_unique && is_listed(key))?;
         Some((
             self.split(&key.table).1.to_owned(),
-            self.split(&key.name).1.to_owned(),
+            match self.dialect() {
+                Dialect::Postgres => self.split(&key.name).1.to_owned(),
+                Dialect::Mysql => crate::mysql::definitions::key_name(&key).to_owned(),
+            },
         ))
     }
 
@@ -189,6 +213,10 @@ impl Schema {
     pub(crate) fn name_of(&self, path: &[String]) -> Result<String> {
         match path {
             [name] => Ok(name.clone()),
+            [database, name] if let Some(own) = &self.database => match database.eq_ignore_ascii_case(own) {
+                true => Ok(name.clone()),
+                false => Err(Error::unsupported(format_args!("a table of the other database '{database}'"))),
+            },
             [schema, name] if schema == PUBLIC || schema == "pg_temp" => Ok(name.clone()),
             [schema, name] if self.namespaces.contains_key(schema) => Ok(format!("{schema}.{name}")),
             [schema, _] => Err(Error::new(
@@ -217,11 +245,15 @@ impl Schema {
     pub(crate) fn find(&self, path: &[String]) -> Option<&Table> {
         let name = self.name_of(path).ok()?;
         self.get(&name)
-            .filter(|table| table.name == name || !table.is_own())
+            .filter(|table| table.name == name || !table.is_own() || self.database.is_some())
     }
 
     pub(crate) fn table(&self, path: &[String]) -> Result<&Table> {
-        let missing = || format!("relation \"{}\" does not exist", path.join("."));
+        let missing = || match &self.database {
+            Some(database) if path.len() == 1 => format!("Table '{database}.{}' doesn't exist", path[0]),
+            Some(_) => format!("Table '{}' doesn't exist", path.join(".")),
+            None => format!("relation \"{}\" does not exist", path.join(".")),
+        };
         self.find(path)
             .ok_or_else(|| Error::new(state::UNDEFINED_TABLE, missing()))
     }

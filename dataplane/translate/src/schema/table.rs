@@ -3,7 +3,9 @@
 
 use super::tokens::{Token, has_phrase, items, note, span, tokens};
 use crate::sql::{list, quoted};
+use orion_pgtypes::mysql::Traits;
 use orion_pgtypes::{Base, Type};
+use serde::{Deserialize, Serialize};
 use std::sync::OnceLock;
 
 /// The names of our own constraints start with this. The catalog does not show them.
@@ -49,6 +51,34 @@ pub(crate) struct Table {
     pub options: String,
     pub view: Option<View>,
     pub is_virtual: bool,
+    pub extras: Extras,
+}
+
+/// What MySQL's dialect says of a table or a column beyond its type. A note has it as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Extras {
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub comment: String,
+    /// The values of an `enum`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<String>,
+    /// ON UPDATE CURRENT_TIMESTAMP.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub updates_time: bool,
+    /// The collation of a table's new columns.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_caseless: bool,
+}
+
+impl Extras {
+    fn parse(json: &str) -> Extras {
+        serde_json::from_str(json).unwrap_or_default()
+    }
+
+    fn to_json(&self) -> Option<String> {
+        serde_json::to_string(self).ok().filter(|_| *self != Extras::default())
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -69,6 +99,8 @@ pub(crate) struct Column {
     pub ty: Type,
     /// Whether a note gives its type.
     pub is_own: bool,
+    pub heeds_case: bool,
+    pub extras: Extras,
     pub numbering: Option<Numbering>,
     /// The number at which a numbered column starts, and restarts.
     pub start: i64,
@@ -142,6 +174,7 @@ impl Table {
         let mut table = Table {
             name: name.to_owned(),
             options: span(outer.get(body + 1..).unwrap_or_default()).to_owned(),
+            extras: Extras::parse(outer.get(body).and_then(|it| it.note.as_deref()).unwrap_or_default()),
             ..Table::default()
         };
         for item in items(&outer.get(body).map(Token::inner).unwrap_or_default()) {
@@ -188,8 +221,9 @@ impl Table {
             .chain(self.constraints.iter().map(Clause::to_sql));
         let temporary = if self.is_temporary { "TEMP " } else { "" };
         let sql = format!(
-            "CREATE {temporary}TABLE {} ({}) {}",
+            "CREATE {temporary}TABLE {} {}({}) {}",
             quoted(&self.name),
+            self.extras.to_json().map(|it| note(&it) + " ").unwrap_or_default(),
             list(items),
             self.options
         );
@@ -199,6 +233,11 @@ impl Table {
     /// Whether PostgreSQL's dialect has created it, so that its name heeds case.
     pub fn is_own(&self) -> bool {
         self.columns.first().is_some_and(|column| column.is_own)
+    }
+
+    /// Whether MySQL's dialect has created it.
+    pub fn is_mysql(&self) -> bool {
+        self.columns.first().is_some_and(Column::is_mysql)
     }
 
     pub fn position(&self, name: &str) -> Option<usize> {
@@ -265,11 +304,9 @@ impl Column {
                 .find(|at| starts_clause(rest, *at))
                 .unwrap_or(rest.len()),
         );
-        let mut words = declared
-            .first()
-            .and_then(|it| it.note.as_deref())
-            .unwrap_or_default()
-            .split(' ');
+        let noted = declared.first().and_then(|it| it.note.as_deref()).unwrap_or_default();
+        let (words, extras) = noted.split_once(" | ").unwrap_or((noted, ""));
+        let mut words = words.split(' ');
         let noted = words.next().and_then(Type::parse);
         let numbering = words
             .next()
@@ -278,6 +315,8 @@ impl Column {
         Column {
             ty: noted.unwrap_or(column.ty),
             is_own: noted.is_some(),
+            heeds_case: noted.is_some(),
+            extras: Extras::parse(extras),
             numbering: numbering.map(|it| it.0),
             start: words.next().and_then(|word| word.parse().ok()).unwrap_or(1),
             clauses: clauses(rest, Some(&name)),
@@ -298,6 +337,8 @@ impl Column {
                 .filter(|it| it.is(Base::Numeric) && ty.is(Base::Numeric))
                 .unwrap_or(ty),
             is_own: false,
+            heeds_case: false,
+            extras: Extras::default(),
             numbering: None,
             start: 1,
             declared: declared.to_owned(),
@@ -314,13 +355,14 @@ impl Column {
             Some(base) if base.is_temporal() || base == Base::Uuid => {
                 ty.plain().to_string().to_ascii_uppercase()
             }
-            Some(Base::Numeric) => ty.to_string().to_ascii_uppercase(),
+            Some(Base::Numeric) => Type { traits: Traits::NONE, ..ty }.to_string().to_ascii_uppercase(),
             Some(Base::Bytea | Base::Geometry | Base::Geography) => "BLOB".to_owned(),
             _ => "TEXT".to_owned(),
         };
         Column {
             ty,
             is_own: true,
+            heeds_case: true,
             ..Column::declared(name, &declared)
         }
     }
@@ -332,6 +374,7 @@ impl Column {
             Some((_, word)) => format!("{} {word}", self.ty),
             None => self.ty.to_string(),
         };
+        let noted = noted + &self.extras.to_json().map(|it| format!(" | {it}")).unwrap_or_default();
         let head = [
             quoted(&self.name),
             if self.is_own { note(&noted) } else { String::new() },
@@ -345,7 +388,11 @@ impl Column {
     }
 
     pub fn is_named(&self, name: &str) -> bool {
-        self.name == name || (!self.is_own && self.name.eq_ignore_ascii_case(name))
+        self.name == name || (!self.heeds_case && self.name.eq_ignore_ascii_case(name))
+    }
+
+    pub fn is_mysql(&self) -> bool {
+        self.ty.traits.name.is_some()
     }
 
     pub fn clause(&self, rule: &Rule) -> Option<&Clause> {

@@ -4,17 +4,17 @@
 //! for any other.
 
 use crate::error::Error;
-use crate::rows::Column;
 use crate::stream::{Options, Stream};
 use orion_api::Value;
 use orion_api::hrana::Statement;
 use orion_core::contention::block_in_place_if;
-use orion_pgtypes::{Fingerprint, Type, Zone};
+use orion_pgtypes::{Fingerprint, Type};
 use orion_translate::{Argument, Object, Plan, Schema};
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// LIMIT: the memory of each of the two caches.
 const CACHE_BYTES: u64 = 32 << 20;
@@ -25,21 +25,28 @@ const LARGE_BYTES: usize = 4 << 10;
 /// A node of an older release ignores the guard, but lacks this function.
 const PROBE: &str = "SELECT pg('+ int4 int4 int4', 0, 0)";
 
-pub(crate) struct Caches {
+/// LIMIT: how often a statement is translated while the schema keeps changing, or a follower lags.
+const ATTEMPTS_MAX: u32 = 12;
+
+/// The schemas and translations of one dialect. `C` is the front end's description of a result.
+pub struct Caches<C> {
+    /// Completes a schema for the dialect. It also gets the name of the database.
+    complete: fn(Schema, &str) -> Schema,
     /// The schema that was last read, by the name of the database.
     schemas: Cache<Arc<str>, Arc<Schema>, BySize>,
-    translations: Cache<u64, Arc<Translation>, BySize>,
+    translations: Cache<u64, Arc<Translation<C>>, BySize>,
     hasher: RandomState,
 }
 
 /// A plan, with all that it depends on.
-pub(crate) struct Translation {
+pub struct Translation<C> {
+    /// How to run the statement.
     pub plan: Plan,
     /// The columns of its result.
-    pub columns: Arc<[Column]>,
+    pub columns: C,
     database: Arc<str>,
     fingerprint: Fingerprint,
-    zone: String,
+    settings: String,
     declared: Vec<Option<Type>>,
     text: String,
 }
@@ -53,8 +60,8 @@ impl Weighter<Arc<str>, Arc<Schema>> for BySize {
     }
 }
 
-impl Weighter<u64, Arc<Translation>> for BySize {
-    fn weight(&self, _: &u64, translation: &Arc<Translation>) -> u64 {
+impl<C> Weighter<u64, Arc<Translation<C>>> for BySize {
+    fn weight(&self, _: &u64, translation: &Arc<Translation<C>>) -> u64 {
         let catalog = translation.plan.arguments.iter().map(|argument| match argument {
             Argument::Text(rows) => rows.len(),
             _ => 0,
@@ -63,25 +70,28 @@ impl Weighter<u64, Arc<Translation>> for BySize {
     }
 }
 
-impl Default for Caches {
-    fn default() -> Caches {
-        Caches {
+impl<C> Caches<C> {
+    /// Creates empty caches.
+    pub fn new(complete: fn(Schema, &str) -> Schema) -> Arc<Caches<C>> {
+        Arc::new(Caches {
+            complete,
             schemas: Cache::with_weighter(256, CACHE_BYTES, BySize),
             translations: Cache::with_weighter(16 << 10, CACHE_BYTES, BySize),
             hasher: RandomState::new(),
-        }
+        })
     }
 }
 
 /// The schema that one connection believes its database to have.
-pub(crate) struct Belief {
-    caches: Arc<Caches>,
+pub struct Belief<C> {
+    caches: Arc<Caches<C>>,
     database: Arc<str>,
     schema: Option<Arc<Schema>>,
 }
 
-impl Belief {
-    pub fn new(caches: Arc<Caches>, database: &str) -> Belief {
+impl<C> Belief<C> {
+    /// Starts with the schema that the node has last read.
+    pub fn new(caches: Arc<Caches<C>>, database: &str) -> Belief<C> {
         Belief {
             schema: caches.schemas.get(database),
             database: database.into(),
@@ -89,47 +99,75 @@ impl Belief {
         }
     }
 
+    /// The schema, once one has been read.
     pub fn schema(&self) -> Option<&Schema> {
         self.schema.as_deref()
     }
 
+    /// Returns the remembered translation, or that of `translate`. `settings` stands for all else that it depends on.
     /// Without a schema, this fails as if it were outdated.
     pub fn translate(
         &self,
         text: &str,
-        zone: &Zone,
+        settings: &str,
         declared: &[Option<Type>],
-    ) -> Result<Arc<Translation>, Error> {
+        translate: impl FnOnce(&Schema) -> orion_pgtypes::Result<(C, Plan)>,
+    ) -> Result<Arc<Translation<C>>, Error> {
         let schema = self.schema().ok_or_else(Error::outdated)?;
-        let key = (&*self.database, schema.fingerprint(), zone.name(), declared, text);
+        let key = (&*self.database, schema.fingerprint(), settings, declared, text);
         let hash = self.caches.hasher.hash_one(key);
         let known = self.caches.translations.get(&hash);
         if let Some(known) = known.filter(|it| {
             (
                 &*it.database,
                 it.fingerprint,
-                &*it.zone,
+                &*it.settings,
                 &it.declared[..],
                 &*it.text,
             ) == key
         }) {
             return Ok(known);
         }
-        let plan = block_in_place_if(text.len() > LARGE_BYTES, || {
-            orion_translate::translate(text, schema, zone, declared)
-        });
-        let plan = plan.map_err(|error| Error::from(error).by_schema())?;
+        let translated = block_in_place_if(text.len() > LARGE_BYTES, || translate(schema));
+        let (columns, plan) = translated.map_err(|error| Error::from(error).by_schema())?;
         let translation = Arc::new(Translation {
-            columns: plan.columns.iter().map(Column::typed).collect(),
+            columns,
             plan,
             database: Arc::clone(&self.database),
             fingerprint: schema.fingerprint(),
-            zone: zone.name().to_owned(),
+            settings: settings.to_owned(),
             declared: declared.to_vec(),
             text: text.to_owned(),
         });
         self.caches.translations.insert(hash, Arc::clone(&translation));
         Ok(translation)
+    }
+
+    /// Makes the schema the current one.
+    pub async fn update(&mut self, stream: &mut Stream) -> Result<(), Error> {
+        for attempt in 1..ATTEMPTS_MAX {
+            match self.refresh(stream).await {
+                Err(error) if error.is_outdated() => pause(attempt).await,
+                refreshed => return refreshed.map(drop),
+            }
+        }
+        Err(Error::outdated())
+    }
+
+    /// Handles the error of a statement's `attempt`, which counts from 1. Succeeds if another attempt should follow,
+    /// because the statement has had no effect and the schema is another.
+    pub async fn recover(&mut self, stream: &mut Stream, error: Error, attempt: u32) -> Result<(), Error> {
+        if !error.depends_on_schema || attempt > ATTEMPTS_MAX {
+            return Err(error);
+        }
+        match self.refresh(stream).await {
+            Ok(true) => {}
+            Ok(false) if !error.is_outdated() => return Err(error),
+            Err(error) if !error.is_outdated() => return Err(error),
+            // The node that answers reads is behind the leader.
+            Ok(false) | Err(_) => pause(attempt).await,
+        }
+        Ok(())
     }
 
     /// Reads the schema again unless it is current. Returns whether it has changed.
@@ -175,7 +213,8 @@ impl Belief {
             return Err(Error::outdated());
         }
         let is_large = objects.iter().map(|object| object.sql.len()).sum::<usize>() > 8 * LARGE_BYTES;
-        let schema = Arc::new(block_in_place_if(is_large, || Schema::new(&objects)));
+        let schema = block_in_place_if(is_large, || Schema::new(&objects));
+        let schema = Arc::new((self.caches.complete)(schema, &self.database));
         if !stream.is_pinned() {
             self.caches
                 .schemas
@@ -202,7 +241,7 @@ async fn is_current(stream: &mut Stream, fingerprint: Fingerprint) -> Result<boo
     match read(stream, format!("{}{PROBE}", fingerprint.guard())).await {
         Err(error) if error.is_outdated() => Ok(false),
         Err(error) if error.state == crate::error::state::UNDEFINED_FUNCTION => Err(Error::unsupported(
-            "PostgreSQL's dialect needs format level 6; upgrade all members of the group",
+            "this dialect needs format level 6; upgrade all members of the group",
         )),
         result => result.map(|_| true),
     }
@@ -232,4 +271,8 @@ async fn objects(stream: &mut Stream, is_temporary: bool) -> Result<Vec<Object>,
         .into_iter()
         .filter_map(object)
         .collect())
+}
+
+async fn pause(attempt: u32) {
+    tokio::time::sleep(Duration::from_millis(1 << attempt.min(9))).await;
 }

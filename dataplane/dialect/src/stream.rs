@@ -9,7 +9,6 @@
 //! temporary table could change a permanent one with the same name.
 
 use crate::error::{Error, state};
-use crate::sql::Schema;
 use orion_api::hrana::{
     self, Batch, Column, Condition, Outcome, PipelineRequest, Request, Response, Statement, StatementResult,
     Step,
@@ -17,6 +16,7 @@ use orion_api::hrana::{
 use orion_core::memory_pool::Reservation;
 use orion_session::cancel::Registration;
 use orion_session::{MoreRows, Reply, Session};
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -26,13 +26,14 @@ const COMMIT_GRACE: Duration = Duration::from_secs(1);
 
 /// How a request runs.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Options {
+pub struct Options {
     /// Whether a transaction is open afterwards.
     pub stays_open: bool,
     /// Whether it may leave state in the SQLite connection.
     pub pins: bool,
     /// Whether it may commit a change.
     pub may_commit: bool,
+    /// How long it may take.
     pub timeout: Option<Duration>,
     /// Whether the timeout is that for the write lock.
     pub awaits_lock: bool,
@@ -42,7 +43,8 @@ pub(crate) struct Options {
     pub bytes: usize,
 }
 
-pub(crate) struct Stream {
+/// A connection's session, and the baton of its transaction.
+pub struct Stream {
     session: Session,
     registration: Registration,
     baton: Option<String>,
@@ -50,6 +52,7 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
+    /// Creates a stream that is not open.
     pub fn new(session: Session, registration: Registration) -> Stream {
         Stream {
             session,
@@ -59,6 +62,7 @@ impl Stream {
         }
     }
 
+    /// Its session.
     pub fn session(&self) -> &Session {
         &self.session
     }
@@ -68,10 +72,12 @@ impl Stream {
         self.registration.cancelled.notified().await;
     }
 
+    /// Whether a SQLite connection is kept for it.
     pub fn is_open(&self) -> bool {
         self.baton.is_some()
     }
 
+    /// Whether it stays open outside transactions.
     pub fn is_pinned(&self) -> bool {
         self.is_pinned
     }
@@ -81,6 +87,7 @@ impl Stream {
         self.is_pinned.then(|| self.session.stream_idle_timeout() / 8)
     }
 
+    /// Keeps a pinned stream from expiring.
     pub async fn keep_alive(&mut self) -> Result<(), Error> {
         self.run(vec![Request::GetAutocommit], Options::default())
             .await
@@ -101,9 +108,20 @@ impl Stream {
     pub async fn execute_all(
         &mut self,
         begin: Vec<String>,
-        mut statements: Vec<Statement>,
+        statements: Vec<Statement>,
         options: Options,
     ) -> Result<(StatementResult, Reservation), Error> {
+        let (mut results, reservation) = self.execute_each(begin, statements, options).await?;
+        Ok((results.pop().ok_or_else(no_result)?, reservation))
+    }
+
+    /// Runs statements until one fails, and returns the result of each.
+    pub async fn execute_each(
+        &mut self,
+        begin: Vec<String>,
+        mut statements: Vec<Statement>,
+        options: Options,
+    ) -> Result<(Vec<StatementResult>, Reservation), Error> {
         let (mut requests, first) = (Vec::with_capacity(2), begin.len());
         if begin.is_empty() && statements.len() == 1 {
             requests.extend(statements.pop().map(Request::Execute));
@@ -119,8 +137,8 @@ impl Stream {
         let reply = self.run(requests, options).await?;
         let result = match reply.outcomes.into_iter().next() {
             Some(Outcome::Error(error)) => return Err(error.into()),
-            Some(Outcome::Ok(Response::Execute(result))) => Some(result),
-            Some(Outcome::Ok(Response::Batch(mut batch))) => {
+            Some(Outcome::Ok(Response::Execute(result))) => Some(vec![result]),
+            Some(Outcome::Ok(Response::Batch(batch))) => {
                 match batch
                     .step_errors
                     .into_iter()
@@ -135,7 +153,7 @@ impl Stream {
                             ..error
                         });
                     }
-                    None => batch.step_results.pop().flatten(),
+                    None => batch.step_results.into_iter().skip(first).collect(),
                 }
             }
             _ => None,
@@ -149,7 +167,7 @@ impl Stream {
     }
 
     /// Returns the columns of a statement's result, and those of `tables`. Nothing runs.
-    pub async fn describe(&mut self, sql: &str, tables: Vec<String>) -> Result<(Vec<Column>, Schema), Error> {
+    pub async fn describe(&mut self, sql: &str, tables: Vec<String>) -> Result<(Vec<Column>, BTreeMap<String, Vec<Column>>), Error> {
         let selects = tables
             .iter()
             .map(|table| format!("SELECT * FROM \"{}\"", table.replace('"', "\"\"")));
@@ -176,6 +194,21 @@ impl Stream {
             .zip(described)
             .filter_map(|(name, columns)| Some((name, columns.ok()?)));
         Ok((columns, found.collect()))
+    }
+
+    /// Whether SQLite's transaction has outlasted an error. If not, this closes the stream.
+    pub async fn has_transaction(&mut self) -> bool {
+        let options = Options {
+            stays_open: true,
+            ..Options::default()
+        };
+        if self.is_open()
+            && let Ok(reply) = self.run(vec![Request::GetAutocommit], options).await
+            && !matches!(reply.outcomes[..], [Outcome::Ok(Response::GetAutocommit { is_autocommit: false })])
+        {
+            self.close().await;
+        }
+        self.is_open()
     }
 
     /// Rolls back the transaction, if one is open.

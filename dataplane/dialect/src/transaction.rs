@@ -1,0 +1,82 @@
+//! A transaction that begins in SQLite only with the first statement that needs it. Under READ COMMITTED that is the
+//! first write: each earlier read sees the newest state, and holds no snapshot that could conflict or expire.
+
+use crate::error::{Error, state};
+use crate::stream::{Options, Stream};
+use orion_api::hrana::Statement;
+use std::time::Duration;
+
+/// LIMIT: the size of the names of early savepoints. One more savepoint begins SQLite's transaction.
+const EARLY_SAVEPOINT_BYTES_MAX: usize = 1 << 10;
+
+/// What SQLite knows of a client's transaction.
+#[derive(Clone, Default)]
+pub struct Transaction {
+    has_begun: bool,
+    /// The savepoints from before it has begun, which are created then.
+    early_savepoints: Vec<String>,
+}
+
+/// What is done with a savepoint.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Savepoint {
+    /// SAVEPOINT.
+    Create,
+    /// RELEASE.
+    Release,
+    /// ROLLBACK TO.
+    RollBack,
+}
+
+impl Transaction {
+    /// Whether SQLite was told to begin.
+    pub fn has_begun(&self) -> bool {
+        self.has_begun
+    }
+
+    /// Returns the statements that begin SQLite's transaction with `begin`, unless it has begun. The caller must run them.
+    pub fn begin(&mut self, begin: &str) -> Vec<String> {
+        if std::mem::replace(&mut self.has_begun, true) {
+            return Vec::new();
+        }
+        let savepoints = self.early_savepoints.drain(..).map(|name| format!("SAVEPOINT {name}"));
+        std::iter::once(begin.to_owned()).chain(savepoints).collect()
+    }
+
+    /// Runs a command for the savepoint `name`, which is in SQLite's dialect.
+    pub async fn savepoint(
+        &mut self,
+        stream: &mut Stream,
+        command: Savepoint,
+        name: &str,
+        begin: &str,
+        timeout: Option<Duration>,
+    ) -> Result<(), Error> {
+        let missing = |why| Error::new(state::INVALID_SAVEPOINT_SPECIFICATION, format!("savepoint {name} {why}"));
+        let (has_begun, early) = (self.has_begun, &mut self.early_savepoints);
+        let has_room = early.iter().map(String::len).sum::<usize>() + name.len() <= EARLY_SAVEPOINT_BYTES_MAX;
+        let found = early.iter().rposition(|other| other.eq_ignore_ascii_case(name));
+        let found = found.ok_or_else(|| missing("does not exist"));
+        let verb = match command {
+            Savepoint::Create if !has_begun && has_room => {
+                early.push(name.to_owned());
+                return Ok(());
+            }
+            Savepoint::Release if !has_begun => return found.map(|at| early.truncate(at)),
+            Savepoint::RollBack if !has_begun => return found.map(|at| early.truncate(at + 1)),
+            _ if has_begun && !stream.is_open() => {
+                return Err(missing("is gone, because the whole transaction was rolled back"));
+            }
+            Savepoint::Create => "SAVEPOINT",
+            Savepoint::Release => "RELEASE",
+            Savepoint::RollBack => "ROLLBACK TO",
+        };
+        let options = Options {
+            stays_open: true,
+            timeout,
+            ..Options::default()
+        };
+        let statement = Statement::new(format!("{verb} {name}"));
+        stream.execute(self.begin(begin), statement, options).await.map(drop)
+    }
+}

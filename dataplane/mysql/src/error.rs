@@ -1,0 +1,107 @@
+//! MySQL's error numbers.
+
+use orion_dialect::{Error, state};
+use orion_translate::{Plan, Schema};
+
+/// Messages can quote a whole statement. MySQL's own client library keeps this much.
+const MESSAGE_BYTES_MAX: usize = 511;
+
+/// The conditions that only this port has. Like those of `state` that only MySQL has, they are its numbers.
+pub(crate) mod own {
+    pub const NO_DATABASE: &str = "M1046";
+    pub const UNKNOWN_COMMAND: &str = "M1047";
+    pub const UNKNOWN_VARIABLE: &str = "M1193";
+    pub const WRONG_VARIABLE_VALUE: &str = "M1231";
+    pub const ROW_IS_REFERENCED: &str = "M1451";
+    pub const INSECURE_TRANSPORT: &str = "M3159";
+}
+
+/// MySQL's number and SQLSTATE for a condition.
+#[rustfmt::skip]
+pub(crate) fn number(condition: &str) -> (u16, &'static str) {
+    match condition {
+        state::TOO_MANY_CONNECTIONS => (1040, "08004"),
+        state::OUT_OF_MEMORY | state::INSUFFICIENT_RESOURCES => (1041, "HY000"),
+        state::INVALID_PASSWORD => (1045, "28000"),
+        own::NO_DATABASE => (1046, "3D000"),
+        own::UNKNOWN_COMMAND => (1047, "08S01"),
+        state::NOT_NULL_VIOLATION => (1048, "23000"),
+        state::INVALID_CATALOG_NAME => (1049, "42000"),
+        state::DUPLICATE_TABLE => (1050, "42S01"),
+        state::UNKNOWN_TABLE => (1051, "42S02"),
+        state::AMBIGUOUS_COLUMN => (1052, "23000"),
+        state::ADMIN_SHUTDOWN => (1053, "08S01"),
+        state::UNDEFINED_COLUMN | state::INVALID_COLUMN_REFERENCE => (1054, "42S22"),
+        state::GROUPING_ERROR => (1055, "42000"),
+        state::DUPLICATE_COLUMN => (1060, "42S21"),
+        state::UNIQUE_VIOLATION => (1062, "23000"),
+        state::SYNTAX_ERROR | state::UNDEFINED_PARAMETER => (1064, "42000"),
+        state::DUPLICATE_ALIAS => (1066, "42000"),
+        state::INVALID_TABLE_DEFINITION => (1068, "42000"),
+        state::DISK_FULL => (1114, "HY000"),
+        state::VALUE_COUNT => (1136, "21S01"),
+        state::INSUFFICIENT_PRIVILEGE => (1142, "42000"),
+        state::UNDEFINED_TABLE => (1146, "42S02"),
+        // Drivers and applications do not retry this one.
+        state::TRANSACTION_RESOLUTION_UNKNOWN => (1180, "HY000"),
+        state::LOCK_NOT_AVAILABLE | state::CANNOT_CONNECT_NOW => (1205, "HY000"),
+        state::INVALID_PARAMETER_VALUE => (1210, "HY000"),
+        state::SERIALIZATION_FAILURE | state::TRANSACTION_TIMEOUT | state::DEADLOCK_DETECTED => (1213, "40001"),
+        state::FEATURE_NOT_SUPPORTED => (1235, "42000"),
+        state::CARDINALITY_VIOLATION => (1242, "21000"),
+        state::INVALID_SQL_STATEMENT_NAME => (1243, "HY000"),
+        state::COLUMN_OUT_OF_RANGE => (1264, "22003"),
+        state::DATA_TRUNCATED => (1265, "01000"),
+        state::TRUNCATED_VALUE | state::DATETIME_FIELD_OVERFLOW | state::INVALID_DATETIME_FORMAT => (1292, "22007"),
+        state::CHARACTER_NOT_IN_REPERTOIRE => (1300, "HY000"),
+        state::UNDEFINED_FUNCTION | state::INVALID_SAVEPOINT_SPECIFICATION => (1305, "42000"),
+        state::QUERY_CANCELED => (1317, "70100"),
+        state::DIVISION_BY_ZERO => (1365, "22012"),
+        state::STRING_DATA_RIGHT_TRUNCATION => (1406, "22001"),
+        own::ROW_IS_REFERENCED => (1451, "23000"),
+        state::FOREIGN_KEY_VIOLATION => (1452, "23000"),
+        state::ACTIVE_SQL_TRANSACTION => (1568, "25001"),
+        state::RAISE_EXCEPTION => (1644, "45000"),
+        state::NUMERIC_VALUE_OUT_OF_RANGE => (1690, "22003"),
+        state::READ_ONLY_SQL_TRANSACTION => (1792, "25006"),
+        state::INVALID_FOREIGN_KEY => (1822, "HY000"),
+        state::DUPLICATE_OBJECT => (1826, "HY000"),
+        state::PROTOCOL_VIOLATION => (1835, "08S01"),
+        state::GENERATED_ALWAYS => (3105, "HY000"),
+        state::INVALID_JSON => (3140, "22032"),
+        state::DEPENDENT_OBJECTS_STILL_EXIST => (3730, "HY000"),
+        state::CHECK_VIOLATION => (3819, "HY000"),
+        other => match other.strip_prefix('M').and_then(|it| it.parse().ok()) {
+            Some(number @ (1061 | 1067 | 1072 | 1075 | 1091 | 1170 | 1231 | 1701 | 3143)) => (number, "42000"),
+            number => (number.unwrap_or(1105), "HY000"),
+        },
+    }
+}
+
+pub(crate) fn packet(error: &Error) -> Vec<u8> {
+    let (number, state) = number(error.state);
+    let message = &error.message[..error.message.floor_char_boundary(MESSAGE_BYTES_MAX)];
+    [&[0xff], &number.to_le_bytes()[..], b"#", state.as_bytes(), message.as_bytes()].concat()
+}
+
+/// Words a violated constraint as MySQL does, because applications read its name from the message.
+pub(crate) fn in_mysql_words(mut error: Error, plan: &Plan, schema: Option<&Schema>) -> Error {
+    let subject = error.message.split_once(" constraint failed: ").map_or("", |it| it.1);
+    error.message = match (error.state, subject.rsplit_once('.')) {
+        // SQLite does not tell the values.
+        (state::UNIQUE_VIOLATION, _) if let Some((table, key)) = schema.and_then(|it| it.violated_key(subject)) => {
+            format!("Duplicate entry '?' for key '{table}.{key}'")
+        }
+        (state::NOT_NULL_VIOLATION, Some((_, column))) => format!("Column '{column}' cannot be null"),
+        (state::CHECK_VIOLATION, _) => format!("Check constraint '{subject}' is violated."),
+        (state::FOREIGN_KEY_VIOLATION, _) if plan.sets_references || plan.tag == orion_translate::mysql::DEFINITION => {
+            "Cannot add or update a child row: a foreign key constraint fails".to_owned()
+        }
+        (state::FOREIGN_KEY_VIOLATION, _) => {
+            error.state = own::ROW_IS_REFERENCED;
+            "Cannot delete or update a parent row: a foreign key constraint fails".to_owned()
+        }
+        _ => return error,
+    };
+    error
+}

@@ -1,0 +1,289 @@
+//! Runs the statements of a connection that has logged in.
+
+mod database;
+mod transaction;
+
+use crate::Server;
+use crate::counts::Affected;
+use crate::error::{self, own};
+use crate::handshake::{FOUND_ROWS, Handshake};
+use crate::prepared::Prepared;
+use crate::rows::{Reply, Rows};
+use crate::variables::{Typed, VERSION, Variables};
+use crate::wire::Wire;
+use database::Database;
+use orion_api::Value;
+use orion_dialect::{Error, Memory, Savepoint, state};
+use orion_pgtypes::mysql::Class;
+use orion_session::cancel::secret_of;
+use orion_translate::Column;
+use orion_translate::mysql::{Command, Operand, Script, Slot, Statement};
+use std::net::IpAddr;
+use transaction::Transaction;
+
+const IN_TRANSACTION: u16 = 1;
+pub(crate) const AUTOCOMMIT: u16 = 2;
+
+/// What a client has logged in with. It has no `Debug`, because it holds the token.
+pub(crate) struct Client {
+    pub handshake: Handshake,
+    pub user: String,
+    pub token: String,
+}
+
+pub(crate) struct Executor<'a> {
+    server: &'a Server,
+    pub client: Client,
+    address: Option<IpAddr>,
+    database: Option<Database>,
+    transaction: Option<Transaction>,
+    pub memory: Memory,
+    pub variables: Variables,
+    /// Whether the client believes that it has locked tables.
+    has_locked_tables: bool,
+    last_insert_id: i64,
+    row_count: i64,
+    warnings: Vec<String>,
+}
+
+impl<'a> Executor<'a> {
+    /// Checks the token. Without a name, the database is the token's only one or the default one, if there is such.
+    pub async fn open(wire: &mut Wire, server: &'a Server, client: Client, name: &str) -> Result<Executor<'a>, Error> {
+        let address = wire.socket.address();
+        let database = match Database::open(server, &client, address, name).await {
+            // The token is valid, because these checks come after its own.
+            Err(error) if name.is_empty() && matches!(error.state, state::INVALID_CATALOG_NAME | state::INSUFFICIENT_PRIVILEGE) => None,
+            opened => Some(opened?),
+        };
+        wire.socket.log_in_to(database.as_ref().map(|it| it.stream.session()));
+        Ok(Executor {
+            server,
+            client,
+            address,
+            database: database.filter(|it| !it.name.is_empty()),
+            transaction: None,
+            memory: Memory::new(wire.socket.new_reservation()),
+            variables: Variables::default(),
+            has_locked_tables: false,
+            last_insert_id: 0,
+            row_count: -1,
+            warnings: Vec::new(),
+        })
+    }
+
+    pub fn database(&self) -> &str {
+        self.database.as_ref().map_or("", |it| &it.name)
+    }
+
+    pub fn status(&self) -> u16 {
+        let flags = [(IN_TRANSACTION, self.transaction.is_some()), (AUTOCOMMIT, self.variables.autocommits())];
+        flags.iter().filter(|it| it.1).map(|it| it.0).sum()
+    }
+
+    pub fn warning_count(&self) -> u16 {
+        self.warnings.len() as u16
+    }
+
+    fn affected(&self) -> Affected {
+        match self.client.handshake.capabilities & FOUND_ROWS {
+            0 => Affected::Changed,
+            _ => Affected::Found,
+        }
+    }
+
+    pub async fn reset(&mut self) {
+        self.roll_back().await;
+        (self.variables, self.has_locked_tables, self.last_insert_id) = (Variables::default(), false, 0);
+    }
+
+    pub async fn use_database(&mut self, name: &str) -> Result<(), Error> {
+        if name == self.database() || name.is_empty() {
+            return Ok(());
+        }
+        if self.has_begun() {
+            return Err(Error::unsupported("a transaction cannot span databases; end it before USE"));
+        }
+        self.database = Some(self.other_database(name).await?);
+        Ok(())
+    }
+
+    async fn other_database(&self, name: &str) -> Result<Database, Error> {
+        let opened = Database::open(self.server, &self.client, self.address, name).await;
+        opened.map_err(|error| Error { is_fatal: false, ..error })
+    }
+
+    fn variable(&self, name: &str) -> Result<Typed, Error> {
+        let text = |text: &str| Value::Text(text.to_owned());
+        let mut value = Typed::of(match name {
+            "database()" | "schema()" => self.database.as_ref().map_or(Value::Null, |it| text(&it.name)),
+            "version()" => text(VERSION),
+            "connection_id()" => Value::Integer(self.client.handshake.id.into()),
+            "last_insert_id()" | "@@last_insert_id" | "@@identity" => Value::Integer(self.last_insert_id),
+            "row_count()" => Value::Integer(self.row_count),
+            _ if name.ends_with("user()") && !name.starts_with('@') => text(&format!("{}@%", self.client.user)),
+            _ => return self.variables.get(name),
+        });
+        value.ty.traits.is_unsigned = name == "last_insert_id()";
+        Ok(value)
+    }
+
+    /// The value of each slot of a statement. A missing parameter is NULL.
+    fn values(&self, statement: &Statement, parameters: Vec<Typed>) -> Result<Vec<Typed>, Error> {
+        let mut parameters = parameters.into_iter();
+        let value = |slot: &Slot| match slot {
+            Slot::Parameter => Ok(parameters.next().unwrap_or(Typed::NULL)),
+            Slot::Variable(name) => self.variable(name),
+        };
+        statement.slots.iter().map(value).collect()
+    }
+
+    /// The columns of a prepared statement, as far as they are known without its parameters.
+    pub async fn describe(&mut self, prepared: &Prepared) -> Result<Vec<Column>, Error> {
+        let (statement, modes) = (&prepared.statement, self.variables.modes());
+        match (&prepared.command, self.values(statement, Vec::new())?) {
+            (Command::Sql, values) => selected(&mut self.database)?.describe(&statement.text, modes, &values).await,
+            (Command::Constants(_) | Command::ShowVariables(..) | Command::ShowWarnings, _) => {
+                Ok(match self.run(statement, &prepared.command, Vec::new()).await? {
+                    Reply::Rows(rows) => rows.columns().0.to_vec(),
+                    Reply::Done(_) => Vec::new(),
+                })
+            }
+            _ if prepared.parameters > 0 => Err(Error::unsupported("a parameter in this statement is not supported")),
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    pub async fn run(&mut self, statement: &Statement, command: &Command, parameters: Vec<Typed>) -> Result<Reply, Error> {
+        self.variables.check_readable(&statement.text, &parameters)?;
+        if *command != Command::ShowWarnings {
+            self.warnings.clear();
+        }
+        // A query such as SELECT 1 should show whether the database answers.
+        let is_probe = matches!(command, Command::Constants(_)) && statement.slots.is_empty() && self.database.is_some();
+        let reply = match *command == Command::Sql || is_probe {
+            true => self.sql(statement, parameters).await,
+            false => Box::pin(self.control(command, parameters)).await,
+        };
+        self.row_count = match &reply {
+            Ok(Reply::Done(done)) => {
+                self.last_insert_id = done.generated.unwrap_or(self.last_insert_id);
+                done.rows as i64
+            }
+            _ => -1,
+        };
+        reply
+    }
+
+    async fn sql(&mut self, statement: &Statement, parameters: Vec<Typed>) -> Result<Reply, Error> {
+        let (values, modes) = (self.values(statement, parameters)?, self.variables.modes());
+        let mut attempt = 0;
+        loop {
+            attempt += 1;
+            let error = match selected(&mut self.database)?.translate(&statement.text, modes, &values) {
+                Ok(translation) => match self.perform(&translation, &values).await {
+                    Err(error) => {
+                        let schema = selected(&mut self.database)?.belief.schema();
+                        error::in_mysql_words(error, &translation.plan, schema)
+                    }
+                    done => return done,
+                },
+                Err(error) => error,
+            };
+            let Database { belief, stream, .. } = selected(&mut self.database)?;
+            if let Err(error) = Box::pin(belief.recover(stream, error, attempt)).await {
+                return Err(Box::pin(self.after_error(error)).await);
+            }
+        }
+    }
+
+    async fn control(&mut self, command: &Command, parameters: Vec<Typed>) -> Result<Reply, Error> {
+        match command {
+            Command::Empty | Command::Sql => {}
+            Command::Constants(items) => {
+                let (mut columns, mut row) = (Vec::new(), Vec::new());
+                for (name, operand) in items {
+                    let Typed { value, ty } = self.evaluate(operand).await?.unwrap_or(Typed::NULL);
+                    columns.push(Column::new(name, ty));
+                    row.push(value);
+                }
+                return Ok(Reply::Rows(Rows::new(columns, vec![row])));
+            }
+            Command::ShowVariables(prefix, filter) => {
+                let query = self.variables.query(prefix, filter);
+                return self.sql(&Script::new(query.as_bytes()).take()?, parameters).await;
+            }
+            Command::ShowWarnings => {
+                let columns = [("Level", Class::Text), ("Code", Class::Integer), ("Message", Class::Text)];
+                let row = |it: &String| vec![Value::Text("Note".to_owned()), Value::Integer(1105), Value::Text(it.clone())];
+                let columns = columns.map(|(name, class)| Column::new(name, class.ty()));
+                return Ok(Reply::Rows(Rows::new(columns.into(), self.warnings.iter().map(row).collect())));
+            }
+            Command::Begin(options) => {
+                if self.transaction.is_some() {
+                    self.commit().await?;
+                }
+                self.set(options).await?;
+                (self.transaction, self.has_locked_tables) = (Some(Transaction::default()), false);
+            }
+            Command::Commit => self.commit().await?,
+            Command::Rollback => self.roll_back().await,
+            Command::Savepoint(name) => self.savepoint(Savepoint::Create, name).await?,
+            Command::Release(name) => self.savepoint(Savepoint::Release, name).await?,
+            Command::RollbackTo(name) => self.savepoint(Savepoint::RollBack, name).await?,
+            Command::Set(assignments) => self.set(assignments).await?,
+            Command::Use(name) => self.use_database(name).await?,
+            Command::RequireDatabase(name) => drop(self.other_database(name).await.map_err(|error| Error {
+                message: format!("{}; this port creates no databases, so run `orion db create`", error.message),
+                ..error
+            })?),
+            Command::Cancel(id) => self.server.registry.cancel((*id, secret_of(&self.client.token))).await,
+            Command::LockTables | Command::UnlockTables => {
+                let locks = *command == Command::LockTables;
+                if std::mem::replace(&mut self.has_locked_tables, locks) || locks {
+                    self.commit().await?;
+                }
+            }
+        }
+        Ok(Reply::Done(Default::default()))
+    }
+
+    async fn set(&mut self, assignments: &[(String, Operand)]) -> Result<(), Error> {
+        let mut values = Vec::new();
+        for (name, operand) in assignments {
+            if name.starts_with("@@next.") && self.has_begun() {
+                let message = "Transaction characteristics can't be changed while a transaction is in progress";
+                return Err(Error::new(state::ACTIVE_SQL_TRANSACTION, message));
+            }
+            values.push((name, self.evaluate(operand).await?));
+        }
+        let autocommitted = self.variables.autocommits();
+        let set = values.into_iter().try_for_each(|(name, value)| self.variables.set(name, value, &self.memory));
+        if self.variables.autocommits() && !autocommitted {
+            self.commit().await?;
+        }
+        set
+    }
+
+    /// Returns `None` for DEFAULT.
+    async fn evaluate(&mut self, operand: &Operand) -> Result<Option<Typed>, Error> {
+        Ok(Some(match operand {
+            Operand::Default => return Ok(None),
+            Operand::Constant(value) => Typed::of(value.clone()),
+            Operand::Variable(name) => self.variable(name)?,
+            Operand::Expression(text) => {
+                let query = Script::new(format!("SELECT {text} LIMIT 1").as_bytes()).take()?;
+                let Reply::Rows(mut rows) = self.sql(&query, Vec::new()).await? else {
+                    return Ok(None);
+                };
+                let value = rows.rows.pop().and_then(|mut row| row.pop()).unwrap_or(Value::Null);
+                let ty = rows.columns().0.first().map_or(Typed::NULL.ty, |it| it.ty);
+                Typed { value, ty }
+            }
+        }))
+    }
+}
+
+fn selected(database: &mut Option<Database>) -> Result<&mut Database, Error> {
+    let missing = || Error::new(own::NO_DATABASE, "No database selected; name one when you connect, or run USE");
+    database.as_mut().ok_or_else(missing)
+}

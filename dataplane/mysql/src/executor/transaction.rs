@@ -1,0 +1,180 @@
+//! Runs a plan, and keeps the state of the connection's transaction.
+//!
+//! As in MySQL, an error undoes only its statement, and a change of the schema commits.
+//!
+//! INVARIANT: if a transaction is lost, the client gets error 1213, which is how MySQL says that it has rolled back
+//! a whole transaction. Tested by `a_lost_transaction_is_reported_as_a_deadlock`.
+
+use super::{Executor, selected};
+use crate::counts::Done;
+use crate::rows::{Columns, Reply, Rows};
+use crate::variables::{Typed, size};
+use orion_api::Value;
+use orion_api::hrana::Statement;
+use orion_dialect::{Error, Options, Savepoint, Translation, now_micros, state};
+use orion_pgtypes::timestamp_of_micros;
+use orion_translate::mysql::DEFINITION;
+use orion_translate::{Argument, Effect, Plan};
+use std::sync::Arc;
+
+/// SQLite heeds this only outside a transaction. It ends with the stream.
+const IGNORE_REFERENCES: &str = "PRAGMA foreign_keys = OFF";
+
+#[derive(Clone, Default)]
+pub(super) struct Transaction {
+    sqlite: orion_dialect::Transaction,
+    /// Whether SQLite's has begun without foreign keys.
+    ignores_references: bool,
+}
+
+fn statements(plan: &Plan, values: &[Typed]) -> Vec<Statement> {
+    let own = plan.arguments.iter().map(|argument| match argument {
+        Argument::Text(rows) => Value::Text(rows.to_string()),
+        _ => timestamp_of_micros(now_micros()),
+    });
+    let arguments = Vec::from_iter(values.iter().map(|it| it.value.clone()).chain(own));
+    let statement = |it: &orion_translate::Step| Statement::new(it.sql.clone()).with_args(arguments.iter().take(it.arguments).cloned().collect::<Vec<_>>());
+    plan.steps.iter().map(statement).collect()
+}
+
+impl Executor<'_> {
+    pub(super) fn has_begun(&self) -> bool {
+        self.transaction.as_ref().is_some_and(|it| it.sqlite.has_begun())
+    }
+
+    fn check_allowed(&self, plan: &Plan) -> Result<(), Error> {
+        if plan.effect == Effect::Writes && self.variables.is_read_only() {
+            return Err(Error::new(state::READ_ONLY_SQL_TRANSACTION, "Cannot execute statement in a READ ONLY transaction."));
+        }
+        // The rows of a dump do not depend on the locks around them.
+        match self.has_locked_tables && plan.tag != "INSERT" && plan.tag != DEFINITION {
+            true => Err(Error::unsupported("Orion locks no tables, so only INSERT may follow LOCK TABLES; use a transaction")),
+            false => Ok(()),
+        }
+    }
+
+    /// The statements that must run before those of a plan.
+    fn begin(&mut self, plan: &Plan) -> Result<Vec<String>, Error> {
+        let (ignores_references, writes) = (self.variables.modes().ignores_references, plan.effect == Effect::Writes);
+        let mut begin = match &mut self.transaction {
+            None if plan.steps.len() > 1 => vec!["BEGIN IMMEDIATE".to_owned()],
+            None if writes && ignores_references => return Ok(vec![IGNORE_REFERENCES.to_owned()]),
+            None => Vec::new(),
+            Some(it) if it.sqlite.has_begun() && writes && it.ignores_references != ignores_references => {
+                return Err(Error::unsupported("foreign_key_checks has changed within the transaction; commit first"));
+            }
+            Some(it) if plan.effect > Effect::Reads => it.sqlite.begin("BEGIN IMMEDIATE"),
+            Some(it) if self.variables.needs_snapshot() => it.sqlite.begin("BEGIN"),
+            Some(_) => Vec::new(),
+        };
+        if !begin.is_empty() && ignores_references {
+            begin.insert(0, IGNORE_REFERENCES.to_owned());
+            self.transaction.iter_mut().for_each(|it| it.ignores_references = true);
+        }
+        Ok(begin)
+    }
+
+    pub(super) async fn perform(&mut self, translation: &Arc<Translation<()>>, values: &[Typed]) -> Result<Reply, Error> {
+        let plan = &translation.plan;
+        self.check_allowed(plan)?;
+        if plan.tag == DEFINITION {
+            Box::pin(self.commit()).await?;
+        } else if !self.variables.autocommits() {
+            self.transaction.get_or_insert_default();
+        }
+        let (before, begin, mut statements) = (self.transaction.clone(), self.begin(plan)?, statements(plan, values));
+        let is_alone = self.transaction.is_none();
+        statements.extend((is_alone && plan.steps.len() > 1).then(|| Statement::new("COMMIT")));
+        let options = Options {
+            stays_open: self.has_begun(),
+            may_commit: is_alone && plan.effect == Effect::Writes,
+            timeout: self.variables.read_timeout().filter(|_| plan.effect == Effect::Reads),
+            fetches_rows: !plan.columns.is_empty(),
+            bytes: plan.steps.iter().map(|it| it.sql.len()).chain(values.iter().map(|it| size(&it.value))).sum(),
+            ..Options::default()
+        };
+        let (stream, begins) = (&mut selected(&mut self.database)?.stream, !begin.is_empty());
+        let (mut results, reservation) = match stream.execute_each(begin, statements, options).await {
+            Ok(done) => done,
+            // SQLite's transaction has nothing yet, so the client's can go on without it.
+            Err(error) if begins => {
+                Box::pin(stream.close()).await;
+                self.transaction = before;
+                return Err(error);
+            }
+            Err(error) => return Err(error),
+        };
+        results.truncate(plan.steps.len());
+        if is_alone {
+            self.variables.end_transaction();
+        }
+        self.warnings.clone_from(&plan.notices);
+        let Some(mut result) = results.pop_if(|_| !plan.columns.is_empty()) else {
+            let is_zero = |it: &Typed| matches!(&it.value, Value::Integer(0) | Value::Real(0.0)) || matches!(&it.value, Value::Text(it) if it == "0");
+            return Ok(Reply::Done(Done::of(plan, &results, &Vec::from_iter(values.iter().map(is_zero)), self.affected())));
+        };
+        Ok(Reply::Rows(Rows {
+            more: stream.more_rows(&mut result),
+            columns: Columns::Translated(Arc::clone(translation)),
+            rows: result.rows,
+            reservation: Some(reservation),
+        }))
+    }
+
+    /// Ends the transaction if the error has cost it, or says so to MySQL's clients.
+    pub(super) async fn after_error(&mut self, error: Error) -> Error {
+        let says_so = crate::error::number(error.state) == crate::error::number(state::SERIALIZATION_FAILURE);
+        let is_lost = match (self.has_begun(), &mut self.database) {
+            (true, Some(database)) if !says_so => !database.stream.has_transaction().await,
+            _ => says_so,
+        };
+        if !is_lost || self.transaction.is_none() {
+            return error;
+        }
+        self.roll_back().await;
+        Error {
+            state: if error.is_fatal { error.state } else { state::SERIALIZATION_FAILURE },
+            message: format!("{}; nothing of the transaction remains, so run it again", error.message),
+            ..error
+        }
+    }
+
+    pub(super) async fn savepoint(&mut self, command: Savepoint, name: &str) -> Result<(), Error> {
+        if !self.variables.autocommits() {
+            self.transaction.get_or_insert_default();
+        }
+        // Outside a transaction a savepoint is forgotten at once.
+        let (mut none, stream) = (Transaction::default(), &mut selected(&mut self.database)?.stream);
+        if self.transaction.is_none() && command == Savepoint::Create {
+            return Ok(());
+        }
+        let transaction = &mut self.transaction.as_mut().unwrap_or(&mut none).sqlite;
+        match transaction.savepoint(stream, command, name, "BEGIN", None).await {
+            Err(error) => Err(self.after_error(error).await),
+            Ok(()) => Ok(()),
+        }
+    }
+
+    pub(super) async fn commit(&mut self) -> Result<(), Error> {
+        let has_begun = self.has_begun();
+        self.transaction = None;
+        self.variables.end_transaction();
+        if has_begun {
+            let options = Options {
+                may_commit: true,
+                ..Options::default()
+            };
+            let stream = &mut selected(&mut self.database)?.stream;
+            stream.execute(Vec::new(), Statement::new("COMMIT"), options).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn roll_back(&mut self) {
+        self.transaction = None;
+        self.variables.end_transaction();
+        if let Some(database) = &mut self.database {
+            database.stream.close().await;
+        }
+    }
+}

@@ -1,0 +1,300 @@
+//! MySQL's conversions. Where MySQL would clamp a value or give NULL for it, these fail.
+
+use super::{Class, Name, format, json};
+use crate::error::excerpt;
+use crate::numeric::{Numeric, Rounding};
+use crate::raw::{self, IntoValue, raw};
+use crate::time::{DAY, HOUR, Local, MINUTE, SECOND};
+use crate::{Base, Error, Raw, Result, Type, Value, cast, state};
+
+/// What becomes of MySQL's warnings, such as that `'12 apples'` was read as 12.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Strictness {
+    /// A query goes on.
+    Lenient,
+    /// A statement that writes fails.
+    Strict,
+}
+
+impl Strictness {
+    pub(crate) fn warn(self, error: impl FnOnce() -> Error) -> Result<()> {
+        match self {
+            Strictness::Lenient => Ok(()),
+            Strictness::Strict => Err(error()),
+        }
+    }
+}
+
+fn truncated(what: &str, text: &str) -> Error {
+    let message = format_args!("Truncated incorrect {what} value: '{}'", excerpt(text));
+    Error::new(state::TRUNCATED_VALUE, message)
+}
+
+pub(crate) fn beyond_bigint() -> Error {
+    let message = "the value is out of range; Orion's integers end at 9223372036854775807, and an unsigned one at 0";
+    Error::new(state::NUMERIC_VALUE_OUT_OF_RANGE, message)
+}
+
+/// The number with which a text starts. `class` says whether it may have a point and an exponent.
+pub(crate) fn leading_number(text: &str, class: Class, strictness: Strictness) -> Result<&str> {
+    let rest = text.trim_start_matches([' ', '\t']);
+    let has = |at: usize, marks: &[u8]| rest.as_bytes().get(at).is_some_and(|it| marks.contains(it));
+    let digits = |from: usize| from + rest[from..].bytes().take_while(u8::is_ascii_digit).count();
+    let mut end = digits(usize::from(has(0, b"+-")));
+    if class != Class::Integer && has(end, b".") {
+        end = digits(end + 1);
+    }
+    if !rest[..end].contains(|it: char| it.is_ascii_digit()) {
+        return strictness.warn(|| truncated("number", text)).map(|()| "0");
+    }
+    if class != Class::Integer && has(end, b"eE") {
+        let start = end + 1 + usize::from(has(end + 1, b"+-"));
+        end = Some(digits(start)).filter(|it| *it > start).unwrap_or(end);
+    }
+    if !rest[end..].trim_ascii_end().is_empty() {
+        strictness.warn(|| truncated("number", text))?;
+    }
+    Ok(&rest[..end])
+}
+
+pub(crate) fn finite(real: f64) -> Result<f64> {
+    let error = || Error::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "DOUBLE value is out of range");
+    Some(real).filter(|it| it.is_finite()).ok_or_else(error)
+}
+
+fn decimal(value: Raw<'_>, from: Class, strictness: Strictness) -> Result<Numeric> {
+    match from {
+        Class::Text => Numeric::parse(leading_number(raw::string(value)?, Class::Decimal, strictness)?),
+        _ => Numeric::read(value),
+    }
+}
+
+pub(crate) fn double(value: Raw<'_>, from: Class, strictness: Strictness) -> Result<f64> {
+    finite(match from {
+        Class::Integer => raw::integer(value)? as f64,
+        Class::Decimal => Numeric::read(value)?.to_float(),
+        Class::Double => raw::float(value)?,
+        _ => (leading_number(raw::string(value)?, Class::Double, strictness)?.parse()).unwrap_or(f64::NAN),
+    })
+}
+
+fn integer(value: Raw<'_>, from: Class, strictness: Strictness) -> Result<i64> {
+    match from {
+        Class::Integer => Some(raw::integer(value)?),
+        Class::Decimal => Numeric::read(value)?.to_integer(),
+        Class::Double => Some(raw::float(value)?.round_ties_even())
+            .filter(|whole| (i64::MIN as f64..i64::MAX as f64).contains(whole))
+            .map(|whole| whole as i64),
+        _ => (leading_number(raw::string(value)?, Class::Integer, strictness)?.parse()).ok(),
+    }
+    .ok_or_else(beyond_bigint)
+}
+
+/// Reads `HH:MM[:SS[.fraction]]`.
+fn clock(text: &str) -> Option<i64> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let mut parts = whole.split(':');
+    let (hours, minutes) = (field(parts.next()?, 23)?, field(parts.next()?, 59)?);
+    let seconds = parts.next().map_or(fraction.is_empty().then_some(0), |it| field(it, 59))?;
+    let is_valid = parts.next().is_none() && fraction.bytes().all(|it| it.is_ascii_digit());
+    let tenths: i64 = format!("{fraction:0<7.7}").parse().ok().filter(|_| is_valid)?;
+    Some(hours * HOUR + minutes * MINUTE + seconds * SECOND + (tenths + 5) / 10)
+}
+
+fn field(digits: &str, max: i64) -> Option<i64> {
+    let is_valid = digits.len() <= 2 && digits.bytes().all(|it| it.is_ascii_digit());
+    digits.parse().ok().filter(|it| is_valid && *it <= max)
+}
+
+/// Reads a date with a year of four digits, perhaps with a time and an offset.
+fn datetime(text: &str, strictness: Strictness) -> Option<Local> {
+    let text = (text.strip_suffix('Z').filter(|_| strictness == Strictness::Lenient)).unwrap_or(text);
+    let (date, time) = text.split_once([' ', 'T']).unwrap_or((text, "0:0"));
+    let [year, month, day] = match Vec::from_iter(date.split(['-', '/']))[..] {
+        [year, month, day] if year.len() == 4 => [year, month, day],
+        [_] if text.len() == 8 && text.is_ascii() => [date.get(..4)?, date.get(4..6)?, date.get(6..)?],
+        _ => return None,
+    };
+    let (time, offset) = match time.find(['+', '-']).map(|at| time.split_at(at)) {
+        Some((time, offset)) if offset.len() == 6 => {
+            let east = clock(&offset[1..]).filter(|it| *it <= 14 * HOUR)?;
+            (time, if offset.starts_with('-') { -east } else { east })
+        }
+        _ => (time, 0),
+    };
+    let date = Local::of_parts(year.parse().ok()?, field(month, 12)?, field(day, 31)?).ok()?;
+    Some(Local(date.0 + clock(time)? - offset))
+}
+
+fn time(value: Raw<'_>, from: Type, to: Class, strictness: Strictness) -> Result<Local> {
+    if from.class() != Class::Text {
+        return Local::read(value, from.base);
+    }
+    let text = raw::string(value)?;
+    let (time, example) = match to {
+        Class::Time => (clock(text.trim_ascii()).map(Local), "a time of day as 10:00:00"),
+        _ => (datetime(text.trim_ascii(), strictness), "a real date as 2024-03-01 10:00:00"),
+    };
+    time.ok_or_else(|| {
+        let message = format_args!("Incorrect datetime value: '{}'; write {example}", excerpt(text));
+        Error::new(state::TRUNCATED_VALUE, message)
+    })
+}
+
+impl Type {
+    /// Whether [`convert`] takes values of this type to that class.
+    pub fn converts_to(self, to: Class) -> bool {
+        match (self.class(), self.traits.name) {
+            (from, _) if from == to || from == Class::Null => true,
+            (_, Some(Name::Bit)) => to.is_number(),
+            (_, Some(Name::Enum)) => matches!(to, Class::Text | Class::Binary),
+            _ if matches!(to, Class::Text | Class::Binary) => true,
+            (Class::Text, _) => to != Class::Other,
+            (Class::Json, _) => to.is_number(),
+            (Class::Date | Class::Datetime, _) => to.is_temporal() || to == Class::Json,
+            (from, _) => from.is_number() && (to.is_number() || to == Class::Json),
+        }
+    }
+}
+
+/// Converts a value as an expression or a CAST does.
+pub fn convert(value: Raw<'_>, from: Type, to: Type, strictness: Strictness) -> Result<Value> {
+    let class = from.class();
+    match to.class() {
+        _ if value == Raw::Null => Ok(Value::Null),
+        target if target.is_number() && class == Class::Json => {
+            let (value, from) = json::scalar(raw::string(value)?)?;
+            convert(raw(&value), from, to, strictness)
+        }
+        Class::Integer => match integer(value, class, strictness)? {
+            ..0 if to.traits.is_unsigned => Err(beyond_bigint()),
+            integer => integer.into_value(),
+        },
+        Class::Decimal => decimal(value, class, strictness)?.fit(to)?.into_value(),
+        Class::Double if to.base == Base::Float4 => {
+            finite((double(value, class, strictness)? as f32).into())?.into_value()
+        }
+        Class::Double => double(value, class, strictness)?.into_value(),
+        target if target.is_temporal() => {
+            let mut time = time(value, from, target, strictness)?;
+            if target != Class::Date {
+                let unit = 10_i64.pow(6 - to.places().unwrap_or(6));
+                let start = if target == Class::Time { time.time_of_day() } else { time.0 };
+                time = Local((start + unit / 2).div_euclid(unit) * unit);
+            }
+            match target == Class::Time && time.0 >= DAY {
+                true => Err(Error::unsupported("a time of 24 hours or more")),
+                false => time.to_value(to.base),
+            }
+        }
+        Class::Json if class == Class::Text => json::parse(raw::string(value)?)?.into_value(),
+        Class::Json => json::of_value(value, from)?.into_value(),
+        Class::Binary if class == Class::Binary => raw::bytes(value)?.to_vec().into_value(),
+        Class::Binary => format::string(value, from)?.as_bytes().to_vec().into_value(),
+        _ => match format::string(value, from)? {
+            text if text.contains('\0') => Err(Error::unsupported("a text with a zero byte")),
+            text => text.into_owned().into_value(),
+        },
+    }
+}
+
+/// Converts a value to what a column stores.
+pub fn assign(value: Raw<'_>, from: Type, to: Type, column: &str) -> Result<Value> {
+    let for_column = |error: Error| {
+        let (state, cause) = match error.state {
+            state::NUMERIC_VALUE_OUT_OF_RANGE => (state::COLUMN_OUT_OF_RANGE, "Out of range value"),
+            state::STRING_DATA_RIGHT_TRUNCATION => (error.state, "Data too long"),
+            state::CHARACTER_NOT_IN_REPERTOIRE => (state::INCORRECT_VALUE, "Incorrect string value"),
+            state::TRUNCATED_VALUE if to.class().is_number() => (state::INCORRECT_VALUE, "Incorrect value"),
+            _ => (error.state, "Incorrect value"),
+        };
+        Error::new(state, format_args!("{cause} for column '{column}': {}", error.message))
+    };
+    stored(value, from, to).map_err(for_column)
+}
+
+fn stored(value: Raw<'_>, from: Type, to: Type) -> Result<Value> {
+    let (class, name, traits) = (from.class(), to.mysql_name(), to.traits);
+    let misfit = |state| Error::new(state, format_args!("it does not fit {}", to.mysql_definition()));
+    let check = |fits: bool| fits.then_some(()).ok_or_else(|| misfit(state::NUMERIC_VALUE_OUT_OF_RANGE));
+    let converted = match (class, name) {
+        _ if value == Raw::Null => return Ok(Value::Null),
+        (Class::Text | Class::Binary, Name::Bit) => {
+            let mut bytes = raw::bytes(value)?.iter();
+            let bits = bytes.try_fold(0_i64, |bits, byte| Some(bits.checked_mul(256)? + i64::from(*byte)));
+            bits.ok_or_else(beyond_bigint)?.into_value()?
+        }
+        (Class::Text, _) if to.class() == Class::Integer => {
+            let whole = decimal(value, class, Strictness::Strict)?.to_integer();
+            whole.ok_or_else(beyond_bigint)?.into_value()?
+        }
+        (Class::Text | Class::Datetime, Name::Date) => {
+            // MySQL rounds to seconds first.
+            let time = time(value, from, Class::Date, Strictness::Strict)?;
+            Local(time.0 + SECOND / 2).to_value(Base::Date)?
+        }
+        _ => convert(value, from, to, Strictness::Strict)?,
+    };
+    let limit = match name {
+        _ if name.is_long() => (1_usize << name.bits()) - 1,
+        _ => usize::from(traits.width),
+    };
+    match converted {
+        Value::Integer(integer) => {
+            let (bits, integer) = (name.bits(), i128::from(integer));
+            check(match name {
+                _ if to.base == Base::Bool => (0..=1).contains(&integer),
+                Name::Year => (1901..=2155).contains(&integer),
+                Name::Bit => (0..1 << traits.width.min(64)).contains(&integer),
+                _ if traits.is_unsigned => (0..1 << bits).contains(&integer),
+                _ => (-1 << bits.saturating_sub(1)..1 << bits.saturating_sub(1)).contains(&integer),
+            })?;
+            cast::integer(Some(integer as i64), to.base)
+        }
+        Value::Real(real) => check(real >= 0.0 || !traits.is_unsigned).map(|()| converted),
+        Value::Text(ref text) if name == Name::Decimal => {
+            check(!text.starts_with('-') || !traits.is_unsigned)?;
+            cast::store(raw(&converted), to)
+        }
+        Value::Text(ref text) if name == Name::Timestamp => {
+            match ("1970-01-01 00:00:01".."2038-01-19 03:14:08").contains(&text.as_str()) {
+                true => Ok(converted),
+                false => Err(misfit(state::TRUNCATED_VALUE)),
+            }
+        }
+        // A column of another dialect keeps to that one's rules.
+        Value::Text(_) if traits.name.is_none() && to.class() == Class::Text => {
+            let (text, utc) = (Base::Text.ty(), crate::Zone::default());
+            cast::convert(raw(&converted), text, to, cast::Context::Assignment, &utc)
+        }
+        Value::Text(mut text) if name > Name::Enum => {
+            let end = match name.is_long() {
+                true => text.floor_char_boundary(limit),
+                false => text.char_indices().nth(limit).map_or(text.len(), |it| it.0),
+            };
+            if text[end..].bytes().any(|byte| byte != b' ') {
+                return Err(misfit(state::STRING_DATA_RIGHT_TRUNCATION));
+            }
+            text.truncate(match name {
+                Name::Char => text.trim_end_matches(' ').len(),
+                _ => end,
+            });
+            text.into_value()
+        }
+        Value::Blob(bytes) if bytes.len() > limit => Err(misfit(state::STRING_DATA_RIGHT_TRUNCATION)),
+        Value::Blob(bytes) if name == Name::Binary => {
+            let mut padded = bytes.to_vec();
+            padded.resize(limit, 0);
+            padded.into_value()
+        }
+        converted => Ok(converted),
+    }
+}
+
+/// Rounds away the places beyond those of a type.
+pub(crate) fn within_scale(number: Numeric, ty: Type) -> Numeric {
+    match ty.places().filter(|places| *places < number.scale()) {
+        Some(places) => number.rounded(places.into(), Rounding::Nearest),
+        None => number,
+    }
+}

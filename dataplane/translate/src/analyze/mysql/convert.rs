@@ -1,0 +1,214 @@
+//! Conversions between MySQL's classes, and the type that several values have in common.
+
+use super::aggregate::has_average;
+use super::{integer, text_of};
+use crate::Effect;
+use crate::analyze::{Analyzer, Destination, Typed};
+use crate::schema::Column;
+use crate::sql::{list, literal, string};
+use orion_pgtypes::mysql::{self, Class, Name, Strictness};
+use orion_pgtypes::{Base, Error, Result, Type, Value, raw, state};
+
+/// The type of a text that is made of texts of these types, or by which they are compared.
+pub(super) fn common_text<'t>(types: impl Iterator<Item = &'t Type> + Clone) -> Type {
+    let mut texts = types.filter(|it| matches!(it.class(), Class::Text | Class::Json)).map(|it| it.traits);
+    let collated = texts.clone().find(|it| it.is_collated);
+    let mut ty = Class::Text.ty();
+    ty.traits.is_collated = collated.is_some();
+    ty.traits.is_caseless = collated.map_or_else(|| texts.all(|it| it.is_caseless), |it| it.is_caseless);
+    ty
+}
+
+/// The type that CASE, UNION and the like give to values of these types.
+pub(in crate::analyze) fn common_type(types: &[Type]) -> Result<Type> {
+    let known = types.iter().filter(|it| it.class() != Class::Null);
+    let all = |test: &dyn Fn(&Type) -> bool| known.clone().all(test);
+    let Some(&first) = known.clone().next() else {
+        return Ok(Class::Null.ty());
+    };
+    if all(&|it| *it == first) && first.traits.name != Some(Name::Enum) && first.base != Base::Record {
+        return Ok(first);
+    }
+    let highest = known.clone().map(|it| it.class()).max().unwrap_or(Class::Null);
+    let is_unsigned = all(&|it| it.traits.is_unsigned);
+    let class = match highest {
+        _ if !all(&|it| it.class() != Class::Other && it.traits.name != Some(Name::Bit)) => Class::Other,
+        Class::Integer if !is_unsigned && !all(&|it| !it.traits.is_unsigned || it.mysql_name() != Name::BigInt) => Class::Decimal,
+        _ if highest.is_number() || highest == Class::Binary || all(&|it| it.class() == highest) => highest,
+        Class::Datetime if all(&|it| it.class().is_temporal()) => highest,
+        Class::Time if all(&|it| it.class().is_temporal()) => Class::Other,
+        _ => Class::Text,
+    };
+    // MySQL would give a `float` here.
+    let is_narrow = class == Class::Double && !all(&|it| it.base != Base::Float4) && all(&|it| it.base != Base::Float8 && it.class() != Class::Decimal);
+    let places = known.clone().map(|it| it.places()).try_fold(0, |most, it| Some(it?.max(most)));
+    let mut ty = class.ty().with_places(places);
+    ty.traits.is_unsigned = is_unsigned && class == Class::Integer;
+    match class {
+        _ if class == Class::Other || is_narrow => {
+            let names = list(known.map(|it| it.mysql_name().word()));
+            Err(Error::unsupported(format_args!("a mix of the types {names} without a CAST")))
+        }
+        Class::Text => Ok(common_text(known)),
+        _ => Ok(ty),
+    }
+}
+
+fn refusal(from: Type, to: Type) -> Error {
+    match from.base {
+        Base::Record => Error::new(state::CARDINALITY_VIOLATION, "Operand should contain 1 column(s)"),
+        Base::Dynamic => crate::analyze::compare::untyped(),
+        _ => Error::unsupported(format_args!(
+            "this conversion from {} to {}",
+            from.mysql_name().word(),
+            format!("{:?}", to.class()).to_ascii_lowercase()
+        )),
+    }
+}
+
+impl Analyzer<'_> {
+    fn strictness(&self) -> Strictness {
+        match self.plan.effect == Effect::Writes || (self.destination == Destination::Schema && self.source.is_empty()) {
+            true => Strictness::Strict,
+            false => Strictness::Lenient,
+        }
+    }
+
+    /// Calls a function of `orion-pgtypes` whose arguments have their types already.
+    pub(super) fn helper(&self, name: &str, arguments: &[Typed], result: Type) -> Typed {
+        let types = arguments.iter().map(|argument| argument.ty).chain([result]);
+        let mark = if self.strictness() == Strictness::Strict { " !" } else { "" };
+        let call = string(&(types.fold(name.to_owned(), |call, ty| format!("{call} {ty}")) + mark));
+        let arguments = arguments.iter().map(|argument| &argument.sql);
+        Typed::new(format!("pg({})", list([&call].into_iter().chain(arguments))), result)
+    }
+
+    /// Converts a value where an expression needs another type. Only a CAST reads a binary string as text.
+    pub(in crate::analyze) fn mysql_convert(&mut self, value: Typed, to: Type) -> Result<Typed> {
+        match (value.ty.class(), to.class()) {
+            (Class::Binary | Class::Other, Class::Text) => Err(refusal(value.ty, to)),
+            _ => self.mysql_cast(value, to),
+        }
+    }
+
+    pub(super) fn mysql_cast(&mut self, mut value: Typed, to: Type) -> Result<Typed> {
+        let (from, class) = (value.ty, to.class());
+        if from.base == Base::Record || !from.converts_to(class) {
+            return Err(refusal(from, to));
+        }
+        let keeps_form = match class {
+            _ if from.class() != class => from.class() == Class::Null,
+            Class::Integer => from.traits.is_unsigned || !to.traits.is_unsigned,
+            Class::Decimal => from.places() == to.places() && to == to.with_places(to.places()) && !has_average(&value),
+            Class::Datetime | Class::Time => from.places() <= to.places(),
+            _ => true,
+        };
+        if let Some(constant) = value.value() {
+            return Ok(Typed::constant(mysql::convert(raw(constant), from, to, self.strictness())?, to));
+        }
+        let (sql, stored) = match (from.class(), class) {
+            // A column of SQLite would keep its own collation.
+            (Class::Text, Class::Text) if from.traits.is_caseless && !to.traits.is_caseless => {
+                (format!("({} COLLATE BINARY)", value.sql), None)
+            }
+            _ if keeps_form => (value.sql, value.stored.filter(|_| class == Class::Decimal)),
+            (Class::Integer, Class::Decimal) if to == Class::Decimal.ty().with_places(Some(0)) => {
+                (format!("CAST({} AS TEXT)", value.sql), Some(value.sql))
+            }
+            (Class::Decimal, Class::Double) if let Some(rest) = value.sql.strip_prefix("pg('_my__average ") => {
+                let arguments = rest.split_once('\'').map_or(rest, |it| it.1);
+                (format!("pg('_my__real_average numeric int8 float8'{arguments}"), None)
+            }
+            _ => {
+                value.ty.traits.is_collated = false;
+                (self.helper("_my__cast", std::slice::from_ref(&value), to).sql, None)
+            }
+        };
+        Ok(Typed {
+            stored,
+            is_never_null: value.is_never_null,
+            ..Typed::new(sql, to)
+        })
+    }
+
+    /// Converts a value to a class, with the places and the collation that it has.
+    pub(super) fn as_class(&mut self, value: Typed, class: Class) -> Result<Typed> {
+        let (from, mut to) = (value.ty, class.ty());
+        if from.class() == class && class != Class::Other {
+            let mut ty = to.with_places(from.places());
+            ty.traits = from.traits;
+            return Ok(Typed { ty, ..value });
+        }
+        if class == Class::Text {
+            to = common_text([from].iter());
+        }
+        let places = match value.value() {
+            Some(Value::Text(text)) if from.class() == Class::Text && class.is_temporal() => {
+                let fraction = text.split_once('.').map_or("", |it| it.1);
+                Some(fraction.bytes().take_while(u8::is_ascii_digit).count() as u32)
+            }
+            _ => from.places(),
+        };
+        self.mysql_convert(value, to.with_places(places))
+    }
+
+    /// Makes a value an integer, a decimal or a double.
+    pub(super) fn as_number(&mut self, value: Typed) -> Result<Typed> {
+        let class = Some(value.ty.class()).filter(|it| it.is_number());
+        self.as_class(value, class.unwrap_or(Class::Double))
+    }
+
+    /// A negative value is an error, where MySQL has one too or a number that SQLite cannot hold.
+    pub(super) fn as_unsigned(&mut self, value: Typed) -> Result<Typed> {
+        let mut ty = Class::Integer.ty();
+        ty.traits.is_unsigned = true;
+        self.mysql_convert(value, ty)
+    }
+
+    pub(in crate::analyze) fn mysql_truth(&mut self, value: Typed) -> Result<Typed> {
+        match value.ty.base {
+            Base::Bool => Ok(value),
+            _ => {
+                let number = self.as_number(value)?;
+                self.compare("<>", number, integer(0))
+            }
+        }
+    }
+
+    pub(super) fn mysql_unify(&mut self, values: Vec<Typed>) -> Result<Vec<Typed>> {
+        let ty = common_type(&Vec::from_iter(values.iter().map(|it| it.ty)))?;
+        values.into_iter().map(|it| self.mysql_convert(it, ty)).collect()
+    }
+
+    /// Gives the branches of a CASE one type. Each decimal keeps its own places.
+    pub(in crate::analyze) fn mysql_branches(&mut self, values: Vec<Typed>) -> Result<Vec<Typed>> {
+        let ty = common_type(&Vec::from_iter(values.iter().map(|it| it.ty)))?;
+        let branch = |value| match ty.class() {
+            Class::Decimal => Ok(Typed { ty, ..self.as_class(value, Class::Decimal)? }),
+            _ => self.mysql_convert(value, ty),
+        };
+        values.into_iter().map(branch).collect()
+    }
+
+    /// Returns the SQL of what a column stores for a value.
+    pub(in crate::analyze) fn mysql_assign(&mut self, mut value: Typed, column: &Column) -> Result<String> {
+        let (from, to) = (value.ty, column.ty);
+        let is_bits = from.class() == Class::Binary && to.traits.name == Some(Name::Bit);
+        if from.base == Base::Record || to.class() == Class::Other || !(is_bits || from.converts_to(to.class())) {
+            return Err(refusal(from, to));
+        }
+        let name = text_of(&column.name);
+        if !column.extras.members.is_empty() {
+            if from.class() != Class::Integer {
+                value = self.mysql_cast(value, Class::Text.ty())?;
+            }
+            let members = text_of(&serde_json::json!(column.extras.members).to_string());
+            return Ok(self.helper("_my__member", &[value, members, name], to).sql);
+        }
+        Ok(match value.value() {
+            Some(constant) => literal(&mysql::assign(raw(constant), from, to, &column.name)?),
+            None if from.class() == Class::Integer && to == Name::BigInt.ty() => value.sql,
+            None => self.helper("_my__assign", &[value, name], to).sql,
+        })
+    }
+}

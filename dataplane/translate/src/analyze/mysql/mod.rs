@@ -1,0 +1,327 @@
+//! MySQL's rules for expressions and writes.
+//!
+//! MySQL converts nearly any value to any [`Class`]. A value that it would clamp, or replace with NULL and a warning,
+//! is an error here.
+
+mod aggregate;
+mod call;
+mod compare;
+mod convert;
+mod write;
+
+pub(super) use convert::common_type;
+pub(super) use write::implicit_default;
+
+use super::expr::{not, repeatable, symbol_of};
+use super::scope::only;
+use super::{Analyzer, Field, Typed};
+use crate::mysql::syntax;
+use crate::reader::{name_of, unsupported};
+use orion_pgtypes::mysql::{Class, Name, Strictness};
+use orion_pgtypes::{Base, Error, Result, Type, Value, text};
+use sqlparser::ast::{
+    self, BinaryOperator, CastKind, CeilFloorKind, DataType, DateTimeField, Expr, InTarget, Select, SelectItem,
+    TrimWhereField, UnaryOperator,
+};
+
+/// LIMIT: the name of a column that has no alias.
+const LABEL_BYTES_MAX: usize = 255;
+
+fn text_of(text: &str) -> Typed {
+    Typed::constant(Value::Text(text.to_owned()), Class::Text.ty())
+}
+
+/// Whether SQL calls RAND or UUID outside its strings.
+fn is_random(sql: &str) -> bool {
+    sql.split('\'').step_by(2).any(|it| it.contains("random()") || it.contains("random_uuid()"))
+}
+
+fn integer(integer: i64) -> Typed {
+    Typed::constant(Value::Integer(integer), Class::Integer.ty())
+}
+
+/// The name that MySQL gives an item of a result list, whose text is `text`.
+pub(crate) fn label_of(expr: &Expr, text: &str) -> String {
+    let label = match (bare(expr), text) {
+        (Expr::Identifier(name), _) => &name.value,
+        (Expr::CompoundIdentifier(path), _) if let Some(name) = path.last() => &name.value,
+        (Expr::Value(literal), _) => match &literal.value {
+            ast::Value::SingleQuotedString(text) | ast::Value::Number(text, _) => text,
+            ast::Value::Null => "NULL",
+            _ => text,
+        },
+        _ => text,
+    };
+    label[..label.floor_char_boundary(LABEL_BYTES_MAX)].to_owned()
+}
+
+fn bare(mut expr: &Expr) -> &Expr {
+    while let Expr::Nested(inner)
+    | Expr::UnaryOp {
+        op: UnaryOperator::Plus,
+        expr: inner,
+    } = expr
+    {
+        expr = inner;
+    }
+    expr
+}
+
+/// The type of a CAST, and the length to which it cuts a string.
+fn cast_type(data_type: &DataType) -> Result<(Type, Option<i64>)> {
+    let text = data_type.to_string().to_ascii_lowercase();
+    let mut words = text.split(['(', ',', ')']).map(str::trim);
+    let name = words.next().unwrap_or_default();
+    let numbers = Vec::from_iter(words.filter_map(|it| it.parse::<u32>().ok()));
+    let mut ty = match (name, &numbers[..]) {
+        ("signed" | "signed integer" | "unsigned" | "unsigned integer", []) => Class::Integer.ty(),
+        ("decimal", []) => Class::Decimal.ty().with_precision(10, 0),
+        ("decimal", &[digits @ 1..=65]) => Class::Decimal.ty().with_precision(digits, 0),
+        ("decimal", &[digits @ 1..=65, scale @ ..=30]) if scale <= digits => Class::Decimal.ty().with_precision(digits, scale),
+        ("double" | "double precision" | "real", []) => Class::Double.ty(),
+        ("char", [] | [_]) => return Ok((Class::Text.ty(), numbers.first().map(|it| (*it).into()))),
+        ("binary", []) => Class::Binary.ty(),
+        ("date", []) => Class::Date.ty(),
+        ("datetime", [] | [..=6]) => Class::Datetime.ty().with_places(numbers.first().copied().or(Some(0))),
+        ("time", [] | [..=6]) => Class::Time.ty().with_places(numbers.first().copied().or(Some(0))),
+        ("json", []) => Class::Json.ty(),
+        _ => return Err(unsupported("a cast to", data_type)),
+    };
+    ty.traits.is_unsigned = name.starts_with("unsigned");
+    Ok((ty, None))
+}
+
+impl Analyzer<'_> {
+    pub(super) fn mysql_expr(&mut self, expr: &Expr) -> Result<Typed> {
+        match expr {
+            Expr::Identifier(name) => self.mysql_name(&name_of(name)),
+            Expr::Value(literal) => self.mysql_literal(&literal.value),
+            Expr::Function(function) => self.mysql_function(function),
+            Expr::UnaryOp { op, expr } => self.mysql_unary(op, expr),
+            Expr::BinaryOp { op: BinaryOperator::And | BinaryOperator::Or, .. }
+            | Expr::CompoundIdentifier(_)
+            | Expr::Nested(_)
+            | Expr::Tuple(_)
+            | Expr::Case { .. }
+            | Expr::Subquery(_)
+            | Expr::Exists { .. }
+            | Expr::Between { .. }
+            | Expr::In { target: InTarget::Subquery(_), .. }
+            | Expr::IsNull(_)
+            | Expr::IsNotNull(_)
+            | Expr::IsTrue(_)
+            | Expr::IsNotTrue(_)
+            | Expr::IsFalse(_)
+            | Expr::IsNotFalse(_)
+            | Expr::IsUnknown(_)
+            | Expr::IsNotUnknown(_) => self.any_expr(expr),
+            Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } if matches!(**right, Expr::Subquery(_)) => self.any_expr(expr),
+            Expr::BinaryOp { left, op, right } => match (&**left, symbol_of(op).as_str(), &**right) {
+                (time, sign @ ("+" | "-"), Expr::Interval(interval)) | (Expr::Interval(interval), sign @ "+", time) => {
+                    self.mysql_interval(time, sign, interval)
+                }
+                (left, operator, right) => {
+                    let (left, right) = (self.expr(left)?, self.expr(right)?);
+                    self.mysql_binary(operator, left, right)
+                }
+            },
+            Expr::In { expr, target: InTarget::List(items), negated, .. } => {
+                let (left, items) = (repeatable(self.expr(expr)?, "IN")?, self.exprs(items)?);
+                Ok(not(self.mysql_in(left, items)?, *negated))
+            }
+            Expr::Like { negated, any: false, expr, pattern, escape_char } => {
+                let escape = escape_char.as_ref().map_or(Ok(text_of("\\")), |it| self.expr(it))?;
+                let arguments = vec![self.expr(expr)?, self.expr(pattern)?, escape];
+                Ok(not(self.mysql_call("_like", arguments)?, *negated))
+            }
+            Expr::RLike { negated, expr, pattern, .. } => Ok(not(self.mysql_call_with("_regexp", &[expr, pattern])?, *negated)),
+            Expr::Collate { expr, collation } => {
+                let value = self.expr(expr)?;
+                let mut ty = crate::define::collated(Class::Text.ty(), &collation.to_string().replace(['`', '\''], ""))?;
+                ty.traits.is_collated = true;
+                self.mysql_convert(value, ty)
+            }
+            _ => self.mysql_special(expr),
+        }
+    }
+
+    /// The functions that have a syntax of their own.
+    fn mysql_special(&mut self, expr: &Expr) -> Result<Typed> {
+        const WHOLE: CeilFloorKind = CeilFloorKind::DateTimeField(DateTimeField::NoDateTime);
+        match expr {
+            Expr::Cast { kind: CastKind::Cast, expr, data_type, format: None }
+            | Expr::Convert { expr, data_type: Some(data_type), charset: None, .. } => {
+                let (value, (ty, length)) = (self.expr(expr)?, cast_type(data_type)?);
+                let value = self.mysql_cast(value, ty)?;
+                length.map_or(Ok(value.clone()), |it| self.mysql_call("left", vec![value, integer(it)]))
+            }
+            Expr::Convert { expr, data_type: None, charset: Some(name), .. } if syntax::is_among(&name.to_string(), "utf8 utf8mb4") => {
+                let value = self.expr(expr)?;
+                self.mysql_cast(value, Class::Text.ty())
+            }
+            Expr::TypedString(typed) => {
+                let value = self.mysql_literal(&typed.value.value)?;
+                match typed.data_type {
+                    DataType::Date => self.as_class(value, Class::Date),
+                    DataType::Time(None, _) => self.as_class(value, Class::Time),
+                    DataType::Timestamp(None, _) => self.as_class(value, Class::Datetime),
+                    _ => Err(unsupported("the literal", expr)),
+                }
+            }
+            Expr::Extract { field, expr, .. } if syntax::is_among(&field.to_string(), call::UNITS) => {
+                self.mysql_call_with(&field.to_string().to_ascii_lowercase(), &[expr])
+            }
+            Expr::Ceil { expr, field } if *field == WHOLE => self.mysql_call_with("ceiling", &[expr]),
+            Expr::Floor { expr, field } if *field == WHOLE => self.mysql_call_with("floor", &[expr]),
+            Expr::Position { expr, r#in } => self.mysql_call_with("locate", &[expr, r#in]),
+            Expr::Substring { expr, substring_from: Some(start), substring_for, .. } => match substring_for {
+                Some(length) => self.mysql_call_with("substring", &[expr, start, length]),
+                None => self.mysql_call_with("substring", &[expr, start]),
+            },
+            Expr::Trim { trim_where, trim_what, expr, trim_characters: None } => {
+                let removed = trim_what.as_ref().map_or(Ok(text_of(" ")), |it| self.expr(it))?;
+                let mut value = self.expr(expr)?;
+                for (name, other) in [("_ltrim", TrimWhereField::Trailing), ("_rtrim", TrimWhereField::Leading)] {
+                    if *trim_where != Some(other) {
+                        value = self.mysql_call(name, vec![value, removed.clone()])?;
+                    }
+                }
+                Ok(value)
+            }
+            _ => Err(unsupported("the expression", expr)),
+        }
+    }
+
+    /// In HAVING an item of the result list comes before a column that is not grouped, and elsewhere after it.
+    fn mysql_name(&mut self, name: &str) -> Result<Typed> {
+        let scope = self.scope();
+        let column = only(&scope.columns, name).ok().flatten();
+        let is_having = scope.allows_aggregates && !scope.allows_windows;
+        let is_hidden = column.is_some_and(|it| !is_having || scope.groups.contains(&it.value.sql));
+        match scope.items.iter().find(|it| it.is_named(name) && !is_hidden) {
+            Some(item) => repeatable(item.value.clone(), "HAVING or ORDER BY"),
+            None => self.column(&[name.to_owned()]),
+        }
+    }
+
+    pub(super) fn mysql_literal(&mut self, value: &ast::Value) -> Result<Typed> {
+        match value {
+            ast::Value::SingleQuotedString(text) => Ok(text_of(text)),
+            ast::Value::Number(digits, _) => number(digits),
+            ast::Value::HexStringLiteral(digits) => {
+                let bytes = text::input(&format!("\\x{digits}"), Base::Bytea.ty(), self.zone)?;
+                Ok(Typed::constant(bytes, Class::Binary.ty()))
+            }
+            ast::Value::SingleQuotedByteStringLiteral(digits) => {
+                let bits = i64::from_str_radix(&format!("0{digits}"), 2).map_err(|_| unsupported("the literal", value))?;
+                let mut ty = Name::Bit.ty();
+                ty.traits.width = digits.len().min(64) as u16;
+                Ok(Typed::constant(Value::Integer(bits), ty))
+            }
+            _ => match self.literal(value)? {
+                // The client has sent NULL for the parameter.
+                null if null.ty.class() == Class::Null => Ok(Typed::constant(Value::Null, null.ty)),
+                other => Ok(other),
+            },
+        }
+    }
+
+    fn mysql_unary(&mut self, operator: &UnaryOperator, operand: &Expr) -> Result<Typed> {
+        match (operator, operand) {
+            (UnaryOperator::Plus, _) => self.expr(operand),
+            (UnaryOperator::Not, _) => Ok(not(Typed::boolean(self.condition(operand, "NOT")?), true)),
+            (UnaryOperator::Minus, Expr::Value(it)) if let ast::Value::Number(digits, _) = &it.value => number(&format!("-{digits}")),
+            (UnaryOperator::Minus, _) => self.mysql_call_with("_negate", &[operand]),
+            _ => Err(unsupported("the prefix operator", operator)),
+        }
+    }
+
+    fn mysql_binary(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
+        match operator {
+            "=" | "<>" | "<" | "<=" | ">" | ">=" => self.compare(operator, left, right),
+            "<=>" => self.compare("IS", left, right),
+            "XOR" => {
+                let (left, right) = (self.mysql_truth(left)?, self.mysql_truth(right)?);
+                self.compare("<>", left, right)
+            }
+            "->" => self.mysql_call("json_extract", vec![left, right]),
+            "->>" => self.mysql_call("_extract_text", vec![left, right]),
+            "+" | "-" | "*" | "/" | "%" | "DIV" => self.mysql_arithmetic(operator, left, right),
+            "&" | "|" | "^" | "<<" | ">>" => {
+                let operands = vec![self.as_unsigned(left)?, self.as_unsigned(right)?];
+                let value = self.mysql_call(&format!("_{operator}"), operands)?;
+                self.as_unsigned(value)
+            }
+            _ => Err(Error::unsupported(format_args!("the operator {operator}"))),
+        }
+    }
+
+    fn mysql_arithmetic(&mut self, operator: &str, left: Typed, right: Typed) -> Result<Typed> {
+        let (left, right) = (self.as_number(left)?, self.as_number(right)?);
+        let class = match (operator, left.ty.class().max(right.ty.class())) {
+            ("DIV", _) | ("/", Class::Integer) => Class::Decimal,
+            (_, class) => class,
+        };
+        let is_unsigned = |value: &Typed| value.ty.traits.is_unsigned && value.ty.class() == Class::Integer;
+        let is_unsigned = is_unsigned(&left) || (is_unsigned(&right) && operator != "%");
+        let places = left.ty.places().zip(right.ty.places());
+        let (name, places) = match operator {
+            "*" => (operator, places.map(|(left, right)| left + right)),
+            "/" => ("_my__divide", left.ty.places().map(|it| it + 4)),
+            "DIV" => ("_my__div", None),
+            "%" => ("_my__mod", places.map(|(left, right)| left.max(right))),
+            _ => (operator, places.map(|(left, right)| left.max(right))),
+        };
+        let ty = if operator == "DIV" { Class::Integer } else { class }.ty();
+        let operands = [self.as_class(left, class)?, self.as_class(right, class)?];
+        let value = self.helper(name, &operands, ty.with_places(places));
+        match is_unsigned && ty.class() == Class::Integer {
+            true => self.as_unsigned(value),
+            false => Ok(value),
+        }
+    }
+
+    pub(super) fn mysql_labels(&mut self, select: &Select) {
+        let is_computed = |item: &SelectItem| {
+            matches!(item, SelectItem::UnnamedExpr(it) if !matches!(it, Expr::Identifier(_) | Expr::CompoundIdentifier(_)))
+        };
+        if self.is_mysql() && select.projection.iter().any(is_computed) {
+            let source = self.source.get(select.select_token.0.span.start.column as usize..);
+            self.scope().labels = syntax::items(source.unwrap_or_default());
+        }
+    }
+
+    /// Names the item of a result list with this index.
+    pub(super) fn mysql_item(&mut self, index: usize, expr: &Expr, alias: Option<String>, mut value: Typed) -> Field {
+        let scope = self.scope();
+        let is_column = matches!(bare(expr), Expr::Identifier(_) | Expr::CompoundIdentifier(_));
+        let mut columns = scope.relations.iter().flat_map(|it| &it.columns);
+        let column = columns.find(|it| is_column && it.value.sql == value.sql);
+        // A column of a subquery keeps its spelling.
+        let own = column.filter(|it| !it.value.sql.contains('"')).map(|it| it.name.clone());
+        let label = || label_of(expr, scope.labels.get(index).map_or("", String::as_str));
+        let (name, table) = (alias.or(own).unwrap_or_else(label), column.map(|it| it.table.clone()));
+        if aggregate::has_average(&value) {
+            value = self.helper("_my__scaled", std::slice::from_ref(&value), value.ty);
+        }
+        Field {
+            name,
+            value,
+            ignores_case: true,
+            table: table.unwrap_or_default(),
+        }
+    }
+}
+
+fn number(digits: &str) -> Result<Typed> {
+    if let Ok(whole) = digits.parse() {
+        return Ok(integer(whole));
+    }
+    let places = digits.split_once('.').map_or(0, |it| it.1.len()) as u32;
+    let ty = match digits.contains(['e', 'E']) {
+        true => Class::Double.ty(),
+        false => Class::Decimal.ty().with_places(Some(places)),
+    };
+    let value = orion_pgtypes::mysql::convert(orion_pgtypes::Raw::Text(digits.as_bytes()), Class::Text.ty(), ty, Strictness::Strict)?;
+    Ok(Typed::constant(value, ty))
+}

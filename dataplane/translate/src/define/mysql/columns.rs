@@ -1,0 +1,252 @@
+//! The definition of a column.
+
+use super::keys::Key;
+use crate::define::columns::{check_numbered, require};
+use crate::define::{Change, Draft};
+use crate::mysql::definitions::clock;
+use crate::mysql::string;
+use crate::mysql::syntax::is_among;
+use crate::reader::{Reader, syntax};
+use crate::schema::tokens::note;
+use crate::schema::{Clause, Column, Extras, Numbering, PRIVATE, Rule, Table};
+use crate::sql::quoted;
+use orion_pgtypes::mysql::{self, COLLATION, Class, Name};
+use orion_pgtypes::{Base, Error, Result, Type, Value, raw, state, text};
+use sqlparser::ast::Expr;
+
+/// These hold a part of Unicode, and a column holds all of it in their place.
+const CHARACTER_SETS: &str = "utf8mb4 utf8mb3 utf8 latin1 ascii";
+
+/// The ends of the collations that ignore case and follow no language. All of them stand for `utf8mb4_0900_ai_ci`.
+const CASELESS: &str = "0900_ai_ci general_ci unicode_ci unicode_520_ci uca1400_ai_ci";
+
+#[rustfmt::skip]
+const ALIASES: [(&str, &str); 12] = [
+    ("DOUBLE PRECISION", "double"), ("CHARACTER VARYING", "varchar"), ("INTEGER", "int"), ("NUMERIC", "decimal"),
+    ("DEC", "decimal"), ("REAL", "double"), ("CHARACTER", "char"), ("NCHAR", "char"), ("NVARCHAR", "varchar"),
+    ("BOOL", "bool"), ("BOOLEAN", "bool"), ("SERIAL", "serial"),
+];
+
+pub(super) fn check_character_set(name: &str) -> Result<()> {
+    (is_among(name, CHARACTER_SETS).then_some(())).ok_or_else(|| Error::unsupported(format_args!("the character set {name}")))
+}
+
+/// A text with the collation of this name.
+pub(crate) fn collated(mut ty: Type, name: &str) -> Result<Type> {
+    let (set, rest) = name.split_once('_').unwrap_or_default();
+    ty.traits.is_caseless = is_among(rest, CASELESS) || is_among(name, "latin1_swedish_ci");
+    match is_among(set, CHARACTER_SETS) && (ty.traits.is_caseless || is_among(rest, "bin 0900_bin")) {
+        true => Ok(ty),
+        false => Err(Error::unsupported(format_args!("the collation {name}"))),
+    }
+}
+
+/// A column with the clauses that its type needs.
+pub(super) fn new_column(name: &str, ty: Type) -> Result<Column> {
+    let mut column = crate::define::columns::new_column(name, ty)?;
+    let collation = ty.traits.is_caseless.then(|| Clause::parse(None, &format!("COLLATE {COLLATION}"), Some(name)));
+    column.clauses.extend(collation);
+    Ok(Column {
+        heeds_case: false,
+        ..column
+    })
+}
+
+/// A column as the statement has it. Its collation may depend on what follows it.
+pub(super) struct Definition {
+    pub name: String,
+    ty: Type,
+    /// Whether it does not take the table's collation.
+    has_collation: bool,
+    is_required: bool,
+    is_numbered: bool,
+    default: Option<(Expr, String)>,
+    generated: Option<(Expr, String)>,
+    extras: Extras,
+}
+
+impl Definition {
+    /// Reads a column, and adds the keys in its definition to `keys`.
+    pub fn read(reader: &mut Reader, keys: &mut Vec<Key>) -> Result<Definition> {
+        let mut column = Definition {
+            name: reader.name()?,
+            ty: Class::Null.ty(),
+            has_collation: false,
+            is_required: false,
+            is_numbered: reader.sees("SERIAL"),
+            default: None,
+            generated: None,
+            extras: Extras::default(),
+        };
+        keys.extend(column.is_numbered.then(|| Key::unique(&column.name)));
+        column.read_type(reader)?;
+        while !reader.is_at_end() && ![",", ")", "FIRST", "AFTER"].iter().any(|it| reader.sees(it)) {
+            column.read_attribute(reader, keys)?;
+        }
+        Ok(column)
+    }
+
+    fn read_type(&mut self, reader: &mut Reader) -> Result<()> {
+        let alias = ALIASES.iter().find(|it| reader.take(it.0));
+        let word = alias.map_or_else(|| reader.name(), |it| Ok(it.1.to_owned()))?.to_ascii_lowercase();
+        let mut arguments = Vec::new();
+        if reader.take("(") {
+            arguments = reader.list(&mut Reader::constant)?;
+            reader.expect(")")?;
+        }
+        let refusal = || {
+            let arguments = if arguments.is_empty() { String::new() } else { format!("({})", arguments.join(",")) };
+            Error::unsupported(format_args!("the type {word}{arguments}"))
+        };
+        let (name, mut numbers) = match word.as_str() {
+            "bool" => (Name::TinyInt, vec![1]),
+            "serial" => (Name::BigInt, Vec::new()),
+            word => (Name::parse(word).ok_or_else(refusal)?, Vec::new()),
+        };
+        for argument in arguments.iter().filter(|_| name != Name::Enum) {
+            numbers.push(argument.parse::<u32>().map_err(|_| refusal())?);
+        }
+        let with_width = |width: u32| {
+            let mut ty = name.ty();
+            ty.traits.width = width as u16;
+            ty
+        };
+        self.ty = match (name, &numbers[..]) {
+            (Name::Enum, _) if !arguments.is_empty() => name.ty(),
+            (Name::TinyInt, [1]) | (Name::Char | Name::Binary | Name::Bit, []) => with_width(1),
+            (Name::Char | Name::Binary, &[width @ ..=255]) | (Name::Bit, &[width @ 1..=64]) => with_width(width),
+            (Name::Varchar | Name::Varbinary, &[width @ ..=65535]) => with_width(width),
+            (Name::Decimal, []) => name.ty().with_precision(10, 0),
+            (Name::Decimal, &[digits @ 1..=65]) => name.ty().with_precision(digits, 0),
+            (Name::Decimal, &[digits @ 1..=65, scale @ ..=30]) if scale <= digits => name.ty().with_precision(digits, scale),
+            (Name::Float, [25..=53]) => Name::Double.ty(),
+            (Name::Datetime | Name::Timestamp | Name::Time, [] | [..=6]) => name.ty().with_places(numbers.pop().or(Some(0))),
+            (Name::Enum | Name::Varchar | Name::Varbinary, _) => return Err(refusal()),
+            (_, []) | (Name::Float, [..=24]) => name.ty(),
+            (_, [_]) if name <= Name::Year => name.ty(),
+            _ => return Err(refusal()),
+        };
+        let sign = reader.take_any(&["UNSIGNED", "SIGNED"]);
+        self.ty.traits.is_unsigned = sign == Some("UNSIGNED") || self.is_numbered || matches!(name, Name::Year | Name::Bit);
+        if name == Name::Enum {
+            self.extras.members = arguments.iter().map(|it| it.trim_end_matches(' ').to_owned()).collect();
+        }
+        Ok(())
+    }
+
+    fn read_attribute(&mut self, reader: &mut Reader, keys: &mut Vec<Key>) -> Result<()> {
+        #[rustfmt::skip]
+        let attributes = [
+            "NOT NULL", "NULL", "VISIBLE", "DEFAULT", "AUTO_INCREMENT", "ON UPDATE", "COMMENT", "CHARACTER SET", "CHARSET",
+            "COLLATE", "BINARY", "GENERATED ALWAYS AS", "AS",
+        ];
+        match reader.take_any(&attributes) {
+            None => keys.push(Key::read(reader, Some(&self.name))?),
+            Some("NOT NULL") => self.is_required = true,
+            Some("AUTO_INCREMENT") => self.is_numbered = true,
+            Some("DEFAULT") => self.default = Some(reader.spelled(|it| it.parser.parse_prefix().map_err(syntax))?),
+            Some("ON UPDATE") => {
+                self.extras.updates_time = is_clock(&reader.parser.parse_prefix().map_err(syntax)?);
+                if !self.extras.updates_time || self.ty.class() != Class::Datetime {
+                    return Err(Error::unsupported(format_args!("this ON UPDATE of '{}'", self.name)));
+                }
+            }
+            Some("COMMENT") => self.extras.comment = reader.constant()?,
+            Some("CHARACTER SET" | "CHARSET") => {
+                check_character_set(&reader.constant()?)?;
+                self.ty.traits.is_caseless |= !std::mem::replace(&mut self.has_collation, true);
+            }
+            Some("COLLATE") => (self.ty, self.has_collation) = (collated(self.ty, &reader.constant()?)?, true),
+            Some("BINARY") => (self.ty.traits.is_caseless, self.has_collation) = (false, true),
+            Some("GENERATED ALWAYS AS" | "AS") => {
+                reader.expect("(")?;
+                self.generated = Some(reader.spelled(Reader::expr)?);
+                reader.expect(")")?;
+                reader.take_any(&["VIRTUAL", "STORED"]);
+            }
+            Some(_) => {}
+        }
+        Ok(())
+    }
+}
+
+fn is_clock(expr: &Expr) -> bool {
+    matches!(expr, Expr::Function(it) if is_among(&it.name.to_string(), "current_timestamp now localtime localtimestamp"))
+}
+
+impl Change<'_> {
+    pub(super) fn mysql_column(&self, table: &Table, definition: &Definition) -> Result<Column> {
+        let (mut ty, name) = (definition.ty, &definition.name);
+        ty.traits.is_caseless = match definition.has_collation {
+            true => ty.traits.is_caseless,
+            false => table.extras.is_caseless,
+        } && ty.class() == Class::Text;
+        let mut column = new_column(name, ty)?;
+        column.extras = definition.extras.clone();
+        if let Some((expr, text)) = &definition.default {
+            let invalid = |error: Error| {
+                let message = format_args!("Invalid default value for '{name}': {}", error.message);
+                Error::new(state::INVALID_DEFAULT, message)
+            };
+            let clause = self.mysql_default(&column, expr, text).map_err(invalid)?;
+            column.clauses.extend(clause);
+        }
+        if definition.is_required || definition.is_numbered {
+            require(&mut column);
+        }
+        if definition.is_numbered {
+            check_numbered(&column)?;
+            column.numbering = Some(Numbering::Serial);
+            // SQLite would count on beyond the type's range.
+            if let bits @ ..63 = ty.mysql_name().bits().saturating_sub(u32::from(!ty.traits.is_unsigned)) {
+                let (label, check) = (format!("{PRIVATE}: the numbers are used up"), format!("CHECK ({} < {})", quoted(name), 1_i64 << bits));
+                column.clauses.push(Clause::parse(Some(&label), &check, Some(name)));
+            }
+        }
+        Ok(column)
+    }
+
+    /// The clause has the default as SHOW CREATE TABLE writes it.
+    pub(super) fn mysql_default(&self, column: &Column, expr: &Expr, text: &str) -> Result<Option<Clause>> {
+        let (mut analyzer, ty) = (self.analyzer(None)?, column.ty);
+        let value = analyzer.expr(expr)?;
+        let stored = value.value().map(|it| mysql::assign(raw(it), value.ty, ty, &column.name));
+        let source = match stored.transpose()? {
+            Some(Value::Null) => return Ok(None),
+            Some(Value::Integer(bits)) if ty.mysql_name() == Name::Bit => format!("b'{bits:b}'"),
+            Some(Value::Blob(bytes)) => format!("x'{}'", text::hex(&bytes)),
+            Some(mut stored) => {
+                if ty.is(Base::Numeric) {
+                    stored = mysql::convert(raw(&stored), ty, ty, mysql::Strictness::Strict)?;
+                }
+                string(&String::from_utf8_lossy(&mysql::text(raw(&stored), ty)?))
+            }
+            None if is_clock(expr) => clock(value.ty),
+            None if text.starts_with('(') => text.to_owned(),
+            None => format!("({text})"),
+        };
+        let body = format!("DEFAULT {} ({})", note(&source), analyzer.assign(value, column)?);
+        Ok(Some(Clause::parse(None, &body, Some(&column.name))))
+    }
+
+    /// Applies what depends on the other columns of a draft, which has these columns already.
+    pub(super) fn mysql_complete(&self, draft: &mut Draft, columns: &[Definition], keys: Vec<Key>) -> Result<()> {
+        if draft.table.columns.iter().filter(|it| it.numbering.is_some()).count() > 1 {
+            return Err(Error::new(state::WRONG_AUTO_KEY, "there can be only one auto column"));
+        }
+        if columns.iter().any(|it| it.is_numbered) || draft.table.has_sequence() && draft.table.columns.iter().all(|it| it.numbering.is_none()) {
+            self.set_primary(draft, self.primary_of(draft))?;
+        }
+        for definition in columns {
+            let (Some((expr, text)), Some(position)) = (&definition.generated, draft.table.position(&definition.name)) else {
+                continue;
+            };
+            let mut analyzer = self.analyzer(Some(&draft.table))?;
+            let (value, column) = (analyzer.expr(expr)?, &mut draft.table.columns[position]);
+            let body = format!("GENERATED ALWAYS AS {} ({}) STORED", note(text), analyzer.assign(value, column)?);
+            column.clauses.retain(|clause| clause.rule != Rule::Generated);
+            column.clauses.push(Clause::parse(None, &body, Some(&column.name)));
+        }
+        self.mysql_keys(draft, keys)
+    }
+}

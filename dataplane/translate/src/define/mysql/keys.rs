@@ -1,0 +1,267 @@
+//! Keys, indexes and checks.
+//!
+//! The index `k` of the table `t` is SQLite's `t/k`. One that was only made for a foreign key is `t~/k`, and goes
+//! when another can serve that key.
+
+use crate::define::constraints::{Constraint, Kind, add_reference, spelled};
+use crate::define::{Change, Draft};
+use crate::mysql::definitions::{key_name, keys};
+use crate::reader::Reader;
+use crate::schema::tokens::note;
+use crate::schema::{ACTIONS, Clause, Index, Part, Role, Table};
+use crate::sql::{names, quoted};
+use orion_pgtypes::mysql::Class;
+use orion_pgtypes::{Error, Result, state};
+use sqlparser::ast::Expr;
+
+const IMPLICIT: &str = "~";
+
+pub(super) struct Key {
+    name: Option<String>,
+    parts: Vec<KeyPart>,
+    rule: Rule,
+}
+
+struct KeyPart {
+    column: String,
+    has_prefix: bool,
+    is_descending: bool,
+}
+
+enum Rule {
+    Primary,
+    Unique,
+    Index,
+    Check(Box<Expr>, String),
+    /// The table, its columns, and the actions.
+    Foreign(Vec<String>, Vec<String>, String),
+}
+
+impl KeyPart {
+    fn of(column: &str) -> KeyPart {
+        KeyPart {
+            column: column.to_owned(),
+            has_prefix: false,
+            is_descending: false,
+        }
+    }
+
+    fn read(reader: &mut Reader) -> Result<KeyPart> {
+        if reader.sees("(") {
+            return Err(Error::unsupported("an index on an expression"));
+        }
+        Ok(KeyPart {
+            column: reader.name()?,
+            has_prefix: reader.sees("(") && reader.parenthesized().map(|_| true)?,
+            is_descending: reader.take_any(&["ASC", "DESC"]) == Some("DESC"),
+        })
+    }
+}
+
+fn skip_options(reader: &mut Reader) -> Result<()> {
+    while let Some(option) = reader.take_any(&["USING", "COMMENT", "KEY_BLOCK_SIZE =", "VISIBLE"]) {
+        (option != "VISIBLE").then(|| reader.skip()).transpose()?;
+    }
+    Ok(())
+}
+
+fn parts(reader: &mut Reader) -> Result<Vec<KeyPart>> {
+    skip_options(reader)?;
+    reader.expect("(")?;
+    let parts = reader.list(&mut KeyPart::read)?;
+    reader.expect(")").and_then(|()| skip_options(reader)).map(|()| parts)
+}
+
+impl Key {
+    pub fn starts(reader: &Reader) -> bool {
+        let words = ["CONSTRAINT", "PRIMARY", "UNIQUE", "KEY", "INDEX", "FOREIGN", "CHECK", "FULLTEXT", "SPATIAL"];
+        words.iter().any(|it| reader.sees(it))
+    }
+
+    pub fn unique(column: &str) -> Key {
+        Key {
+            name: None,
+            parts: vec![KeyPart::of(column)],
+            rule: Rule::Unique,
+        }
+    }
+
+    /// Reads a key of the table, or one in the definition of `column`.
+    pub fn read(reader: &mut Reader, column: Option<&str>) -> Result<Key> {
+        let has_name = reader.take("CONSTRAINT") && !Key::starts(reader);
+        let mut name = has_name.then(|| reader.name()).transpose()?;
+        let foreign = if column.is_some() { "REFERENCES" } else { "FOREIGN KEY" };
+        let words = ["PRIMARY KEY", "UNIQUE KEY", "UNIQUE INDEX", "UNIQUE", "KEY", "INDEX", "CHECK", foreign];
+        let word = reader.take_any(&words).ok_or_else(|| reader.unexpected())?;
+        let parts = match column {
+            _ if word == "CHECK" => Vec::new(),
+            Some(column) => vec![KeyPart::of(column)],
+            None => {
+                let own = (!reader.sees("(") && !reader.sees("USING")).then(|| reader.name()).transpose()?;
+                name = if word == foreign { name } else { own.or(name) };
+                parts(reader)?
+            }
+        };
+        let rule = match word {
+            "PRIMARY KEY" => Rule::Primary,
+            "KEY" if column.is_some() => Rule::Primary,
+            "KEY" | "INDEX" => Rule::Index,
+            "CHECK" => {
+                reader.expect("(")?;
+                let (expr, text) = reader.spelled(Reader::expr)?;
+                reader.expect(")")?;
+                reader.take("ENFORCED");
+                Rule::Check(Box::new(expr), text)
+            }
+            _ if word == foreign => {
+                reader.take("REFERENCES");
+                let (table, columns, mut actions) = (reader.path()?, reader.names()?, String::new());
+                while let Some(event) = reader.take_any(&["ON DELETE", "ON UPDATE"]) {
+                    let action = reader.take_any(&ACTIONS.map(|it| it.0)).ok_or_else(|| reader.unexpected())?;
+                    actions += &format!(" {event} {action}");
+                }
+                Rule::Foreign(table, columns, actions)
+            }
+            _ => Rule::Unique,
+        };
+        Ok(Key { name, parts, rule })
+    }
+
+    /// The names of its columns as the table spells them.
+    fn columns(&self, table: &Table) -> Result<Vec<String>> {
+        for part in &self.parts {
+            let name = &part.column;
+            let missing = || Error::new(state::KEY_COLUMN_MISSING, format_args!("Key column '{name}' doesn't exist in table"));
+            let ty = table.columns[table.position(name).ok_or_else(missing)?].ty;
+            if ty.class() == Class::Json || (ty.traits.name.is_some_and(|it| it.is_long()) && !part.has_prefix) {
+                let message = format_args!("BLOB/TEXT column '{name}' used in key specification without a key length");
+                return Err(Error::new(state::KEY_WITHOUT_LENGTH, message));
+            }
+            if part.has_prefix && !matches!(self.rule, Rule::Index) {
+                return Err(Error::unsupported("a unique key on a prefix of a column"));
+            }
+        }
+        spelled(table, &Vec::from_iter(self.parts.iter().map(|it| it.column.clone())))
+    }
+}
+
+fn starts_with(index: &Index, columns: &[String]) -> bool {
+    index.columns().is_some_and(|own| own.starts_with(columns))
+}
+
+impl Change<'_> {
+    /// A name in SQLite for an index. A renamed table keeps the names of its indexes, so a prefix may be taken.
+    pub(super) fn stored_key_name(&self, draft: &Draft, mark: &str, name: &str) -> String {
+        let table = draft.table.name.replace(['/', '~'], "_");
+        let mut names = (0..).map(|count| format!("{table}{}{mark}/{name}", "'".repeat(count)));
+        names.find(|it| self.check_free(it, false).is_ok()).unwrap_or_default()
+    }
+
+    pub(super) fn mysql_keys(&self, draft: &mut Draft, mut keys: Vec<Key>) -> Result<()> {
+        // A foreign key may use the others.
+        keys.sort_by_key(|key| matches!(key.rule, Rule::Foreign(..)));
+        keys.into_iter().try_for_each(|key| self.mysql_key(draft, key))
+    }
+
+    fn mysql_key(&self, draft: &mut Draft, key: Key) -> Result<()> {
+        let columns = key.columns(&draft.table)?;
+        let taken = Vec::from_iter(self.schema.constraints(&draft.table).into_iter().map(|it| it.name));
+        let numbered = |kind: &str| {
+            let prefix = format!("{}_{kind}_", draft.table.name);
+            let numbers = taken.iter().filter_map(|it| it.strip_prefix(&prefix)?.parse::<u32>().ok());
+            key.name.clone().unwrap_or(format!("{prefix}{}", numbers.max().unwrap_or(0) + 1))
+        };
+        match &key.rule {
+            Rule::Unique | Rule::Index => self.mysql_index(draft, &key, ""),
+            Rule::Primary => {
+                let (name, kind) = (Some(self.stored_key_name(draft, "", "PRIMARY")), Kind::Primary);
+                self.constrain(draft, Constraint { name, columns, kind })
+            }
+            Rule::Check(expr, text) => {
+                let name = self.name_for(draft, Some(numbered("chk")), &[], "")?;
+                let clause = self.mysql_check(&draft.table, Some(&name), expr, text)?;
+                let position = draft.table.columns.iter().position(|it| clause.mentions(&it.name));
+                draft.table.columns[position.unwrap_or(0)].clauses.push(clause);
+                Ok(())
+            }
+            Rule::Foreign(path, referenced, actions) => {
+                let (name, parent) = (numbered("ibfk"), self.schema.name_of(path)?);
+                let primary = self.primary_of(draft).is_some_and(|it| it.1.starts_with(&columns));
+                if !primary && !draft.indexes.iter().any(|it| starts_with(it, &columns)) {
+                    self.mysql_index(draft, &key, IMPLICIT)?;
+                }
+                if self.modes.ignores_references && self.schema.get(&parent).is_none() && !referenced.is_empty() {
+                    let body = format!("REFERENCES {} ({}){actions}", quoted(&parent), names(referenced));
+                    add_reference(draft, &name, &columns, &body);
+                    return Ok(());
+                }
+                let (name, kind) = (Some(name), Kind::Foreign(path.clone(), referenced.clone(), actions.clone()));
+                self.constrain(draft, Constraint { name, columns, kind })
+            }
+        }
+    }
+
+    pub(super) fn mysql_check(&self, table: &Table, name: Option<&str>, expr: &Expr, text: &str) -> Result<Clause> {
+        let sql = self.analyzer(Some(table))?.condition(expr, "CHECK")?;
+        Ok(Clause::parse(name, &format!("CHECK {} ({sql})", note(text)), None))
+    }
+
+    fn mysql_index(&self, draft: &mut Draft, key: &Key, mark: &str) -> Result<()> {
+        let columns = key.columns(&draft.table)?;
+        let is_replaced = |it: &Index| it.name.contains("~/") && it.columns().is_some_and(|own| columns.starts_with(&own));
+        draft.indexes.retain(|it| !is_replaced(it));
+        let is_taken = |name: &str| draft.indexes.iter().any(|it| key_name(it).eq_ignore_ascii_case(name));
+        let name = match &key.name {
+            Some(name) if is_taken(name) => {
+                return Err(Error::new(state::DUPLICATE_KEY_NAME, format_args!("Duplicate key name '{name}'")));
+            }
+            Some(name) => name.clone(),
+            None => {
+                let mut names = (2..).map(|number| format!("{}_{number}", columns[0]));
+                Some(columns[0].clone()).filter(|it| !is_taken(it)).or_else(|| names.find(|it| !is_taken(it))).unwrap_or_default()
+            }
+        };
+        let part = |(column, part): (&String, &KeyPart)| Part {
+            is_descending: part.is_descending,
+            ..Part::of_column(column)
+        };
+        let is_unique = matches!(key.rule, Rule::Unique);
+        draft.indexes.push(Index {
+            name: self.stored_key_name(draft, mark, &name),
+            table: draft.table.name.clone(),
+            role: if is_unique { Role::Unique } else { Role::Index },
+            is_unique,
+            parts: columns.iter().zip(&key.parts).map(part).collect(),
+            ..Index::default()
+        });
+        Ok(())
+    }
+
+    /// `word` is KEY or UNIQUE.
+    pub(super) fn mysql_create_index(&mut self, reader: &mut Reader, word: &str) -> Result<()> {
+        let name = Some(reader.name()?);
+        skip_options(reader)?;
+        reader.expect("ON")?;
+        let mut draft = self.draft(self.schema.table(&reader.path()?)?)?;
+        let (parts, rule) = (parts(reader)?, if word == "KEY" { Rule::Index } else { Rule::Unique });
+        self.mysql_index(&mut draft, &Key { name, parts, rule }, "")?;
+        self.redefine(draft)
+    }
+
+    pub(super) fn mysql_drop_index_on(&mut self, reader: &mut Reader) -> Result<()> {
+        let name = reader.name()?;
+        reader.expect("ON")?;
+        let table = self.schema.table(&reader.path()?)?.clone();
+        let key = self.key_named(&table, &name)?;
+        self.drop_key(&table.name, &key.name, false)
+    }
+
+    pub(super) fn key_named(&self, table: &Table, name: &str) -> Result<Index> {
+        let mut keys = keys(&self.schema, table).into_iter();
+        keys.find(|it| key_name(it).eq_ignore_ascii_case(name)).ok_or_else(|| cannot_drop(name))
+    }
+}
+
+pub(super) fn cannot_drop(name: &str) -> Error {
+    Error::new(state::CANNOT_DROP, format_args!("Can't DROP '{name}'; check that column/key exists"))
+}

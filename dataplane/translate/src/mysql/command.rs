@@ -1,0 +1,220 @@
+//! The statements that concern the connection, and not its database's schema.
+
+use super::lexer::Lexer;
+use super::script::variable;
+use super::syntax::is_among;
+use crate::Dialect;
+use crate::reader::{self, Reader, syntax};
+use orion_pgtypes::{Error, Result, Value, state};
+use sqlparser::ast::{self, Expr};
+use sqlparser::tokenizer::Token;
+
+const FIRST_WORDS: &str = "BEGIN START COMMIT ROLLBACK SAVEPOINT RELEASE SET USE KILL LOCK UNLOCK SHOW CREATE";
+
+const LEVELS: [&str; 4] = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
+
+/// What a statement asks of the connection.
+#[derive(Debug, PartialEq)]
+pub enum Command {
+    /// It has only comments.
+    Empty,
+    /// It must be [translated](super::translate).
+    Sql,
+    /// A SELECT of only variables and constants, with the names of its columns. It can be translated too.
+    Constants(Vec<(String, Operand)>),
+    /// START TRANSACTION. Its options are assignments, as of SET TRANSACTION.
+    Begin(Vec<(String, Operand)>),
+    /// COMMIT.
+    Commit,
+    /// ROLLBACK.
+    Rollback,
+    /// SAVEPOINT, with the name in SQLite's dialect.
+    Savepoint(String),
+    /// RELEASE SAVEPOINT.
+    Release(String),
+    /// ROLLBACK TO SAVEPOINT.
+    RollbackTo(String),
+    /// SET. A variable for only the next transaction is named as `@@next.transaction_isolation`.
+    Set(Vec<(String, Operand)>),
+    /// USE.
+    Use(String),
+    /// CREATE DATABASE IF NOT EXISTS.
+    RequireDatabase(String),
+    /// KILL QUERY.
+    Cancel(i32),
+    /// LOCK TABLES, all of them for writing.
+    LockTables,
+    /// UNLOCK TABLES.
+    UnlockTables,
+    /// SHOW VARIABLES or SHOW GLOBAL VARIABLES: the prefix of their names, and the filter as a WHERE clause.
+    ShowVariables(&'static str, String),
+    /// SHOW WARNINGS.
+    ShowWarnings,
+}
+
+/// The value of an assignment or of a column.
+#[derive(Debug, PartialEq)]
+pub enum Operand {
+    /// DEFAULT.
+    Default,
+    /// An integer, a text or NULL.
+    Constant(Value),
+    /// A variable, named as in a [`Slot`](super::Slot).
+    Variable(String),
+    /// The text of any other expression.
+    Expression(String),
+}
+
+fn word(text: &str) -> Operand {
+    Operand::Constant(Value::Text(text.to_owned()))
+}
+
+impl Command {
+    /// Classifies one statement.
+    pub fn parse(text: &str) -> Result<Command> {
+        let mut words = Lexer::new(text.as_bytes()).map(|it| &text[it.1]);
+        let (Some(first), second) = (words.next(), words.clone().next().unwrap_or_default()) else {
+            return Ok(Command::Empty);
+        };
+        if is_among(first, "SELECT") && !words.any(|word| is_among(word, "FROM (")) {
+            return Ok(reader::read_in(Dialect::Mysql, text, constants).unwrap_or(Command::Sql));
+        }
+        if !is_among(first, FIRST_WORDS) || (is_among(first, "CREATE") && !is_among(second, "DATABASE SCHEMA")) {
+            return Ok(Command::Sql);
+        }
+        reader::read_in(Dialect::Mysql, text, command)
+    }
+}
+
+fn command(reader: &mut Reader) -> Result<Command> {
+    let savepoint = |reader: &mut Reader| Ok(crate::sql::quoted(&reader.name()?));
+    #[rustfmt::skip]
+    let phrases = [
+        "BEGIN WORK", "BEGIN", "START TRANSACTION", "COMMIT WORK", "COMMIT", "ROLLBACK WORK TO", "ROLLBACK TO",
+        "ROLLBACK WORK", "ROLLBACK", "SAVEPOINT", "RELEASE SAVEPOINT", "SET", "USE", "KILL QUERY", "LOCK TABLES",
+        "LOCK TABLE", "UNLOCK TABLES", "UNLOCK TABLE", "SHOW WARNINGS", "SHOW GLOBAL VARIABLES",
+        "SHOW SESSION VARIABLES", "SHOW VARIABLES", "SHOW", "CREATE DATABASE IF NOT EXISTS", "CREATE SCHEMA IF NOT EXISTS",
+    ];
+    let phrase = reader.take_any(&phrases).unwrap_or_default();
+    Ok(match phrase.split_once(' ').unwrap_or((phrase, "")) {
+        ("BEGIN" | "START", _) if reader.is_at_end() => Command::Begin(Vec::new()),
+        ("START", _) => Command::Begin(reader.list(&mut |reader| characteristic(reader, "@@next."))?),
+        ("COMMIT", _) => Command::Commit,
+        ("ROLLBACK", "" | "WORK") => Command::Rollback,
+        ("ROLLBACK", _) => {
+            reader.take("SAVEPOINT");
+            Command::RollbackTo(savepoint(reader)?)
+        }
+        ("SAVEPOINT", _) => Command::Savepoint(savepoint(reader)?),
+        ("RELEASE", _) => Command::Release(savepoint(reader)?),
+        ("SET", _) => Command::Set(set(reader)?),
+        ("USE", _) => Command::Use(reader.name()?),
+        ("KILL", _) => Command::Cancel(reader.constant()?.parse().map_err(|_| reader.unexpected())?),
+        ("LOCK", _) => {
+            reader.list(&mut |reader| {
+                reader.path()?;
+                let advice = "a table lock other than WRITE (for mysqldump, pass --single-transaction)";
+                reader.expect("WRITE").map_err(|_| Error::unsupported(advice))
+            })?;
+            Command::LockTables
+        }
+        ("UNLOCK", _) => Command::UnlockTables,
+        ("SHOW", "WARNINGS") => Command::ShowWarnings,
+        ("SHOW", "") => {
+            reader.rest();
+            Command::Sql
+        }
+        ("SHOW", kind) => {
+            let prefix = if kind.starts_with("GLOBAL") { "@@global." } else { "@@" };
+            Command::ShowVariables(prefix, super::show::filter(reader, "Variable_name")?)
+        }
+        ("CREATE", _) => {
+            let name = reader.name()?;
+            reader.rest();
+            Command::RequireDatabase(name)
+        }
+        _ if reader.sees("CREATE") => {
+            return Err(Error::unsupported("CREATE DATABASE (run `orion db create` instead)"));
+        }
+        _ => return Err(reader.unexpected()),
+    })
+}
+
+fn characteristic(reader: &mut Reader, prefix: &str) -> Result<(String, Operand)> {
+    let (name, value) = match reader.take_any(&["READ ONLY", "READ WRITE", "ISOLATION LEVEL", "WITH CONSISTENT SNAPSHOT"]) {
+        Some("READ ONLY") => ("transaction_read_only", "ON"),
+        Some("READ WRITE") => ("transaction_read_only", "OFF"),
+        Some("ISOLATION LEVEL") if let Some(level) = reader.take_any(&LEVELS) => ("transaction_isolation", level),
+        Some("WITH CONSISTENT SNAPSHOT") => ("consistent_snapshot", "ON"),
+        _ => return Err(reader.unexpected()),
+    };
+    Ok((format!("{prefix}{name}"), word(&value.replace(' ', "-"))))
+}
+
+fn set(reader: &mut Reader) -> Result<Vec<(String, Operand)>> {
+    if let Some(words) = reader.take_any(&["TRANSACTION", "SESSION TRANSACTION", "LOCAL TRANSACTION"]) {
+        let prefix = if words == "TRANSACTION" { "@@next." } else { "@@" };
+        return reader.list(&mut |reader| characteristic(reader, prefix));
+    }
+    let mut assignments = Vec::new();
+    reader.list(&mut |reader| {
+        if reader.take_any(&["NAMES", "CHARACTER SET", "CHARSET"]).is_some() {
+            let name = reader.constant()?;
+            assignments.extend(["client", "results"].map(|it| (format!("@@character_set_{it}"), word(&name))));
+            if reader.take("COLLATE") {
+                assignments.push(("@@collation_connection".to_owned(), word(&reader.constant()?)));
+            }
+            return Ok(());
+        }
+        let is_global = reader.take_any(&["SESSION", "LOCAL", "GLOBAL", "PERSIST"]).is_some_and(|it| is_among(it, "GLOBAL PERSIST"));
+        let name = match reader.parser.peek_token_ref().token {
+            Token::Placeholder(_) => variable(reader.spelled(Reader::skip)?.1.as_bytes()),
+            _ if is_global => format!("@@global.{}", reader.name()?.to_lowercase()),
+            _ => format!("@@{}", reader.name()?.to_lowercase()),
+        };
+        if !reader.parser.consume_token(&Token::Assignment) {
+            reader.expect("=")?;
+        }
+        let value = match reader.take_any(&["DEFAULT", "ON", "BINARY"]) {
+            Some("DEFAULT") => Operand::Default,
+            Some(other) => word(other),
+            None => match reader.spelled(Reader::expr)? {
+                (Expr::Identifier(value), _) if name.starts_with("@@") => word(&value.value),
+                (expr, text) => operand(&expr, &text),
+            },
+        };
+        assignments.push((name, value));
+        Ok(())
+    })?;
+    Ok(assignments)
+}
+
+fn operand(expr: &Expr, text: &str) -> Operand {
+    let Expr::Value(literal) = expr else {
+        return Operand::Expression(text.to_owned());
+    };
+    match &literal.value {
+        ast::Value::Null => Operand::Constant(Value::Null),
+        ast::Value::Boolean(value) => Operand::Constant(Value::Integer((*value).into())),
+        ast::Value::Number(digits, _) if let Ok(integer) = digits.parse() => Operand::Constant(Value::Integer(integer)),
+        ast::Value::SingleQuotedString(text) => word(text),
+        ast::Value::Placeholder(_) if !text.starts_with('?') => Operand::Variable(variable(text.as_bytes())),
+        _ => Operand::Expression(text.to_owned()),
+    }
+}
+
+fn constants(reader: &mut Reader) -> Result<Command> {
+    reader.expect("SELECT")?;
+    let items = reader.list(&mut |reader| {
+        let (expr, text) = reader.spelled(Reader::expr)?;
+        let alias = reader.take("AS").then(|| reader.parser.parse_identifier().map_err(syntax));
+        match operand(&expr, &text) {
+            Operand::Expression(_) => Err(Error::new(state::SYNTAX_ERROR, "no constant")),
+            value => Ok((alias.transpose()?.map_or(crate::analyze::label_of(&expr, &text), |it| it.value), value)),
+        }
+    })?;
+    match reader.take("LIMIT") && reader.constant()? != "1" {
+        true => Err(reader.unexpected()),
+        false => Ok(Command::Constants(items)),
+    }
+}

@@ -1,0 +1,96 @@
+//! MySQL's dialect, as MySQL 8 and 9 speak it in their default SQL mode.
+//!
+//! `lexer` and `syntax` read the text, and `script` splits it into statements. `command` recognizes those that
+//! concern only the connection. All others are [translated](translate) by the same analyzer as PostgreSQL's, with the
+//! rules in `analyze::mysql` and `define::mysql`. `show` turns SHOW into a query of `catalog`.
+
+pub(crate) mod catalog;
+mod command;
+pub(crate) mod definitions;
+pub(crate) mod lexer;
+mod script;
+mod show;
+pub(crate) mod syntax;
+
+pub use command::{Command, Operand};
+pub use lexer::string;
+pub use script::{Script, Slot, Statement};
+
+use crate::analyze::{Analyzer, Destination};
+use crate::define::Change;
+use crate::reader::{self, Reader};
+use crate::{Dialect, Plan, Schema, statement};
+use orion_pgtypes::{Error, Result, Type, Zone, state};
+
+/// The tag of a change of the schema, before which MySQL commits the open transaction.
+pub const DEFINITION: &str = "DEFINE";
+
+/// The first words of MySQL's other statements.
+const COMMANDS: &str = "ALTER BINLOG CACHE CALL CHANGE CHECK CHECKSUM CREATE DEALLOCATE DO DROP EXECUTE FLUSH GET GRANT \
+    HANDLER HELP IMPORT INSTALL LOAD OPTIMIZE PREPARE PURGE RENAME REPAIR RESET REVOKE SHUTDOWN SIGNAL START STOP TABLE \
+    VALUES XA";
+
+/// The variables of a connection that change what a statement means.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Modes {
+    /// `foreign_key_checks` is off.
+    pub ignores_references: bool,
+    /// `sql_mode` has `NO_AUTO_VALUE_ON_ZERO`.
+    pub keeps_zero: bool,
+    /// `sql_select_limit`.
+    pub select_limit: Option<u64>,
+}
+
+/// Translates one [`Statement`] for a schema that is [for MySQL](Schema::for_mysql). `slots` has the type of the value
+/// in each of its slots.
+pub fn translate(text: &str, schema: &Schema, modes: Modes, slots: &[Option<Type>]) -> Result<Plan> {
+    let zone = Zone::default();
+    let query = show::query(text, schema)?;
+    let text = query.as_deref().unwrap_or(text);
+    let (plan, steps) = reader::read_in(Dialect::Mysql, text, |reader| {
+        let mut analyzer = Analyzer::new(schema, &zone, Destination::Statement, slots.to_vec());
+        (analyzer.source, analyzer.modes) = (text, modes);
+        let steps = steps(reader, &mut analyzer, schema, &zone)?;
+        Ok((analyzer.finish(), steps))
+    })?;
+    Ok(statement::bind(plan, steps, schema))
+}
+
+fn steps(reader: &mut Reader, analyzer: &mut Analyzer<'_>, schema: &Schema, zone: &Zone) -> Result<Vec<String>> {
+    if reader.take_any(&["EXPLAIN", "DESCRIBE", "DESC"]).is_some() {
+        let steps = rows(reader, analyzer)?;
+        let sql = &steps[steps.len() / 2];
+        return Ok(statement::explain(sql, analyzer));
+    }
+    let starts = ["SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "("];
+    if starts.iter().any(|word| reader.sees(word)) {
+        return rows(reader, analyzer);
+    }
+    if let Some(steps) = Change::translate(reader, analyzer, schema, zone)? {
+        return Ok(steps);
+    }
+    if !COMMANDS.split(' ').any(|word| reader.sees(word)) {
+        let message = format_args!("syntax error near '{}'", reader.parser.peek_token_ref());
+        return Err(Error::new(state::SYNTAX_ERROR, message));
+    }
+    let words = [reader.name()?, reader.name().unwrap_or_default()];
+    Err(Error::unsupported(words.join(" ").trim_end().to_ascii_uppercase()))
+}
+
+fn rows(reader: &mut Reader, analyzer: &mut Analyzer<'_>) -> Result<Vec<String>> {
+    use sqlparser::ast::{SetExpr, Statement};
+    match &reader.parser.parse_statement().map_err(reader::syntax)? {
+        Statement::Query(query) if let SetExpr::Update(write) | SetExpr::Delete(write) = &*query.body => {
+            analyzer.mysql_write(write, query.with.as_ref())
+        }
+        Statement::Query(query) => {
+            analyzer.plan.tag = "SELECT";
+            let mut rows = analyzer.query(query)?;
+            if let Some(limit) = analyzer.modes.select_limit.filter(|_| rows.limit.is_empty()) {
+                rows.limit = format!(" LIMIT {limit}");
+            }
+            Ok(vec![analyzer.result(rows)?])
+        }
+        write => analyzer.mysql_write(write, None),
+    }
+}
