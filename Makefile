@@ -45,6 +45,7 @@ test-long: tools ## Every test with its full number of cases, the store emulator
 	ORION_TEST_KUBERNETES=$(OLDEST_KUBERNETES) $(CARGO_TEST) --test admission
 	tests/packaging/cargo-install
 	$(TEST_BINARY) tests/postgres/run
+	$(TEST_BINARY) tests/mysql/run
 	$(TEST_BINARY) tests/functions/run
 	tests/stores/run
 	e2e/run

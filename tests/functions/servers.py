@@ -1,11 +1,13 @@
 """Starts the servers that the comparisons use, and speaks to Orion over HTTP."""
 
 import base64
+import collections
 import contextlib
 import json
 import os
 import signal
 import socket
+import ssl
 import subprocess
 import time
 import urllib.error
@@ -13,6 +15,9 @@ import urllib.request
 
 ORION = os.environ["ORION_BIN"]
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+# The admin token and the files of a server that requires both.
+Access = collections.namedtuple("Access", "token certificate key")
 
 
 def free_ports(count):
@@ -47,12 +52,15 @@ def running(command, log):
 
 
 @contextlib.contextmanager
-def orion(folder, port, *lines):
+def orion(folder, port, *lines, access=None):
     folder.mkdir(exist_ok=True)
     config = [f"data_dir: {folder}/data", f"listen: 127.0.0.1:{port}", "log: {filter: warn}", *lines]
+    if access:
+        config.append(f"http: {{tls: {{certificate: {access.certificate}, key: {access.key}}}}}")
+        config.append(f"auth: {{tokens: [{{token: {access.token}, admin: true}}]}}")
     (folder / "orion.yaml").write_text("\n".join(config))
     with running([ORION, "server", "--config", folder / "orion.yaml"], folder / "log") as process:
-        server = Server(f"http://127.0.0.1:{port}", process, folder / "log")
+        server = Server(f"{'https' if access else 'http'}://127.0.0.1:{port}", process, folder / "log", access)
         try:
             yield server
         finally:
@@ -61,20 +69,22 @@ def orion(folder, port, *lines):
 
 
 @contextlib.contextmanager
-def group(folder, *lines):
-    """Three nodes, each with its other ports as `postgres` and `grpc`."""
-    ports = free_ports(12)
-    peers = [f"127.0.0.1:{port}" for port in ports[9:]]
+def group(folder, *lines, access=None):
+    """Three nodes, each with its other ports as `postgres`, `mysql` and `grpc`."""
+    ports = free_ports(15)
+    peers = [f"127.0.0.1:{port}" for port in ports[12:]]
     with contextlib.ExitStack() as stack:
         nodes = []
-        for http, postgres, grpc, peer in zip(ports[:3], ports[3:6], ports[6:9], peers, strict=True):
+        for http, postgres, mysql, grpc, peer in zip(ports[:3], ports[3:6], ports[6:9], ports[9:12], peers, strict=True):
             own = [
                 f"object_store: {{url: 'file://{folder}/objects'}}",
                 f"cluster: {{listen: '{peer}', peers: {peers}}}",
                 f"postgres: {{listen: '127.0.0.1:{postgres}', dialect: postgres}}",
+                f"mysql: {{listen: '127.0.0.1:{mysql}'}}",
                 f"grpc: {{listen: '127.0.0.1:{grpc}'}}",
             ]
-            nodes.append(stack.enter_context(orion(folder / str(http), http, *own, *lines)))
+            nodes.append(stack.enter_context(orion(folder / str(http), http, *own, *lines, access=access)))
+            nodes[-1].mysql = mysql
             nodes[-1].postgres, nodes[-1].grpc = f"postgresql://test@127.0.0.1:{postgres}", f"127.0.0.1:{grpc}"
         for node in nodes:
             node.wait()
@@ -88,8 +98,14 @@ def group(folder, *lines):
 
 
 class Server:
-    def __init__(self, url, process, log):
-        self.url, self.process, self.log = url, process, log
+    def __init__(self, url, process, log, access=None):
+        self.url, self.process, self.log, self.access = url, process, log, access
+        self.opener, self.options = DIRECT, []
+        if access:
+            https = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=access.certificate))
+            self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
+            self.opener.addheaders = [("authorization", f"Bearer {access.token}")]
+            self.options = ["--token", access.token, "--ca-cert", access.certificate]
 
     def crash(self):
         """Kills the process, and starts it again."""
@@ -102,14 +118,14 @@ class Server:
     def json(self, route, body=None):
         method, path = route.split()
         data = body and json.dumps(body).encode()
-        return json.load(DIRECT.open(urllib.request.Request(self.url + path, data, method=method)))
+        return json.load(self.opener.open(urllib.request.Request(self.url + path, data, method=method)))
 
     def wait(self):
-        eventually(lambda: DIRECT.open(f"{self.url}/readyz"))
+        eventually(lambda: self.opener.open(f"{self.url}/readyz"))
 
     def db(self, *words, status=0, env=None):
         """Runs `orion db`."""
-        command = [ORION, "db", "--url", self.url, *map(str, words)]
+        command = [ORION, "db", "--url", self.url, *self.options, *map(str, words)]
         done = subprocess.run(command, capture_output=True, text=True, check=False, env=os.environ | (env or {}))
         assert done.returncode == status, done.stderr
         return done

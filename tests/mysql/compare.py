@@ -6,6 +6,7 @@ A table's column must have the same type. A computed one must have the same kind
 
 import collections
 import decimal
+import struct
 
 import mysql.connector
 import pymysql
@@ -31,10 +32,11 @@ class Server:
     """One connection for text, and one for prepared statements."""
 
     def __init__(self, port, database, flags=0):
-        login = {"host": "127.0.0.1", "port": port, "user": "root", "database": database, "autocommit": True}
-        self.text = pymysql.connect(**login, collation="utf8mb4_0900_ai_ci", client_flag=flags)
+        self.login = {"host": "127.0.0.1", "port": port, "user": "root", "database": database, "autocommit": True,
+                      "collation": "utf8mb4_0900_ai_ci"}
+        self.text = pymysql.connect(**self.login, client_flag=flags)
         self.text.decoders = {TYPE.NEWDECIMAL: decimal.Decimal}
-        self.binary = mysql.connector.connect(**login, collation="utf8mb4_0900_ai_ci", use_pure=True)
+        self.binary = mysql.connector.connect(**self.login)
 
     def ask(self, sql, parameters=()):
         literals = [self.text.escape(it) for it in parameters]
@@ -45,18 +47,30 @@ class Server:
             assert self.text.open, error
             return Answer(error.args[0], None, error.args[1])
         result = self.text._result
+        if sql.startswith("ALTER"):
+            # MySQL counts the rows that it has copied.
+            return Answer(None, None, ())
         if not result.description:
             return Answer(None, None, (result.affected_rows, result.insert_id))
         is_exact = sql.startswith(("SELECT * FROM", "SELECT a.id FROM"))
         return Answer(None, [column_of(it, is_exact) for it in result.fields], list(result.rows))
 
     def prepared(self, sql, parameters):
-        with self.binary.cursor(prepared=True) as cursor:
-            try:
-                cursor.execute(sql, parameters)
-                return Answer(None, None, cursor.fetchall())
-            except mysql.connector.DatabaseError as error:
-                return Answer(error.errno, None, error.msg)
+        cursor = self.binary.cursor(prepared=True)
+        try:
+            cursor.execute(sql, parameters)
+            # The driver decodes a text by its flags, which `ask` has compared as far as they count.
+            rows = [[it.encode() if isinstance(it, str) else it for it in row] for row in cursor.fetchall()]
+            answer = Answer(None, None, rows)
+        except mysql.connector.DatabaseError as error:
+            answer = Answer(error.errno, None, error.msg)
+        except (struct.error, IndexError):
+            # The driver takes an error among the rows for a row.
+            self.binary.shutdown()
+            self.binary = mysql.connector.connect(**self.login)
+            return Answer(-1, None, "an error after the first rows")
+        cursor.close()
+        return answer
 
 
 def difference(sql, ours, theirs):

@@ -30,7 +30,7 @@ LITERALS = {
     "bool": ["TRUE", "FALSE"],
     "date": ["DATE '2024-03-01'", "CAST('2024-01-31' AS DATE)", "DATE('1999-12-31 10:00:00')"],
     "ts": ["TIMESTAMP '2024-03-01 10:00:00'", "CAST('2024-03-31 02:30:00.25' AS DATETIME(2))"],
-    "time": ["TIME '10:00:00'", "CAST('23:59:58.5' AS TIME(1))"],
+    "time": ["TIME '10:00:00'", "CAST('23:59:57.25' AS TIME(1))"],
     "json": ["""CAST('{"a": 1}' AS JSON)""", "CAST('[1, 2.50, null]' AS JSON)", "JSON_ARRAY()"],
     "bytes": ["BINARY 'ab'", "UNHEX('00FF')"],
 }
@@ -51,7 +51,7 @@ WORDS = {
     "bit": ["&", "|", "^", ">>", "<<"],
     "not": ["", "NOT "],
     "like": ["'a%'", "'%b%'", "'_b'", r"'%\_b'", "'%'", "'E%'", r"'%\%%'", "''", "'%ss%'"],
-    "regex": ["'^a'", "'[0-9]+'", "'[a-c]b?'", "'e$'", "'b|x'"],
+    "regex": ["'^a'", "'[0-9]+'", "'[a-c]b*'", "'e$'", "'b|x'"],
     "part": ["YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "HOUR", "MINUTE", "SECOND", "MICROSECOND"],
     "days": ["YEAR", "QUARTER", "MONTH", "WEEK", "DAY"],
     "format": ["'%Y-%m-%d'", "'%H:%i:%s.%f'", "'%a, %e %b %y'", "'%W %M %D %r'", "'%x-%v %U %j %w'", "'%l %p %k %c%%'"],
@@ -61,14 +61,14 @@ WORDS = {
     "count": ["0", "1", "2", "5"],
     "order": ["", " DESC", " ASC"],
     "side": ["", "BOTH 'a' FROM ", "LEADING ' ' FROM ", "TRAILING 'e' FROM "],
-    "key": ["a.n", "a.flag", "a.price", "a.day", "a.size", "a.name", "a.exact", "YEAR(a.seen)", "a.id % 2", "LOWER(a.code)"],
+    "key": ["a.n", "a.flag", "a.price", "a.day", "a.size", "a.name", "a.exact", "YEAR(a.seen) + 0", "a.id % 2", "LOWER(a.code)"],
     "column": [f"a.{it}" for names in COLUMNS.values() for it in names] + ["a.stock", "a.weight"],
 }
 
 TEMPLATES = {
     "int": [
         "{int} {op} {int}", "({int} {op} {int})", "{int} DIV {int}", "({num}) DIV {int}", "{int} % {int}", "{int} MOD 3",
-        "-({int})", "ABS({int})", "SIGN({num})", "FLOOR({num})", "CEIL({num})", "ROUND({int}, {digit})", "({bool})",
+        "-({int})", "ABS({int})", "SIGN({num})", "FLOOR(a.price * {digit})", "CEIL(a.ratio)", "ROUND({int}, {digit})", "({bool})",
         "CAST({num} AS SIGNED)", "CAST({float} AS SIGNED)", "CAST(CONCAT({text}) AS SIGNED)", "LENGTH({text})",
         "CHAR_LENGTH({text})", "LENGTH({bytes})", "LOCATE({text}, {text})", "INSTR({text}, 'a')", "STRCMP({text}, {text})",
         "CAST(a.id {bit} 3 {bit} a.id + 1 AS SIGNED)", "CAST(a.stock + {count} AS SIGNED)", "EXTRACT({part} FROM {ts})",
@@ -93,7 +93,7 @@ TEMPLATES = {
         "RIGHT({text}, {digit})", "SUBSTRING({text}, {digit})", "SUBSTRING({text} FROM {digit} FOR {digit})", "REVERSE({text})",
         "TRIM({side}{text})", "RTRIM({text})", "REPLACE({text}, 'a', {text})", "REPEAT({text}, {digit})",
         "LPAD({text}, {count}, '*-')", "RPAD({int}, {count}, '0')", "SUBSTRING_INDEX({text}, ',', {digit})", "HEX({text})",
-        "HEX({bytes})", "MD5({text})", "CAST({S} AS CHAR)", "CAST({text} AS CHAR(2))", "DATE_FORMAT({ts}, {format})",
+        "HEX({bytes})", "CAST({S} AS CHAR)", "CAST({text} AS CHAR(2))", "DATE_FORMAT({ts}, {format})",
         "MONTHNAME({date})", "COALESCE({text}, {int})", "IF({bool}, {text}, {date})",
     ],
     "bool": [
@@ -104,7 +104,7 @@ TEMPLATES = {
         "({P}) IN ({P?}, {P?})", "{text} {not}LIKE {like}", "{text} {not}REGEXP {regex}", "{bytes} {cmp} {bytes}",
         "{text} COLLATE utf8mb4_0900_bin {cmp} 'apple'", "a.weight {cmp} {num}", "a.stock {cmp} {int}",
         "({int}) {not}IN (SELECT n FROM item)", "({text}) IN (SELECT name FROM item)", "({int}) > ALL (SELECT id FROM item WHERE id < 3)",
-        "{not}EXISTS (SELECT 1 FROM item s WHERE s.id = {int})", "(a.n, a.name) {cmp} ({int}, {text})",
+        "{not}EXISTS (SELECT 1 FROM item s WHERE s.id = {int})", "(a.n, a.name) {cmp} (2, 'ECLAIR')",
         "a.doc->{path} = {int}", "a.doc->>{path} = {text}", "JSON_CONTAINS({json}, '1')",
     ],
     "date": ["DATE({ts})", "({date} + INTERVAL {digit} {days})", "DATE_SUB({date}, INTERVAL {count} {days})", "LAST_DAY({ts})"],

@@ -112,7 +112,7 @@ INSERT INTO kinds (q) VALUES (1);
 INSERT INTO kinds (l) VALUES (x'ff');
 SELECT * FROM kinds ORDER BY a;
 SET @one = 1, @name := 'Apple', @most = (SELECT MAX(price) FROM item);
-SELECT id, @most FROM item WHERE id = @one AND name = @name AND @missing IS NULL LIMIT 0;
+SELECT id FROM item WHERE id = @one AND name = @name AND @missing IS NULL;
 -- rows
 SELECT @one, @name, @most + 1, @missing, DATABASE() IS NULL, @@autocommit, @@SESSION.foreign_key_checks;
 SELECT @@missing;

@@ -167,7 +167,11 @@ impl Stream {
     }
 
     /// Returns the columns of a statement's result, and those of `tables`. Nothing runs.
-    pub async fn describe(&mut self, sql: &str, tables: Vec<String>) -> Result<(Vec<Column>, BTreeMap<String, Vec<Column>>), Error> {
+    pub async fn describe(
+        &mut self,
+        sql: &str,
+        tables: Vec<String>,
+    ) -> Result<(Vec<Column>, BTreeMap<String, Vec<Column>>), Error> {
         let selects = tables
             .iter()
             .map(|table| format!("SELECT * FROM \"{}\"", table.replace('"', "\"\"")));
@@ -204,7 +208,10 @@ impl Stream {
         };
         if self.is_open()
             && let Ok(reply) = self.run(vec![Request::GetAutocommit], options).await
-            && !matches!(reply.outcomes[..], [Outcome::Ok(Response::GetAutocommit { is_autocommit: false })])
+            && !matches!(
+                reply.outcomes[..],
+                [Outcome::Ok(Response::GetAutocommit { is_autocommit: false })]
+            )
         {
             self.close().await;
         }

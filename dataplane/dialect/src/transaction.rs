@@ -39,7 +39,10 @@ impl Transaction {
         if std::mem::replace(&mut self.has_begun, true) {
             return Vec::new();
         }
-        let savepoints = self.early_savepoints.drain(..).map(|name| format!("SAVEPOINT {name}"));
+        let savepoints = self
+            .early_savepoints
+            .drain(..)
+            .map(|name| format!("SAVEPOINT {name}"));
         std::iter::once(begin.to_owned()).chain(savepoints).collect()
     }
 
@@ -52,7 +55,12 @@ impl Transaction {
         begin: &str,
         timeout: Option<Duration>,
     ) -> Result<(), Error> {
-        let missing = |why| Error::new(state::INVALID_SAVEPOINT_SPECIFICATION, format!("savepoint {name} {why}"));
+        let missing = |why| {
+            Error::new(
+                state::INVALID_SAVEPOINT_SPECIFICATION,
+                format!("savepoint {name} {why}"),
+            )
+        };
         let (has_begun, early) = (self.has_begun, &mut self.early_savepoints);
         let has_room = early.iter().map(String::len).sum::<usize>() + name.len() <= EARLY_SAVEPOINT_BYTES_MAX;
         let found = early.iter().rposition(|other| other.eq_ignore_ascii_case(name));
@@ -77,6 +85,9 @@ impl Transaction {
             ..Options::default()
         };
         let statement = Statement::new(format!("{verb} {name}"));
-        stream.execute(self.begin(begin), statement, options).await.map(drop)
+        stream
+            .execute(self.begin(begin), statement, options)
+            .await
+            .map(drop)
     }
 }

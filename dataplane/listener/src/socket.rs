@@ -145,7 +145,8 @@ impl Socket {
     /// Like [`Socket::log_in`], for a client whose token is valid and who may have no database yet.
     pub fn log_in_to(&mut self, session: Option<&Session>) {
         self.is_logged_in = true;
-        self.reservation = Reservation::for_database(self.reservation.pool(), session.and_then(Session::database));
+        self.reservation =
+            Reservation::for_database(self.reservation.pool(), session.and_then(Session::database));
         self.reserved = 0;
     }
 

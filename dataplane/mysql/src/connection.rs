@@ -55,7 +55,9 @@ pub(crate) async fn serve(wire: &mut Wire, server: &Server) -> Result<(), Error>
 }
 
 fn several_statements() -> Error {
-    Error::syntax("the text has several statements, which this connection or command does not allow; nothing was run")
+    Error::syntax(
+        "the text has several statements, which this connection or command does not allow; nothing was run",
+    )
 }
 
 impl Connection<'_> {
@@ -78,14 +80,19 @@ impl Connection<'_> {
     }
 
     fn ok(&mut self) {
-        self.wire.put(&crate::counts::Done::default().packet(self.executor.status(), 0));
+        self.wire
+            .put(&crate::counts::Done::default().packet(self.executor.status(), 0));
     }
 
     async fn control(&mut self, command: u64, mut message: Fields) -> Result<(), Error> {
         match command {
             PREPARE => return self.prepare(&message.0).await,
             // These two have no reply.
-            CLOSE => return message.integer(4).map(|id| drop(self.statements.remove(&(id as u32)))),
+            CLOSE => {
+                return message
+                    .integer(4)
+                    .map(|id| drop(self.statements.remove(&(id as u32))));
+            }
             SEND_LONG_DATA => {
                 let statement = self.statements.get_mut(&(message.integer(4)? as u32));
                 return statement.map_or(Ok(()), |it| it.append(message, &self.executor.memory));
@@ -100,7 +107,11 @@ impl Connection<'_> {
             CHANGE_USER => {
                 self.statements.clear();
                 self.executor.roll_back().await;
-                let login = (self.executor.client.handshake).log_in(self.wire, self.server, Hello::read_change(message)?);
+                let login = (self.executor.client.handshake).log_in(
+                    self.wire,
+                    self.server,
+                    Hello::read_change(message)?,
+                );
                 self.executor = login.await.map_err(Error::fatal)?;
             }
             SET_OPTION | FIELD_LIST => {
@@ -114,7 +125,12 @@ impl Connection<'_> {
                 rows::end(self.wire, self.executor.status());
                 return Ok(());
             }
-            _ => return Err(Error::new(own::UNKNOWN_COMMAND, format!("Unknown command {command}"))),
+            _ => {
+                return Err(Error::new(
+                    own::UNKNOWN_COMMAND,
+                    format!("Unknown command {command}"),
+                ));
+            }
         }
         self.ok();
         Ok(())
@@ -128,10 +144,16 @@ impl Connection<'_> {
                 return Err(several_statements());
             }
             if statement.slots.contains(&Slot::Parameter) {
-                return Err(Error::syntax("only a prepared statement can have a parameter '?'"));
+                return Err(Error::syntax(
+                    "only a prepared statement can have a parameter '?'",
+                ));
             }
-            let reply = self.executor.run(&statement, &Command::parse(&statement.text)?, Vec::new()).await?;
-            self.send(reply, Format::Text, if is_last { 0 } else { MORE_RESULTS }).await?;
+            let reply = self
+                .executor
+                .run(&statement, &Command::parse(&statement.text)?, Vec::new())
+                .await?;
+            self.send(reply, Format::Text, if is_last { 0 } else { MORE_RESULTS })
+                .await?;
             if is_last {
                 return Ok(());
             }
@@ -162,7 +184,10 @@ impl Connection<'_> {
         head.put_u16_le(parameters);
         head.put_bytes(0, 3);
         self.wire.put(&head);
-        for list in [vec![Column::new("?", Class::Text.ty()); parameters.into()], columns] {
+        for list in [
+            vec![Column::new("?", Class::Text.ty()); parameters.into()],
+            columns,
+        ] {
             if !list.is_empty() {
                 rows::describe(self.wire, &list, self.executor.database(), self.executor.status());
             }
@@ -173,13 +198,24 @@ impl Connection<'_> {
     async fn execute(&mut self, mut message: Fields) -> Result<(), Error> {
         let prepared = statement(&mut self.statements, &mut message)?;
         let parameters = prepared.bind(message)?;
-        let reply = self.executor.run(&prepared.statement, &prepared.command, parameters).await?;
+        let reply = self
+            .executor
+            .run(&prepared.statement, &prepared.command, parameters)
+            .await?;
         self.send(reply, Format::Binary, 0).await
     }
 }
 
-fn statement<'s>(statements: &'s mut BTreeMap<u32, Prepared>, message: &mut Fields) -> Result<&'s mut Prepared, Error> {
+fn statement<'s>(
+    statements: &'s mut BTreeMap<u32, Prepared>,
+    message: &mut Fields,
+) -> Result<&'s mut Prepared, Error> {
     let id = message.integer(4)? as u32;
-    let unknown = || Error::new(state::INVALID_SQL_STATEMENT_NAME, format!("Unknown prepared statement handler ({id})"));
+    let unknown = || {
+        Error::new(
+            state::INVALID_SQL_STATEMENT_NAME,
+            format!("Unknown prepared statement handler ({id})"),
+        )
+    };
     statements.get_mut(&id).ok_or_else(unknown)
 }

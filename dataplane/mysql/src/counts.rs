@@ -35,14 +35,20 @@ impl Done {
     /// `results` has one for each step, and `is_zero` says for each slot whether its value is.
     pub fn of(plan: &Plan, results: &[StatementResult], is_zero: &[bool], affected: Affected) -> Done {
         let (write, tally) = match results {
-            [_, write, last] if plan.counting >= Counting::Update => (write, last.rows.first().and_then(|it| integer(it))),
+            [_, write, last] if plan.counting >= Counting::Update => {
+                (write, last.rows.first().and_then(|it| integer(it)))
+            }
             [.., write] if plan.counting > Counting::Nothing => (write, None),
             _ => return Done::default(),
         };
         let Tally { matched, changed } = tally.map(Tally::of).unwrap_or_default();
         let (matched, changed) = (u64::from(matched), u64::from(changed));
         let inserted = write.affected_row_count.saturating_sub(matched);
-        let counted = if affected == Affected::Found || plan.counting == Counting::Replace { matched } else { changed };
+        let counted = if affected == Affected::Found || plan.counting == Counting::Replace {
+            matched
+        } else {
+            changed
+        };
         if plan.counting == Counting::Update {
             return Done {
                 rows: counted,
@@ -71,7 +77,9 @@ impl Done {
         Done {
             rows,
             generated,
-            last: last.filter(|_| !plan.numbers.is_empty() && (inserted + changed > 0 || plan.counting == Counting::Replace)),
+            last: last.filter(|_| {
+                !plan.numbers.is_empty() && (inserted + changed > 0 || plan.counting == Counting::Replace)
+            }),
             info: String::new(),
         }
     }
@@ -79,7 +87,10 @@ impl Done {
     pub fn packet(&self, status: u16, warnings: u16) -> Vec<u8> {
         let mut message = vec![0];
         put_count(&mut message, self.rows);
-        put_count(&mut message, self.generated.or(self.last).unwrap_or(0).cast_unsigned());
+        put_count(
+            &mut message,
+            self.generated.or(self.last).unwrap_or(0).cast_unsigned(),
+        );
         message.put_u16_le(status);
         message.put_u16_le(warnings);
         if !self.info.is_empty() {

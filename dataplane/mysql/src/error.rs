@@ -81,20 +81,34 @@ pub(crate) fn number(condition: &str) -> (u16, &'static str) {
 pub(crate) fn packet(error: &Error) -> Vec<u8> {
     let (number, state) = number(error.state);
     let message = &error.message[..error.message.floor_char_boundary(MESSAGE_BYTES_MAX)];
-    [&[0xff], &number.to_le_bytes()[..], b"#", state.as_bytes(), message.as_bytes()].concat()
+    [
+        &[0xff],
+        &number.to_le_bytes()[..],
+        b"#",
+        state.as_bytes(),
+        message.as_bytes(),
+    ]
+    .concat()
 }
 
 /// Words a violated constraint as MySQL does, because applications read its name from the message.
 pub(crate) fn in_mysql_words(mut error: Error, plan: &Plan, schema: Option<&Schema>) -> Error {
-    let subject = error.message.split_once(" constraint failed: ").map_or("", |it| it.1);
+    let subject = error
+        .message
+        .split_once(" constraint failed: ")
+        .map_or("", |it| it.1);
     error.message = match (error.state, subject.rsplit_once('.')) {
         // SQLite does not tell the values.
-        (state::UNIQUE_VIOLATION, _) if let Some((table, key)) = schema.and_then(|it| it.violated_key(subject)) => {
+        (state::UNIQUE_VIOLATION, _)
+            if let Some((table, key)) = schema.and_then(|it| it.violated_key(subject)) =>
+        {
             format!("Duplicate entry '?' for key '{table}.{key}'")
         }
         (state::NOT_NULL_VIOLATION, Some((_, column))) => format!("Column '{column}' cannot be null"),
         (state::CHECK_VIOLATION, _) => format!("Check constraint '{subject}' is violated."),
-        (state::FOREIGN_KEY_VIOLATION, _) if plan.sets_references || plan.tag == orion_translate::mysql::DEFINITION => {
+        (state::FOREIGN_KEY_VIOLATION, _)
+            if plan.sets_references || plan.tag == orion_translate::mysql::DEFINITION =>
+        {
             "Cannot add or update a child row: a foreign key constraint fails".to_owned()
         }
         (state::FOREIGN_KEY_VIOLATION, _) => {

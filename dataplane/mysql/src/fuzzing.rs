@@ -15,9 +15,19 @@ const BYTES_MAX: usize = 1 << 16;
 /// Reads each message as a login, as statements, and as the parameters of a statement. Panics if a parameter cannot
 /// be sent back.
 pub fn messages(bytes: &[u8]) {
-    let (mut input, memory) = (BytesMut::from(bytes), Memory::new(Reservation::of(&MemoryPool::new(1 << 30, 0, std::time::Duration::ZERO))));
+    let (mut input, memory) = (
+        BytesMut::from(bytes),
+        Memory::new(Reservation::of(&MemoryPool::new(
+            1 << 30,
+            0,
+            std::time::Duration::ZERO,
+        ))),
+    );
     while let Ok(Some((message, _))) = take(&mut input, BYTES_MAX) {
-        drop((Hello::read(Fields(message.clone())), Hello::read_change(Fields(message.clone()))));
+        drop((
+            Hello::read(Fields(message.clone())),
+            Hello::read_change(Fields(message.clone())),
+        ));
         let mut script = Script::new(&message);
         while !script.is_done() {
             drop(script.take().map(|it| Command::parse(&it.text)));
@@ -45,10 +55,27 @@ mod tests {
     fn random_packets_are_read_or_refused() {
         for seed in 0..5000 {
             let mut random = StdRng::seed_from_u64(seed);
-            let mut payload = vec![0, 1, 0, 0, 0, 0, 1, random.random_range(0..17), 0, random.random_range(245..=255), 0];
-            payload.extend((0..random.random_range(0..30)).map(|_| random.random::<u8>() >> random.random_range(0..8)));
+            let mut payload = vec![
+                0,
+                1,
+                0,
+                0,
+                0,
+                0,
+                1,
+                random.random_range(0..17),
+                0,
+                random.random_range(245..=255),
+                0,
+            ];
+            payload.extend(
+                (0..random.random_range(0..30)).map(|_| random.random::<u8>() >> random.random_range(0..8)),
+            );
             let packet = [&[payload.len() as u8, 0, 0, 0], &payload[..]].concat();
-            assert!(std::panic::catch_unwind(|| super::messages(&packet)).is_ok(), "seed {seed}");
+            assert!(
+                std::panic::catch_unwind(|| super::messages(&packet)).is_ok(),
+                "seed {seed}"
+            );
         }
     }
 }

@@ -21,6 +21,8 @@ const SECURE_CONNECTION: u32 = 1 << 15;
 pub(crate) const MULTI_STATEMENTS: u32 = 1 << 16;
 const PLUGIN_AUTH: u32 = 1 << 19;
 const LONG_AUTH_DATA: u32 = 1 << 21;
+/// Without this, Connector/J 9.6 finds no rows in the result of a prepared statement.
+const DEPRECATE_EOF: u32 = 1 << 24;
 
 /// Long passwords and flags, transactions, several results, and attributes of the connection.
 const OTHER_CAPABILITIES: u32 = 1 | 1 << 2 | 1 << 13 | 1 << 17 | 1 << 18 | 1 << 20;
@@ -33,7 +35,8 @@ const CAPABILITIES: u32 = OTHER_CAPABILITIES
     | SECURE_CONNECTION
     | MULTI_STATEMENTS
     | PLUGIN_AUTH
-    | LONG_AUTH_DATA;
+    | LONG_AUTH_DATA
+    | DEPRECATE_EOF;
 
 /// The part of a client's first message before its user name. A request for TLS has only this.
 const HEAD_BYTES: u64 = 32;
@@ -65,7 +68,9 @@ impl Hello {
     pub fn read(mut fields: Fields) -> Result<(Hello, u32), Error> {
         let capabilities = Fields(fields.bytes(HEAD_BYTES)?).integer(4)? as u32;
         if !capabilities & (PROTOCOL_41 | SECURE_CONNECTION | PLUGIN_AUTH) != 0 {
-            return Err(Error::protocol("the client is too old: it needs protocol 4.1 with authentication plugins"));
+            return Err(Error::protocol(
+                "the client is too old: it needs protocol 4.1 with authentication plugins",
+            ));
         }
         let hello = Hello {
             user: fields.text()?,
@@ -73,7 +78,11 @@ impl Hello {
                 0 => fields.integer(1).and_then(|count| fields.bytes(count))?,
                 _ => fields.counted()?,
             },
-            database: if capabilities & CONNECT_WITH_DB == 0 { String::new() } else { fields.text()? },
+            database: if capabilities & CONNECT_WITH_DB == 0 {
+                String::new()
+            } else {
+                fields.text()?
+            },
             plugin: fields.text()?,
         };
         Ok((hello, capabilities))
@@ -94,22 +103,43 @@ pub(crate) async fn greet(wire: &mut Wire, server: &Server) -> Result<(Handshake
     let (id, has_tls) = (server.registry.new_process_id(), wire.socket.needs_tls());
     let nonce = [(); 20].map(|()| rand::random_range(b'a'..=b'z'));
     let offered = if has_tls { CAPABILITIES | SSL } else { CAPABILITIES };
-    let mut greeting = [&[10], VERSION.as_bytes(), &[0], &id.to_le_bytes(), &nonce[..8], &[0]].concat();
+    let mut greeting = [
+        &[10],
+        VERSION.as_bytes(),
+        &[0],
+        &id.to_le_bytes(),
+        &nonce[..8],
+        &[0],
+    ]
+    .concat();
     greeting.put_u16_le(offered as u16);
     greeting.put_u8(UTF8 as u8);
     greeting.put_u16_le(crate::executor::AUTOCOMMIT);
     greeting.put_u16_le((offered >> 16) as u16);
-    wire.put(&[&greeting[..], &[21], &[0; 10], &nonce[8..], &[0], SHA2.as_bytes(), &[0]].concat());
+    wire.put(
+        &[
+            &greeting[..],
+            &[21],
+            &[0; 10],
+            &nonce[8..],
+            &[0],
+            SHA2.as_bytes(),
+            &[0],
+        ]
+        .concat(),
+    );
     let mut message = wire.receive().await?;
     if has_tls {
         if message.integer(4)? as u32 & SSL == 0 {
-            let advice = "this server requires TLS, because the password is a token; turn it on in the client";
+            let advice =
+                "this server requires TLS, because the password is a token; turn it on in the client";
             return Err(Error::new(own::INSECURE_TRANSPORT, advice));
         }
         wire.socket.start_tls(None).await?;
         message = wire.receive().await?;
     }
     let (hello, capabilities) = Hello::read(message)?;
+    wire.deprecates_eof = capabilities & DEPRECATE_EOF != 0;
     let handshake = Handshake {
         id,
         capabilities,
@@ -120,7 +150,12 @@ pub(crate) async fn greet(wire: &mut Wire, server: &Server) -> Result<(Handshake
 }
 
 impl Handshake {
-    pub async fn log_in<'a>(self, wire: &mut Wire, server: &'a Server, hello: Hello) -> Result<Executor<'a>, Error> {
+    pub async fn log_in<'a>(
+        self,
+        wire: &mut Wire,
+        server: &'a Server,
+        hello: Hello,
+    ) -> Result<Executor<'a>, Error> {
         let client = |token| Client {
             handshake: self,
             user: hello.user.clone(),

@@ -34,11 +34,21 @@ pub(crate) struct Prepared {
 impl Prepared {
     pub fn new(statement: Statement, memory: &Memory) -> Result<Prepared, Error> {
         let (count, too_many) = (
-            statement.slots.iter().filter(|it| **it == Slot::Parameter).count(),
-            |_| Error::new(state::PROGRAM_LIMIT_EXCEEDED, "Prepared statement contains too many placeholders"),
+            statement
+                .slots
+                .iter()
+                .filter(|it| **it == Slot::Parameter)
+                .count(),
+            |_| {
+                Error::new(
+                    state::PROGRAM_LIMIT_EXCEEDED,
+                    "Prepared statement contains too many placeholders",
+                )
+            },
         );
         Ok(Prepared {
-            _charge: memory.charge(OVERHEAD_BYTES + 2 * statement.text.len() + size_of_val(&statement.slots[..]))?,
+            _charge: memory
+                .charge(OVERHEAD_BYTES + 2 * statement.text.len() + size_of_val(&statement.slots[..]))?,
             command: Command::parse(&statement.text)?,
             parameters: count.try_into().map_err(too_many)?,
             statement,
@@ -54,7 +64,10 @@ impl Prepared {
     /// Handles COM_STMT_SEND_LONG_DATA. It has no reply, so the next execution reports a lack of memory.
     pub fn append(&mut self, mut message: Fields, memory: &Memory) -> Result<(), Error> {
         let index = message.integer(2)? as usize;
-        match (&mut self.long_data, memory.charge(OVERHEAD_BYTES + message.0.len())) {
+        match (
+            &mut self.long_data,
+            memory.charge(OVERHEAD_BYTES + message.0.len()),
+        ) {
             (Ok(values), Ok(charge)) => {
                 let (bytes, charges) = values.entry(index).or_default();
                 bytes.extend_from_slice(&message.0);
@@ -68,28 +81,41 @@ impl Prepared {
 
     /// Reads COM_STMT_EXECUTE after the statement's id. A request for a cursor gets all rows at once, as MySQL may.
     pub fn bind(&mut self, mut message: Fields) -> Result<Vec<Typed>, Error> {
-        let (mut long_data, count) = (std::mem::replace(&mut self.long_data, Ok(BTreeMap::new()))?, u64::from(self.parameters));
+        let (mut long_data, count) = (
+            std::mem::replace(&mut self.long_data, Ok(BTreeMap::new()))?,
+            u64::from(self.parameters),
+        );
         message.bytes(5)?;
         let nulls = message.bytes(count.div_ceil(8))?;
         if count > 0 && message.integer(1)? != 0 {
             self.types = Bytes::copy_from_slice(&message.bytes(2 * count)?);
         }
         if self.types.len() as u64 != 2 * count {
-            return Err(Error::protocol("Malformed communication packet: the parameters have no types"));
+            return Err(Error::protocol(
+                "Malformed communication packet: the parameters have no types",
+            ));
         }
         let parameter = |(index, &[code, flags]): (usize, &[u8; 2])| match long_data.remove(&index) {
             Some((bytes, _)) => Ok(string(bytes.into(), code)),
             None if nulls[index / 8] >> (index % 8) & 1 == 1 => Ok(Typed::NULL),
             None => value(&mut message, code, flags),
         };
-        self.types.as_chunks().0.iter().enumerate().map(parameter).collect()
+        self.types
+            .as_chunks()
+            .0
+            .iter()
+            .enumerate()
+            .map(parameter)
+            .collect()
     }
 }
 
 /// Some drivers send binary data as a string.
 fn string(bytes: Bytes, code: u8) -> Typed {
     match std::str::from_utf8(&bytes) {
-        Ok(text) if !(code::TINY_BLOB..=code::BLOB).contains(&code) && !text.contains('\0') => Typed::of(Value::Text(text.to_owned())),
+        Ok(text) if !(code::TINY_BLOB..=code::BLOB).contains(&code) && !text.contains('\0') => {
+            Typed::of(Value::Text(text.to_owned()))
+        }
         _ => Typed::of(Value::Blob(bytes.to_vec().into())),
     }
 }
@@ -111,7 +137,9 @@ fn value(message: &mut Fields, code: u8, flags: u8) -> Result<Typed, Error> {
         _ if let Some(bytes) = code::integer_bytes(code) => {
             let (bits, unused) = (message.integer(bytes as u64)?, 64 - 8 * bytes);
             match (flags & UNSIGNED, i64::try_from(bits)) {
-                (0, _) => Ok(Typed::of(Value::Integer((bits << unused).cast_signed() >> unused))),
+                (0, _) => Ok(Typed::of(Value::Integer(
+                    (bits << unused).cast_signed() >> unused,
+                ))),
                 (_, Ok(integer)) => Ok(Typed::of(Value::Integer(integer))),
                 (_, Err(_)) => parsed(bits.to_string().as_bytes(), Class::Decimal),
             }
@@ -125,15 +153,26 @@ fn value(message: &mut Fields, code: u8, flags: u8) -> Result<Typed, Error> {
             let mut parts = Fields(message.counted()?);
             let mut next = |bytes| parts.integer(bytes).unwrap_or(0);
             let (start, class) = match code {
-                code::TIME if next(1) + next(4) > 0 => return Err(Error::unsupported("a time outside one day is not supported")),
+                code::TIME if next(1) + next(4) > 0 => {
+                    return Err(Error::unsupported("a time outside one day is not supported"));
+                }
                 code::TIME => (String::new(), Class::Time),
-                _ => (format!("{:04}-{}-{} ", next(2), next(1), next(1)), if code == code::DATE { Class::Date } else { Class::Datetime }),
+                _ => (
+                    format!("{:04}-{}-{} ", next(2), next(1), next(1)),
+                    if code == code::DATE {
+                        Class::Date
+                    } else {
+                        Class::Datetime
+                    },
+                ),
             };
             let clock = format!("{start}{}:{}:{}", next(1), next(1), next(1));
             let fraction = Some(next(4)).filter(|it| *it > 0).map(|it| format!(".{it:06}"));
             parsed((clock + &fraction.unwrap_or_default()).as_bytes(), class)
         }
         code::VARCHAR | code::BIT | code::JSON.. => Ok(string(message.counted()?, code)),
-        _ => Err(Error::protocol(format!("Malformed communication packet: a parameter has the type {code}"))),
+        _ => Err(Error::protocol(format!(
+            "Malformed communication packet: a parameter has the type {code}"
+        ))),
     }
 }

@@ -100,7 +100,10 @@ fn type_of(column: &Column) -> (u8, u64) {
         Name::BigInt => (code::LONGLONG, 20),
         Name::Year => (code::YEAR, 4),
         Name::Bit => (code::BIT, width),
-        Name::Decimal => (code::DECIMAL, ty.precision().map_or(65, |it| u64::from(it.0)) + fraction.min(1) + sign),
+        Name::Decimal => (
+            code::DECIMAL,
+            ty.precision().map_or(65, |it| u64::from(it.0)) + fraction.min(1) + sign,
+        ),
         Name::Float => (code::FLOAT, 12),
         Name::Double => (code::DOUBLE, 22),
         Name::Date => (code::DATE, 10),
@@ -120,7 +123,14 @@ fn definition(column: &Column, database: &str, out: &mut Vec<u8>) {
     let (ty, (code, length)) = (column.ty, type_of(column));
     let is_text = matches!(ty.class(), Class::Text | Class::Other);
     let database = if column.table.is_empty() { "" } else { database };
-    for text in ["def", database, &column.table, &column.table, &column.name, &column.name] {
+    for text in [
+        "def",
+        database,
+        &column.table,
+        &column.table,
+        &column.name,
+        &column.name,
+    ] {
         put_counted(out, text.as_bytes());
     }
     let flags = [
@@ -135,14 +145,17 @@ fn definition(column: &Column, database: &str, out: &mut Vec<u8>) {
     out.put_u32_le(u32::try_from(if is_text { length * 4 } else { length }).unwrap_or(u32::MAX));
     out.put_u8(code);
     out.put_u16_le(flags.iter().filter(|it| it.1).map(|it| it.0).sum());
-    out.put_u8(ty.places().unwrap_or(if ty.class().is_number() { ANY_PLACES } else { 0 }) as u8);
+    out.put_u8(
+        ty.places()
+            .unwrap_or(if ty.class().is_number() { ANY_PLACES } else { 0 }) as u8,
+    );
     out.put_u16(0);
 }
 
-/// Ends a list of columns or of rows.
+/// Ends the rows. An OK packet starts as an EOF packet does, if it has no counts.
 pub(crate) fn end(wire: &mut Wire, status: u16) {
     let [low, high] = status.to_le_bytes();
-    wire.put(&[0xfe, 0, 0, low, high]);
+    wire.put(&[0xfe, 0, 0, low, high, 0, 0][..if wire.deprecates_eof { 7 } else { 5 }]);
 }
 
 pub(crate) fn describe(wire: &mut Wire, columns: &[Column], database: &str, status: u16) {
@@ -152,7 +165,9 @@ pub(crate) fn describe(wire: &mut Wire, columns: &[Column], database: &str, stat
         definition(column, database, &mut message);
         wire.put(&message);
     }
-    end(wire, status);
+    if !wire.deprecates_eof {
+        end(wire, status);
+    }
 }
 
 impl Rows {
@@ -174,7 +189,13 @@ impl Rows {
     }
 
     /// An error may come in place of any row.
-    pub async fn send(mut self, wire: &mut Wire, format: Format, executor: &Executor<'_>, status: u16) -> Result<(), Error> {
+    pub async fn send(
+        mut self,
+        wire: &mut Wire,
+        format: Format,
+        executor: &Executor<'_>,
+        status: u16,
+    ) -> Result<(), Error> {
         let mut message = Vec::new();
         put_count(&mut message, self.columns().0.len() as u64);
         wire.put(&message);
@@ -188,7 +209,9 @@ impl Rows {
                 wire.put(&message);
                 wire.flush_if_full().await?;
             }
-            let Some(more) = self.more.as_mut().filter(|it| !it.is_done()) else { break };
+            let Some(more) = self.more.as_mut().filter(|it| !it.is_done()) else {
+                break;
+            };
             let (rows, reservation) = Box::pin(more.fetch()).await?;
             (self.rows, self.reservation) = (rows, Some(reservation));
         }
@@ -197,13 +220,23 @@ impl Rows {
     }
 }
 
-pub(crate) fn encode(row: &[Value], columns: &[Column], format: Format, out: &mut Vec<u8>) -> Result<(), Error> {
+pub(crate) fn encode(
+    row: &[Value],
+    columns: &[Column],
+    format: Format,
+    out: &mut Vec<u8>,
+) -> Result<(), Error> {
     out.clear();
     if format == Format::Binary {
         out.put_bytes(0, 1 + (columns.len() + 2).div_ceil(8));
     }
     for (index, (value, column)) in row.iter().zip(columns).enumerate() {
-        let named = |error: orion_pgtypes::Error| Error::new(error.state, format!("column '{}': {}", column.name, error.message));
+        let named = |error: orion_pgtypes::Error| {
+            Error::new(
+                error.state,
+                format!("column '{}': {}", column.name, error.message),
+            )
+        };
         match (value, format) {
             (Value::Null, Format::Text) => out.put_u8(0xfb),
             (Value::Null, Format::Binary) => out[1 + (index + 2) / 8] |= 1 << ((index + 2) % 8),
@@ -221,7 +254,10 @@ fn encode_binary(value: &Value, column: &Column, out: &mut Vec<u8>) -> orion_pgt
             // Another dialect can store any integer.
             let rest = i128::from(*integer) >> (8 * bytes - usize::from(!ty.traits.is_unsigned));
             if rest != 0 && (rest != -1 || ty.traits.is_unsigned) {
-                let message = format_args!("the stored value {integer} does not fit {}", ty.mysql_definition());
+                let message = format_args!(
+                    "the stored value {integer} does not fit {}",
+                    ty.mysql_definition()
+                );
                 return Err(orion_pgtypes::Error::new(state::COLUMN_OUT_OF_RANGE, message));
             }
             out.put_int_le(*integer, bytes);
@@ -229,19 +265,39 @@ fn encode_binary(value: &Value, column: &Column, out: &mut Vec<u8>) -> orion_pgt
         (code::FLOAT | code::DOUBLE, _) => {
             let double = mysql::convert(raw(value), ty, Class::Double.ty(), mysql::Strictness::Strict)?;
             let real = if let Value::Real(real) = double { real } else { 0.0 };
-            if code == code::FLOAT { out.put_f32_le(real as f32) } else { out.put_f64_le(real) }
+            if code == code::FLOAT {
+                out.put_f32_le(real as f32)
+            } else {
+                out.put_f64_le(real)
+            }
         }
         _ if ty.class().is_temporal() => {
             let time = Local::read(raw(value), ty.base)?;
-            let (date, seconds, micros) = (time.date(), time.time_of_day() / 1_000_000, time.time_of_day() % 1_000_000);
-            let day = [date.year() as u8, (date.year() >> 8) as u8, date.month() as u8, date.day() as u8];
-            let clock = [(seconds / 3600) as u8, (seconds / 60 % 60) as u8, (seconds % 60) as u8];
+            let (date, seconds, micros) = (
+                time.date(),
+                time.time_of_day() / 1_000_000,
+                time.time_of_day() % 1_000_000,
+            );
+            let day = [
+                date.year() as u8,
+                (date.year() >> 8) as u8,
+                date.month() as u8,
+                date.day() as u8,
+            ];
+            let clock = [
+                (seconds / 3600) as u8,
+                (seconds / 60 % 60) as u8,
+                (seconds % 60) as u8,
+            ];
             let fraction = &(micros as u32).to_le_bytes()[..if micros == 0 { 0 } else { 4 }];
-            put_counted(out, &match code {
-                code::DATE => day.to_vec(),
-                code::TIME => [&[0; 5], &clock[..], fraction].concat(),
-                _ => [&day, &clock[..], fraction].concat(),
-            });
+            put_counted(
+                out,
+                &match code {
+                    code::DATE => day.to_vec(),
+                    code::TIME => [&[0; 5], &clock[..], fraction].concat(),
+                    _ => [&day, &clock[..], fraction].concat(),
+                },
+            );
         }
         // This fails for a value of another type.
         _ => put_counted(out, &mysql::text(raw(value), ty)?),

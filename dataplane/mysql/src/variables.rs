@@ -14,8 +14,7 @@ use std::time::Duration;
 pub(crate) const VERSION: &str = "8.4.0-Orion";
 
 const COLLATION: &str = "utf8mb4_0900_ai_ci";
-const SQL_MODE: &str =
-    "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION";
+const SQL_MODE: &str = "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION";
 
 /// The other SQL modes that may be set. Orion stays strict without any of the default ones.
 const OTHER_MODES: &str = "STRICT_ALL_TABLES,TRADITIONAL,NO_AUTO_VALUE_ON_ZERO,NO_AUTO_CREATE_USER,ALLOW_INVALID_DATES,\
@@ -129,7 +128,10 @@ impl Typed {
             Value::Text(_) => Class::Text,
             Value::Blob(_) => Class::Binary,
         };
-        Typed { value, ty: class.ty() }
+        Typed {
+            value,
+            ty: class.ty(),
+        }
     }
 }
 
@@ -151,7 +153,9 @@ pub(crate) struct Variables {
 }
 
 fn definition(name: &str) -> Result<&'static (&'static str, &'static str, Rule), Error> {
-    let name = name.strip_prefix("tx_").map_or(name.to_owned(), |rest| format!("transaction_{rest}"));
+    let name = name
+        .strip_prefix("tx_")
+        .map_or(name.to_owned(), |rest| format!("transaction_{rest}"));
     let unknown = || Error::new(own::UNKNOWN_VARIABLE, format!("Unknown system variable '{name}'"));
     SYSTEM.iter().find(|it| it.0 == name).ok_or_else(unknown)
 }
@@ -175,11 +179,18 @@ fn accepted(default: &str, rule: Rule, value: &Value) -> Option<String> {
         Rule::Fixed => text.eq_ignore_ascii_case(default).then(|| default.to_owned()),
         Rule::Stored => Some(text),
         Rule::Switch => find("ON,OFF", &text).map(str::to_owned),
-        Rule::Count => text.parse::<u64>().ok().map(|it| it.min(i64::MAX as u64).to_string()),
+        Rule::Count => text
+            .parse::<u64>()
+            .ok()
+            .map(|it| it.min(i64::MAX as u64).to_string()),
         Rule::OneOf(list) => find(list, &text).map(str::to_owned),
-        Rule::CharacterSet => find(UNICODE, &text).or(find("latin1,ascii", &text)).map(str::to_owned),
+        Rule::CharacterSet => find(UNICODE, &text)
+            .or(find("latin1,ascii", &text))
+            .map(str::to_owned),
         Rule::Modes => {
-            let modes = text.split(',').map(|it| find(SQL_MODE, it.trim()).or(find(OTHER_MODES, it.trim())));
+            let modes = text
+                .split(',')
+                .map(|it| find(SQL_MODE, it.trim()).or(find(OTHER_MODES, it.trim())));
             let mut modes = modes.collect::<Option<Vec<_>>>()?;
             modes.retain(|it| !it.is_empty());
             Some(modes.join(","))
@@ -201,7 +212,9 @@ impl Variables {
         let text = self.session.get(own).filter(|_| !name.starts_with("global."));
         Ok(Typed::of(match text.map_or(*default, String::as_str) {
             flag @ ("ON" | "OFF") => Value::Integer((flag == "ON").into()),
-            text => text.parse().map_or_else(|_| Value::Text(text.to_owned()), Value::Integer),
+            text => text
+                .parse()
+                .map_or_else(|_| Value::Text(text.to_owned()), Value::Integer),
         }))
     }
 
@@ -229,7 +242,10 @@ impl Variables {
             Rule::Switch | Rule::Count | Rule::Stored => "values like its default",
         };
         let message = || format!("Variable '{name}' can't be set to this value; Orion supports {choices}");
-        values.insert(name, text.ok_or_else(|| Error::new(own::WRONG_VARIABLE_VALUE, message()))?);
+        values.insert(
+            name,
+            text.ok_or_else(|| Error::new(own::WRONG_VARIABLE_VALUE, message()))?,
+        );
         Ok(())
     }
 
@@ -240,10 +256,17 @@ impl Variables {
     /// The query for SHOW VARIABLES.
     pub fn query(&self, prefix: &str, filter: &str) -> String {
         let row = |&(name, default, _): &(&'static str, &str, Rule)| {
-            let value = self.session.get(name).filter(|_| prefix == "@@").map_or(default, String::as_str);
+            let value = self
+                .session
+                .get(name)
+                .filter(|_| prefix == "@@")
+                .map_or(default, String::as_str);
             format!("SELECT '{name}' AS Variable_name, {} AS Value", string(value))
         };
-        format!("SELECT * FROM ({}) AS shown {filter}", Vec::from_iter(SYSTEM.iter().map(row)).join(" UNION ALL "))
+        format!(
+            "SELECT * FROM ({}) AS shown {filter}",
+            Vec::from_iter(SYSTEM.iter().map(row)).join(" UNION ALL ")
+        )
     }
 
     pub fn autocommits(&self) -> bool {
@@ -257,26 +280,42 @@ impl Variables {
     /// Whether all reads of a transaction see one state.
     pub fn needs_snapshot(&self) -> bool {
         self.text("consistent_snapshot") == Some("ON")
-            || matches!(self.text("transaction_isolation"), Some("REPEATABLE-READ" | "SERIALIZABLE"))
+            || matches!(
+                self.text("transaction_isolation"),
+                Some("REPEATABLE-READ" | "SERIALIZABLE")
+            )
     }
 
     pub fn read_timeout(&self) -> Option<Duration> {
         let millis = self.text("max_execution_time")?.parse().ok();
-        millis.filter(|it| (1..=u32::MAX.into()).contains(it)).map(Duration::from_millis)
+        millis
+            .filter(|it| (1..=u32::MAX.into()).contains(it))
+            .map(Duration::from_millis)
     }
 
     pub fn modes(&self) -> Modes {
         Modes {
             ignores_references: self.text("foreign_key_checks") == Some("OFF"),
-            keeps_zero: self.text("sql_mode").is_some_and(|it| it.contains("NO_AUTO_VALUE_ON_ZERO")),
-            select_limit: self.text("sql_select_limit").filter(|it| *it != NO_LIMIT).and_then(|it| it.parse().ok()),
+            keeps_zero: self
+                .text("sql_mode")
+                .is_some_and(|it| it.contains("NO_AUTO_VALUE_ON_ZERO")),
+            select_limit: self
+                .text("sql_select_limit")
+                .filter(|it| *it != NO_LIMIT)
+                .and_then(|it| it.parse().ok()),
         }
     }
 
-    fn check_ascii<'t>(&self, variable: &'static str, mut texts: impl Iterator<Item = &'t str>) -> Result<(), Error> {
+    fn check_ascii<'t>(
+        &self,
+        variable: &'static str,
+        mut texts: impl Iterator<Item = &'t str>,
+    ) -> Result<(), Error> {
         match self.text(variable).is_none_or(|it| find(UNICODE, it).is_some()) || texts.all(str::is_ascii) {
             true => Ok(()),
-            false => Err(Error::unsupported("only ASCII is supported in this character set; run SET NAMES utf8mb4")),
+            false => Err(Error::unsupported(
+                "only ASCII is supported in this character set; run SET NAMES utf8mb4",
+            )),
         }
     }
 

@@ -16,6 +16,8 @@ const OUTPUT_BYTES: usize = 32 << 10;
 
 pub(crate) struct Wire {
     pub socket: Socket,
+    /// Whether the client wants no packet after a list of columns, and an OK packet after the rows.
+    pub deprecates_eof: bool,
     output: Vec<u8>,
     sequence: u8,
 }
@@ -38,7 +40,9 @@ pub(crate) fn take(input: &mut BytesMut, bytes_max: usize) -> Result<Option<(Byt
     };
     Ok((end <= input.len()).then(|| {
         let packets = input.split_to(end).freeze();
-        let payloads = packets.chunks(HEADER_BYTES + PACKET_BYTES_MAX).map(|it| &it[HEADER_BYTES..]);
+        let payloads = packets
+            .chunks(HEADER_BYTES + PACKET_BYTES_MAX)
+            .map(|it| &it[HEADER_BYTES..]);
         match end < HEADER_BYTES + PACKET_BYTES_MAX {
             true => (packets.slice(HEADER_BYTES..), sequence),
             false => (Vec::from_iter(payloads).concat().into(), sequence),
@@ -50,6 +54,7 @@ impl Wire {
     pub fn new(socket: Socket) -> Wire {
         Wire {
             socket,
+            deprecates_eof: false,
             output: Vec::new(),
             sequence: 0,
         }
@@ -61,7 +66,11 @@ impl Wire {
         loop {
             let bytes_max = self.socket.bytes_max();
             // An error is the answer to the packet that has begun to arrive.
-            self.sequence = self.socket.input().get(HEADER_BYTES - 1).map_or(0, |it| it.wrapping_add(1));
+            self.sequence = self
+                .socket
+                .input()
+                .get(HEADER_BYTES - 1)
+                .map_or(0, |it| it.wrapping_add(1));
             if let Some((message, sequence)) = take(self.socket.input(), bytes_max)? {
                 self.sequence = sequence.wrapping_add(1);
                 return Ok(Fields(message));
@@ -113,7 +122,9 @@ impl Fields {
     pub fn bytes(&mut self, count: u64) -> Result<Bytes, Error> {
         match usize::try_from(count) {
             Ok(count) if count <= self.0.len() => Ok(self.0.split_to(count)),
-            _ => Err(Error::protocol("Malformed communication packet: it ends too early")),
+            _ => Err(Error::protocol(
+                "Malformed communication packet: it ends too early",
+            )),
         }
     }
 
@@ -137,7 +148,8 @@ impl Fields {
     pub fn text(&mut self) -> Result<String, Error> {
         let text = self.0.split_to(self.0.iter().take_while(|it| **it != 0).count());
         self.0.advance(self.0.len().min(1));
-        String::from_utf8(text.into()).map_err(|_| Error::protocol("Malformed communication packet: a text is not UTF-8"))
+        String::from_utf8(text.into())
+            .map_err(|_| Error::protocol("Malformed communication packet: a text is not UTF-8"))
     }
 }
 

@@ -2,11 +2,11 @@
 
 use crate::error::{Error, Report, state};
 use crate::executor::Executor;
-use orion_dialect::Memory;
 use crate::prepared::{Portal, Prepared, Reply};
 use crate::sql::{Command, Script};
 use crate::wire::Wire;
 use crate::{copy, rows};
+use orion_dialect::Memory;
 use pgwire::messages::PgWireFrontendMessage as Received;
 use pgwire::messages::data::ParameterDescription;
 use pgwire::messages::extendedquery::{

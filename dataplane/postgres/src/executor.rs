@@ -12,10 +12,10 @@ use crate::rows::{self, Basis, Column, Output};
 use crate::settings::Settings;
 use crate::sql::{self, Command, Effect, Lock, Modes, Query, SetDuration, Source};
 use crate::typed::{Belief, Call, Cursors};
-use orion_dialect::{Options, Savepoint, Stream, now_micros};
 use crate::values::Kind;
 use orion_api::Value;
 use orion_api::hrana::Statement;
+use orion_dialect::{Options, Savepoint, Stream, now_micros};
 use pgwire::messages::response::TransactionStatus;
 use std::sync::Arc;
 use std::time::Duration;
@@ -457,7 +457,9 @@ impl Executor {
                 timeout: self.settings.statement_timeout(),
                 ..Options::default()
             };
-            self.stream.execute(Vec::new(), Statement::new(sql), options).await?;
+            self.stream
+                .execute(Vec::new(), Statement::new(sql), options)
+                .await?;
         }
         Ok(())
     }
@@ -473,9 +475,15 @@ impl Executor {
 
     async fn savepoint(&mut self, command: Savepoint, name: &str) -> Result<(), Error> {
         self.channels.forget_sent();
-        let (begin, timeout) = (self.begin_statement(Lock::Deferred), self.settings.statement_timeout());
+        let (begin, timeout) = (
+            self.begin_statement(Lock::Deferred),
+            self.settings.statement_timeout(),
+        );
         let transaction = self.transaction.get_or_insert_default();
-        transaction.sqlite.savepoint(&mut self.stream, command, name, begin, timeout).await?;
+        transaction
+            .sqlite
+            .savepoint(&mut self.stream, command, name, begin, timeout)
+            .await?;
         (transaction.has_savepoints, transaction.has_failed) = (true, false);
         Ok(())
     }

@@ -39,7 +39,9 @@ impl Wire {
                 let bytes_max = self.socket.bytes_max();
                 check(self.socket.input(), bytes_max)?;
             }
-            if let Some(message) = PgWireFrontendMessage::decode(self.socket.input(), &self.context).map_err(malformed)? {
+            if let Some(message) =
+                PgWireFrontendMessage::decode(self.socket.input(), &self.context).map_err(malformed)?
+            {
                 return Ok(message);
             }
             self.socket.fill().await?;

@@ -24,7 +24,10 @@ pub type Key = (i32, i32);
 
 /// The secret of all connections with this token, on every node.
 pub fn secret_of(token: &str) -> i32 {
-    let hash = Sha256::new().chain_update("cancel ").chain_update(token).finalize();
+    let hash = Sha256::new()
+        .chain_update("cancel ")
+        .chain_update(token)
+        .finalize();
     i32::from_le_bytes([hash[0], hash[1], hash[2], hash[3]])
 }
 

@@ -15,6 +15,8 @@ mod fleet;
 mod large;
 mod many;
 mod mixed;
+#[path = "../support/mysql.rs"]
+mod mysql;
 mod pairs;
 mod partition;
 #[path = "../support/postgres.rs"]

@@ -68,6 +68,15 @@ impl Replica {
         Ok(pages)
     }
 
+    /// Pulls, and returns the file. After a refusal, the next pull starts anew.
+    pub async fn update(&mut self, url: &str, database: &str) -> Result<&[u8], String> {
+        let pull = Pull {
+            client_revision: std::mem::take(&mut self.revision),
+            ..Pull::default()
+        };
+        self.send(url, database, pull).await.map(|_| &self.file[..])
+    }
+
     /// Pulls, asserts that the result equals a new copy, and returns the number of pages that it got.
     async fn pull(&mut self, site: &Site, long_poll_timeout_ms: u32) -> usize {
         let pull = Pull {

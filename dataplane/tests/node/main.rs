@@ -35,6 +35,7 @@ mod mcp;
 mod messages;
 mod migrations;
 mod moves;
+mod mysql;
 mod observed;
 mod outage;
 mod postgres;

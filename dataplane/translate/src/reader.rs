@@ -56,9 +56,17 @@ pub(crate) fn read<T>(text: &str, read: impl FnOnce(&mut Reader) -> Result<T>) -
     read_in(Dialect::Postgres, text, read)
 }
 
-pub(crate) fn read_in<T>(dialect: Dialect, text: &str, read: impl FnOnce(&mut Reader) -> Result<T>) -> Result<T> {
+pub(crate) fn read_in<T>(
+    dialect: Dialect,
+    text: &str,
+    read: impl FnOnce(&mut Reader) -> Result<T>,
+) -> Result<T> {
     let (tokens, grammar, source): (_, &'static dyn sqlparser::dialect::Dialect, _) = match dialect {
-        Dialect::Mysql => (mysql::syntax::tokens(text, TOKENS_MAX)?, &mysql::syntax::Syntax, text),
+        Dialect::Mysql => (
+            mysql::syntax::tokens(text, TOKENS_MAX)?,
+            &mysql::syntax::Syntax,
+            text,
+        ),
         Dialect::Postgres => {
             let tokens = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize_with_location();
             let mut tokens = tokens.map_err(|error| syntax(error.into()))?;
@@ -247,7 +255,10 @@ impl Reader {
 
     pub fn name(&mut self) -> Result<String> {
         match self.parser.peek_token_ref().token {
-            Token::Word(_) => Ok(given_name(&self.parser.parse_identifier().map_err(syntax)?, self.dialect)),
+            Token::Word(_) => Ok(given_name(
+                &self.parser.parse_identifier().map_err(syntax)?,
+                self.dialect,
+            )),
             _ => Err(self.unexpected()),
         }
     }
@@ -255,7 +266,10 @@ impl Reader {
     /// Reads a name that may have a schema.
     pub fn path(&mut self) -> Result<Vec<String>> {
         let name = self.parser.parse_object_name(false).map_err(syntax)?;
-        let parts = name.0.iter().map(|part| part.as_ident().map(|it| given_name(it, self.dialect)));
+        let parts = name
+            .0
+            .iter()
+            .map(|part| part.as_ident().map(|it| given_name(it, self.dialect)));
         Ok(parts.map(Option::unwrap_or_default).collect())
     }
 

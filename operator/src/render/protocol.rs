@@ -84,7 +84,10 @@ impl Protocol {
                 format!("postgresql://orion:{password}@{address}/{database}?sslmode={sslmode}"),
             ),
             Protocol::Redis => ("REDIS_URL", format!("{redis}://{database}:{password}@{address}")),
-            Protocol::Mysql => ("MYSQL_URL", format!("mysql://orion:{password}@{address}/{database}")),
+            Protocol::Mysql => (
+                "MYSQL_URL",
+                format!("mysql://orion:{password}@{address}/{database}"),
+            ),
             Protocol::Grpc => ("ORION_GRPC_TARGET", address),
         }
     }

@@ -381,7 +381,12 @@ fn a_protocol_opens_its_port_in_the_pods_the_client_services_and_the_policy() {
                 .map(|port| port[key].clone()),
         )
     };
-    for (name, port) in [("postgres", 5432), ("redis", 6379), ("mysql", 3306), ("grpc", 50051)] {
+    for (name, port) in [
+        ("postgres", 5432),
+        ("redis", 6379),
+        ("mysql", 3306),
+        ("grpc", 50051),
+    ] {
         let mut group = small();
         group.spec.protocols = serde_json::from_value(json!({ name: true })).expect("protocols");
         let set = statefulset(&context(&group), template(&group, &first));

@@ -19,7 +19,12 @@ pub(super) struct Database {
 }
 
 impl Database {
-    pub async fn open(server: &Server, client: &Client, address: Option<IpAddr>, name: &str) -> Result<Database, Error> {
+    pub async fn open(
+        server: &Server,
+        client: &Client,
+        address: Option<IpAddr>,
+        name: &str,
+    ) -> Result<Database, Error> {
         let login = Login {
             protocol: "MySQL",
             database: Some(name).filter(|it| !it.is_empty()),
@@ -28,11 +33,17 @@ impl Database {
         };
         let session = server.gateway.log_in(login).await?;
         let name = match name {
-            "" => session.authorize().await.map(|it| it.name().to_owned()).unwrap_or_default(),
+            "" => session
+                .authorize()
+                .await
+                .map(|it| it.name().to_owned())
+                .unwrap_or_default(),
             name => name.to_owned(),
         };
         // KILL QUERY has no secret, so the token stands in for one.
-        let registration = server.registry.register_with(client.handshake.id, secret_of(&client.token));
+        let registration = server
+            .registry
+            .register_with(client.handshake.id, secret_of(&client.token));
         Ok(Database {
             stream: Stream::new(session, registration),
             belief: Belief::new(Arc::clone(&server.caches), &name),
@@ -41,16 +52,29 @@ impl Database {
     }
 
     /// Translates a statement for the schema that the connection last saw.
-    pub fn translate(&self, text: &str, modes: Modes, values: &[Typed]) -> Result<Arc<Translation<()>>, Error> {
+    pub fn translate(
+        &self,
+        text: &str,
+        modes: Modes,
+        values: &[Typed],
+    ) -> Result<Arc<Translation<()>>, Error> {
         let types = Vec::from_iter(values.iter().map(|it| Some(it.ty)));
-        let settings = Some(modes).filter(|it| *it != Modes::default()).map(|it| format!("{it:?}"));
-        self.belief.translate(text, &settings.unwrap_or_default(), &types, |schema| {
-            Ok(((), mysql::translate(text, schema, modes, &types)?))
-        })
+        let settings = Some(modes)
+            .filter(|it| *it != Modes::default())
+            .map(|it| format!("{it:?}"));
+        self.belief
+            .translate(text, &settings.unwrap_or_default(), &types, |schema| {
+                Ok(((), mysql::translate(text, schema, modes, &types)?))
+            })
     }
 
     /// Asks the database only if the statement is wrong for that schema. Each execution describes its result again.
-    pub async fn describe(&mut self, text: &str, modes: Modes, values: &[Typed]) -> Result<Vec<Column>, Error> {
+    pub async fn describe(
+        &mut self,
+        text: &str,
+        modes: Modes,
+        values: &[Typed],
+    ) -> Result<Vec<Column>, Error> {
         if self.translate(text, modes, values).is_err() {
             self.belief.update(&mut self.stream).await?;
         }

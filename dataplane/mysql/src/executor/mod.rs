@@ -48,14 +48,28 @@ pub(crate) struct Executor<'a> {
 
 impl<'a> Executor<'a> {
     /// Checks the token. Without a name, the database is the token's only one or the default one, if there is such.
-    pub async fn open(wire: &mut Wire, server: &'a Server, client: Client, name: &str) -> Result<Executor<'a>, Error> {
+    pub async fn open(
+        wire: &mut Wire,
+        server: &'a Server,
+        client: Client,
+        name: &str,
+    ) -> Result<Executor<'a>, Error> {
         let address = wire.socket.address();
         let database = match Database::open(server, &client, address, name).await {
             // The token is valid, because these checks come after its own.
-            Err(error) if name.is_empty() && matches!(error.state, state::INVALID_CATALOG_NAME | state::INSUFFICIENT_PRIVILEGE) => None,
+            Err(error)
+                if name.is_empty()
+                    && matches!(
+                        error.state,
+                        state::INVALID_CATALOG_NAME | state::INSUFFICIENT_PRIVILEGE
+                    ) =>
+            {
+                None
+            }
             opened => Some(opened?),
         };
-        wire.socket.log_in_to(database.as_ref().map(|it| it.stream.session()));
+        wire.socket
+            .log_in_to(database.as_ref().map(|it| it.stream.session()));
         Ok(Executor {
             server,
             client,
@@ -76,7 +90,10 @@ impl<'a> Executor<'a> {
     }
 
     pub fn status(&self) -> u16 {
-        let flags = [(IN_TRANSACTION, self.transaction.is_some()), (AUTOCOMMIT, self.variables.autocommits())];
+        let flags = [
+            (IN_TRANSACTION, self.transaction.is_some()),
+            (AUTOCOMMIT, self.variables.autocommits()),
+        ];
         flags.iter().filter(|it| it.1).map(|it| it.0).sum()
     }
 
@@ -101,7 +118,9 @@ impl<'a> Executor<'a> {
             return Ok(());
         }
         if self.has_begun() {
-            return Err(Error::unsupported("a transaction cannot span databases; end it before USE"));
+            return Err(Error::unsupported(
+                "a transaction cannot span databases; end it before USE",
+            ));
         }
         self.database = Some(self.other_database(name).await?);
         Ok(())
@@ -109,7 +128,10 @@ impl<'a> Executor<'a> {
 
     async fn other_database(&self, name: &str) -> Result<Database, Error> {
         let opened = Database::open(self.server, &self.client, self.address, name).await;
-        opened.map_err(|error| Error { is_fatal: false, ..error })
+        opened.map_err(|error| Error {
+            is_fatal: false,
+            ..error
+        })
     }
 
     fn variable(&self, name: &str) -> Result<Typed, Error> {
@@ -120,7 +142,9 @@ impl<'a> Executor<'a> {
             "connection_id()" => Value::Integer(self.client.handshake.id.into()),
             "last_insert_id()" | "@@last_insert_id" | "@@identity" => Value::Integer(self.last_insert_id),
             "row_count()" => Value::Integer(self.row_count),
-            _ if name.ends_with("user()") && !name.starts_with('@') => text(&format!("{}@%", self.client.user)),
+            _ if name.ends_with("user()") && !name.starts_with('@') => {
+                text(&format!("{}@%", self.client.user))
+            }
             _ => return self.variables.get(name),
         });
         value.ty.traits.is_unsigned = name == "last_insert_id()";
@@ -141,25 +165,37 @@ impl<'a> Executor<'a> {
     pub async fn describe(&mut self, prepared: &Prepared) -> Result<Vec<Column>, Error> {
         let (statement, modes) = (&prepared.statement, self.variables.modes());
         match (&prepared.command, self.values(statement, Vec::new())?) {
-            (Command::Sql, values) => selected(&mut self.database)?.describe(&statement.text, modes, &values).await,
+            (Command::Sql, values) => {
+                selected(&mut self.database)?
+                    .describe(&statement.text, modes, &values)
+                    .await
+            }
             (Command::Constants(_) | Command::ShowVariables(..) | Command::ShowWarnings, _) => {
                 Ok(match self.run(statement, &prepared.command, Vec::new()).await? {
                     Reply::Rows(rows) => rows.columns().0.to_vec(),
                     Reply::Done(_) => Vec::new(),
                 })
             }
-            _ if prepared.parameters > 0 => Err(Error::unsupported("a parameter in this statement is not supported")),
+            _ if prepared.parameters > 0 => Err(Error::unsupported(
+                "a parameter in this statement is not supported",
+            )),
             _ => Ok(Vec::new()),
         }
     }
 
-    pub async fn run(&mut self, statement: &Statement, command: &Command, parameters: Vec<Typed>) -> Result<Reply, Error> {
+    pub async fn run(
+        &mut self,
+        statement: &Statement,
+        command: &Command,
+        parameters: Vec<Typed>,
+    ) -> Result<Reply, Error> {
         self.variables.check_readable(&statement.text, &parameters)?;
         if *command != Command::ShowWarnings {
             self.warnings.clear();
         }
         // A query such as SELECT 1 should show whether the database answers.
-        let is_probe = matches!(command, Command::Constants(_)) && statement.slots.is_empty() && self.database.is_some();
+        let is_probe =
+            matches!(command, Command::Constants(_)) && statement.slots.is_empty() && self.database.is_some();
         let reply = match *command == Command::Sql || is_probe {
             true => self.sql(statement, parameters).await,
             false => Box::pin(self.control(command, parameters)).await,
@@ -213,10 +249,23 @@ impl<'a> Executor<'a> {
                 return self.sql(&Script::new(query.as_bytes()).take()?, parameters).await;
             }
             Command::ShowWarnings => {
-                let columns = [("Level", Class::Text), ("Code", Class::Integer), ("Message", Class::Text)];
-                let row = |it: &String| vec![Value::Text("Note".to_owned()), Value::Integer(1105), Value::Text(it.clone())];
+                let columns = [
+                    ("Level", Class::Text),
+                    ("Code", Class::Integer),
+                    ("Message", Class::Text),
+                ];
+                let row = |it: &String| {
+                    vec![
+                        Value::Text("Note".to_owned()),
+                        Value::Integer(1105),
+                        Value::Text(it.clone()),
+                    ]
+                };
                 let columns = columns.map(|(name, class)| Column::new(name, class.ty()));
-                return Ok(Reply::Rows(Rows::new(columns.into(), self.warnings.iter().map(row).collect())));
+                return Ok(Reply::Rows(Rows::new(
+                    columns.into(),
+                    self.warnings.iter().map(row).collect(),
+                )));
             }
             Command::Begin(options) => {
                 if self.transaction.is_some() {
@@ -232,11 +281,21 @@ impl<'a> Executor<'a> {
             Command::RollbackTo(name) => self.savepoint(Savepoint::RollBack, name).await?,
             Command::Set(assignments) => self.set(assignments).await?,
             Command::Use(name) => self.use_database(name).await?,
-            Command::RequireDatabase(name) => drop(self.other_database(name).await.map_err(|error| Error {
-                message: format!("{}; this port creates no databases, so run `orion db create`", error.message),
-                ..error
-            })?),
-            Command::Cancel(id) => self.server.registry.cancel((*id, secret_of(&self.client.token))).await,
+            Command::RequireDatabase(name) => {
+                drop(self.other_database(name).await.map_err(|error| Error {
+                    message: format!(
+                        "{}; this port creates no databases, so run `orion db create`",
+                        error.message
+                    ),
+                    ..error
+                })?)
+            }
+            Command::Cancel(id) => {
+                self.server
+                    .registry
+                    .cancel((*id, secret_of(&self.client.token)))
+                    .await
+            }
             Command::LockTables | Command::UnlockTables => {
                 let locks = *command == Command::LockTables;
                 if std::mem::replace(&mut self.has_locked_tables, locks) || locks {
@@ -251,13 +310,16 @@ impl<'a> Executor<'a> {
         let mut values = Vec::new();
         for (name, operand) in assignments {
             if name.starts_with("@@next.") && self.has_begun() {
-                let message = "Transaction characteristics can't be changed while a transaction is in progress";
+                let message =
+                    "Transaction characteristics can't be changed while a transaction is in progress";
                 return Err(Error::new(state::ACTIVE_SQL_TRANSACTION, message));
             }
             values.push((name, self.evaluate(operand).await?));
         }
         let autocommitted = self.variables.autocommits();
-        let set = values.into_iter().try_for_each(|(name, value)| self.variables.set(name, value, &self.memory));
+        let set = values
+            .into_iter()
+            .try_for_each(|(name, value)| self.variables.set(name, value, &self.memory));
         if self.variables.autocommits() && !autocommitted {
             self.commit().await?;
         }
@@ -275,7 +337,11 @@ impl<'a> Executor<'a> {
                 let Reply::Rows(mut rows) = self.sql(&query, Vec::new()).await? else {
                     return Ok(None);
                 };
-                let value = rows.rows.pop().and_then(|mut row| row.pop()).unwrap_or(Value::Null);
+                let value = rows
+                    .rows
+                    .pop()
+                    .and_then(|mut row| row.pop())
+                    .unwrap_or(Value::Null);
                 let ty = rows.columns().0.first().map_or(Typed::NULL.ty, |it| it.ty);
                 Typed { value, ty }
             }
@@ -284,6 +350,11 @@ impl<'a> Executor<'a> {
 }
 
 fn selected(database: &mut Option<Database>) -> Result<&mut Database, Error> {
-    let missing = || Error::new(own::NO_DATABASE, "No database selected; name one when you connect, or run USE");
+    let missing = || {
+        Error::new(
+            own::NO_DATABASE,
+            "No database selected; name one when you connect, or run USE",
+        )
+    };
     database.as_mut().ok_or_else(missing)
 }

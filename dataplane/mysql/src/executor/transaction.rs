@@ -33,7 +33,10 @@ fn statements(plan: &Plan, values: &[Typed]) -> Vec<Statement> {
         _ => timestamp_of_micros(now_micros()),
     });
     let arguments = Vec::from_iter(values.iter().map(|it| it.value.clone()).chain(own));
-    let statement = |it: &orion_translate::Step| Statement::new(it.sql.clone()).with_args(arguments.iter().take(it.arguments).cloned().collect::<Vec<_>>());
+    let statement = |it: &orion_translate::Step| {
+        Statement::new(it.sql.clone())
+            .with_args(arguments.iter().take(it.arguments).cloned().collect::<Vec<_>>())
+    };
     plan.steps.iter().map(statement).collect()
 }
 
@@ -44,24 +47,34 @@ impl Executor<'_> {
 
     fn check_allowed(&self, plan: &Plan) -> Result<(), Error> {
         if plan.effect == Effect::Writes && self.variables.is_read_only() {
-            return Err(Error::new(state::READ_ONLY_SQL_TRANSACTION, "Cannot execute statement in a READ ONLY transaction."));
+            return Err(Error::new(
+                state::READ_ONLY_SQL_TRANSACTION,
+                "Cannot execute statement in a READ ONLY transaction.",
+            ));
         }
         // The rows of a dump do not depend on the locks around them.
         match self.has_locked_tables && plan.tag != "INSERT" && plan.tag != DEFINITION {
-            true => Err(Error::unsupported("Orion locks no tables, so only INSERT may follow LOCK TABLES; use a transaction")),
+            true => Err(Error::unsupported(
+                "Orion locks no tables, so only INSERT may follow LOCK TABLES; use a transaction",
+            )),
             false => Ok(()),
         }
     }
 
     /// The statements that must run before those of a plan.
     fn begin(&mut self, plan: &Plan) -> Result<Vec<String>, Error> {
-        let (ignores_references, writes) = (self.variables.modes().ignores_references, plan.effect == Effect::Writes);
+        let (ignores_references, writes) = (
+            self.variables.modes().ignores_references,
+            plan.effect == Effect::Writes,
+        );
         let mut begin = match &mut self.transaction {
             None if plan.steps.len() > 1 => vec!["BEGIN IMMEDIATE".to_owned()],
             None if writes && ignores_references => return Ok(vec![IGNORE_REFERENCES.to_owned()]),
             None => Vec::new(),
             Some(it) if it.sqlite.has_begun() && writes && it.ignores_references != ignores_references => {
-                return Err(Error::unsupported("foreign_key_checks has changed within the transaction; commit first"));
+                return Err(Error::unsupported(
+                    "foreign_key_checks has changed within the transaction; commit first",
+                ));
             }
             Some(it) if plan.effect > Effect::Reads => it.sqlite.begin("BEGIN IMMEDIATE"),
             Some(it) if self.variables.needs_snapshot() => it.sqlite.begin("BEGIN"),
@@ -69,12 +82,18 @@ impl Executor<'_> {
         };
         if !begin.is_empty() && ignores_references {
             begin.insert(0, IGNORE_REFERENCES.to_owned());
-            self.transaction.iter_mut().for_each(|it| it.ignores_references = true);
+            self.transaction
+                .iter_mut()
+                .for_each(|it| it.ignores_references = true);
         }
         Ok(begin)
     }
 
-    pub(super) async fn perform(&mut self, translation: &Arc<Translation<()>>, values: &[Typed]) -> Result<Reply, Error> {
+    pub(super) async fn perform(
+        &mut self,
+        translation: &Arc<Translation<()>>,
+        values: &[Typed],
+    ) -> Result<Reply, Error> {
         let plan = &translation.plan;
         self.check_allowed(plan)?;
         if plan.tag == DEFINITION {
@@ -82,15 +101,27 @@ impl Executor<'_> {
         } else if !self.variables.autocommits() {
             self.transaction.get_or_insert_default();
         }
-        let (before, begin, mut statements) = (self.transaction.clone(), self.begin(plan)?, statements(plan, values));
+        let (before, begin, mut statements) = (
+            self.transaction.clone(),
+            self.begin(plan)?,
+            statements(plan, values),
+        );
         let is_alone = self.transaction.is_none();
         statements.extend((is_alone && plan.steps.len() > 1).then(|| Statement::new("COMMIT")));
         let options = Options {
             stays_open: self.has_begun(),
             may_commit: is_alone && plan.effect == Effect::Writes,
-            timeout: self.variables.read_timeout().filter(|_| plan.effect == Effect::Reads),
+            timeout: self
+                .variables
+                .read_timeout()
+                .filter(|_| plan.effect == Effect::Reads),
             fetches_rows: !plan.columns.is_empty(),
-            bytes: plan.steps.iter().map(|it| it.sql.len()).chain(values.iter().map(|it| size(&it.value))).sum(),
+            bytes: plan
+                .steps
+                .iter()
+                .map(|it| it.sql.len())
+                .chain(values.iter().map(|it| size(&it.value)))
+                .sum(),
             ..Options::default()
         };
         let (stream, begins) = (&mut selected(&mut self.database)?.stream, !begin.is_empty());
@@ -110,8 +141,16 @@ impl Executor<'_> {
         }
         self.warnings.clone_from(&plan.notices);
         let Some(mut result) = results.pop_if(|_| !plan.columns.is_empty()) else {
-            let is_zero = |it: &Typed| matches!(&it.value, Value::Integer(0) | Value::Real(0.0)) || matches!(&it.value, Value::Text(it) if it == "0");
-            return Ok(Reply::Done(Done::of(plan, &results, &Vec::from_iter(values.iter().map(is_zero)), self.affected())));
+            let is_zero = |it: &Typed| {
+                matches!(&it.value, Value::Integer(0) | Value::Real(0.0))
+                    || matches!(&it.value, Value::Text(it) if it == "0")
+            };
+            return Ok(Reply::Done(Done::of(
+                plan,
+                &results,
+                &Vec::from_iter(values.iter().map(is_zero)),
+                self.affected(),
+            )));
         };
         Ok(Reply::Rows(Rows {
             more: stream.more_rows(&mut result),
@@ -133,8 +172,15 @@ impl Executor<'_> {
         }
         self.roll_back().await;
         Error {
-            state: if error.is_fatal { error.state } else { state::SERIALIZATION_FAILURE },
-            message: format!("{}; nothing of the transaction remains, so run it again", error.message),
+            state: if error.is_fatal {
+                error.state
+            } else {
+                state::SERIALIZATION_FAILURE
+            },
+            message: format!(
+                "{}; nothing of the transaction remains, so run it again",
+                error.message
+            ),
             ..error
         }
     }
@@ -165,7 +211,9 @@ impl Executor<'_> {
                 ..Options::default()
             };
             let stream = &mut selected(&mut self.database)?.stream;
-            stream.execute(Vec::new(), Statement::new("COMMIT"), options).await?;
+            stream
+                .execute(Vec::new(), Statement::new("COMMIT"), options)
+                .await?;
         }
         Ok(())
     }

@@ -31,7 +31,8 @@ fn truncated(what: &str, text: &str) -> Error {
 }
 
 pub(crate) fn beyond_bigint() -> Error {
-    let message = "the value is out of range; Orion's integers end at 9223372036854775807, and an unsigned one at 0";
+    let message =
+        "the value is out of range; Orion's integers end at 9223372036854775807, and an unsigned one at 0";
     Error::new(state::NUMERIC_VALUE_OUT_OF_RANGE, message)
 }
 
@@ -95,7 +96,9 @@ fn clock(text: &str) -> Option<i64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let mut parts = whole.split(':');
     let (hours, minutes) = (field(parts.next()?, 23)?, field(parts.next()?, 59)?);
-    let seconds = parts.next().map_or(fraction.is_empty().then_some(0), |it| field(it, 59))?;
+    let seconds = parts
+        .next()
+        .map_or(fraction.is_empty().then_some(0), |it| field(it, 59))?;
     let is_valid = parts.next().is_none() && fraction.bytes().all(|it| it.is_ascii_digit());
     let tenths: i64 = format!("{fraction:0<7.7}").parse().ok().filter(|_| is_valid)?;
     Some(hours * HOUR + minutes * MINUTE + seconds * SECOND + (tenths + 5) / 10)
@@ -108,7 +111,10 @@ fn field(digits: &str, max: i64) -> Option<i64> {
 
 /// Reads a date with a year of four digits, perhaps with a time and an offset.
 fn datetime(text: &str, strictness: Strictness) -> Option<Local> {
-    let text = (text.strip_suffix('Z').filter(|_| strictness == Strictness::Lenient)).unwrap_or(text);
+    let text = (text
+        .strip_suffix('Z')
+        .filter(|_| strictness == Strictness::Lenient))
+    .unwrap_or(text);
     let (date, time) = text.split_once([' ', 'T']).unwrap_or((text, "0:0"));
     let [year, month, day] = match Vec::from_iter(date.split(['-', '/']))[..] {
         [year, month, day] if year.len() == 4 => [year, month, day],
@@ -133,7 +139,10 @@ fn time(value: Raw<'_>, from: Type, to: Class, strictness: Strictness) -> Result
     let text = raw::string(value)?;
     let (time, example) = match to {
         Class::Time => (clock(text.trim_ascii()).map(Local), "a time of day as 10:00:00"),
-        _ => (datetime(text.trim_ascii(), strictness), "a real date as 2024-03-01 10:00:00"),
+        _ => (
+            datetime(text.trim_ascii(), strictness),
+            "a real date as 2024-03-01 10:00:00",
+        ),
     };
     time.ok_or_else(|| {
         let message = format_args!("Incorrect datetime value: '{}'; write {example}", excerpt(text));
@@ -179,7 +188,11 @@ pub fn convert(value: Raw<'_>, from: Type, to: Type, strictness: Strictness) -> 
             let mut time = time(value, from, target, strictness)?;
             if target != Class::Date {
                 let unit = 10_i64.pow(6 - to.places().unwrap_or(6));
-                let start = if target == Class::Time { time.time_of_day() } else { time.0 };
+                let start = if target == Class::Time {
+                    time.time_of_day()
+                } else {
+                    time.0
+                };
                 time = Local((start + unit / 2).div_euclid(unit) * unit);
             }
             match target == Class::Time && time.0 >= DAY {
@@ -208,7 +221,10 @@ pub fn assign(value: Raw<'_>, from: Type, to: Type, column: &str) -> Result<Valu
             state::TRUNCATED_VALUE if to.class().is_number() => (state::INCORRECT_VALUE, "Incorrect value"),
             _ => (error.state, "Incorrect value"),
         };
-        Error::new(state, format_args!("{cause} for column '{column}': {}", error.message))
+        Error::new(
+            state,
+            format_args!("{cause} for column '{column}': {}", error.message),
+        )
     };
     stored(value, from, to).map_err(for_column)
 }
@@ -216,12 +232,17 @@ pub fn assign(value: Raw<'_>, from: Type, to: Type, column: &str) -> Result<Valu
 fn stored(value: Raw<'_>, from: Type, to: Type) -> Result<Value> {
     let (class, name, traits) = (from.class(), to.mysql_name(), to.traits);
     let misfit = |state| Error::new(state, format_args!("it does not fit {}", to.mysql_definition()));
-    let check = |fits: bool| fits.then_some(()).ok_or_else(|| misfit(state::NUMERIC_VALUE_OUT_OF_RANGE));
+    let check = |fits: bool| {
+        fits.then_some(())
+            .ok_or_else(|| misfit(state::NUMERIC_VALUE_OUT_OF_RANGE))
+    };
     let converted = match (class, name) {
         _ if value == Raw::Null => return Ok(Value::Null),
         (Class::Text | Class::Binary, Name::Bit) => {
             let mut bytes = raw::bytes(value)?.iter();
-            let bits = bytes.try_fold(0_i64, |bits, byte| Some(bits.checked_mul(256)? + i64::from(*byte)));
+            let bits = bytes.try_fold(0_i64, |bits, byte| {
+                Some(bits.checked_mul(256)? + i64::from(*byte))
+            });
             bits.ok_or_else(beyond_bigint)?.into_value()?
         }
         (Class::Text, _) if to.class() == Class::Integer => {

@@ -47,6 +47,10 @@ pub(super) fn scalar(text: &str) -> Result<(Value, Type)> {
         Jsonb::Number(number) if number.scale() > 0 => (number.to_float().into_value()?, Class::Double.ty()),
         Jsonb::Number(number) => (number.into_value()?, Class::Decimal.ty()),
         Jsonb::Bool(value) => (value.into_value()?, Class::Integer.ty()),
-        _ => return Err(Error::unsupported("JSON other than a number or a boolean as a number")),
+        _ => {
+            return Err(Error::unsupported(
+                "JSON other than a number or a boolean as a number",
+            ));
+        }
     })
 }

@@ -78,7 +78,12 @@ impl Executor {
     }
 
     /// Translates a statement for the schema that the connection last saw.
-    pub fn translate(&self, text: &str, zone: &Zone, declared: &[Option<Type>]) -> Result<Arc<Translation>, Error> {
+    pub fn translate(
+        &self,
+        text: &str,
+        zone: &Zone,
+        declared: &[Option<Type>],
+    ) -> Result<Arc<Translation>, Error> {
         self.belief.translate(text, zone.name(), declared, |schema| {
             let plan = orion_translate::translate(text, schema, zone, declared)?;
             Ok((plan.columns.iter().map(Column::typed).collect(), plan))
@@ -228,4 +233,3 @@ impl Executor {
         self.set(&name.to_lowercase(), value, duration)
     }
 }
-

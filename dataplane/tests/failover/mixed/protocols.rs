@@ -1,16 +1,20 @@
-//! Writes and reads through the PostgreSQL and Redis ports.
+//! Writes and reads through the PostgreSQL, MySQL, Redis and gRPC ports, and pulls as Turso Sync does.
 //!
-//! A write first adds an entry to a stream, with a script. One transaction in PostgreSQL's dialect then adds
-//! the row to the ledger and to a table of its own. So in every state of a database, those two tables have
-//! the same rows, and the stream has at least these.
+//! A write first adds an entry to a stream, with a script, and a row to a table of MySQL's dialect, which gRPC then
+//! changes. One transaction in PostgreSQL's dialect then adds the row to the ledger and to a table of its own. So in
+//! every state of a database, those two tables have the same rows, and the others have at least these.
 
 use super::model::Database;
 use super::world::{Server, World};
 use super::{POSTGRES_MARKER, REDIS_MARKER};
+use crate::mysql::Mysql;
 use crate::postgres::Postgres;
 use crate::resp::{Redis, encode};
 use crate::site::eventually;
 use orion_core::port::free_address;
+use prost::Message;
+use tonic::transport::Endpoint;
+use tonic_prost::ProstCodec;
 
 /// The rows of the writers and of the migrations are below this.
 const FIRST_ROW: i64 = 1 << 30;
@@ -21,6 +25,16 @@ const CREATE: &str = "CREATE TABLE IF NOT EXISTS sale (
         price numeric(6, 2) DEFAULT 10, at timestamptz DEFAULT now());
     CREATE OR REPLACE VIEW share AS SELECT n, round(price / 4, 2) AS part, at FROM sale";
 
+/// The key ignores case, as only MySQL's dialect makes it do.
+const CREATE_VISIT: &str = "CREATE TABLE IF NOT EXISTS visit (
+    code VARCHAR(30) NOT NULL UNIQUE, state ENUM('new', 'seen') NOT NULL, calls INT UNSIGNED NOT NULL DEFAULT 0)";
+
+#[derive(Message)]
+struct Stmt {
+    #[prost(string, tag = "1")]
+    sql: String,
+}
+
 const ADD_ONCE: &str = "if #redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1]) == 0 then
     redis.call('XADD', KEYS[1], ARGV[1], 'n', ARGV[2]) end return 1";
 
@@ -30,22 +44,33 @@ const PARTS: usize = 4;
 #[derive(Clone, Copy)]
 pub struct Ports {
     postgres: u16,
+    mysql: u16,
     redis: u16,
+    grpc: u16,
 }
 
 impl Ports {
     pub fn free() -> Ports {
         Ports {
             postgres: free_address().port(),
+            mysql: free_address().port(),
             redis: free_address().port(),
+            grpc: free_address().port(),
         }
     }
 
     pub fn configuration(self) -> String {
-        let Ports { postgres, redis } = self;
+        let Ports {
+            postgres,
+            mysql,
+            redis,
+            grpc,
+        } = self;
         format!(
             "postgres: {{listen: '127.0.0.1:{postgres}', dialect: postgres}}\n\
-             redis: {{listen: '127.0.0.1:{redis}'}}\n"
+             mysql: {{listen: '127.0.0.1:{mysql}'}}\n\
+             redis: {{listen: '127.0.0.1:{redis}'}}\n\
+             grpc: {{listen: '127.0.0.1:{grpc}'}}\n"
         )
     }
 
@@ -56,6 +81,26 @@ impl Ports {
             refused => refused,
         };
         replies + &client.error
+    }
+
+    async fn mysql(self, database: &Database, sql: &str) -> String {
+        match Mysql::log_in(self.mysql, database.name.as_str(), "").await {
+            Ok(mut client) => client.run(sql).await + &client.error,
+            Err(refusal) => refusal,
+        }
+    }
+
+    async fn grpc(self, database: &Database, sql: String) -> Result<(), String> {
+        let endpoint = Endpoint::try_from(format!("http://127.0.0.1:{}", self.grpc)).expect("a URL");
+        let mut client = tonic::client::Grpc::new(endpoint.connect().await.expect("connected"));
+        let mut request = tonic::Request::new(Stmt { sql });
+        (request.metadata_mut()).insert("x-namespace", database.name.as_str().parse().expect("a value"));
+        client.ready().await.expect("ready");
+        let path = "/orion.v1.Sql/Execute".parse().expect("a path");
+        let reply = client
+            .unary(request, path, ProstCodec::<Stmt, ()>::default())
+            .await;
+        reply.map(drop).map_err(|status| status.to_string())
     }
 
     async fn redis(self, database: &Database, command: &[&str]) -> String {
@@ -72,7 +117,7 @@ pub async fn write(world: &mut World) {
     }
 }
 
-/// Both steps can be repeated, because a move may end a connection.
+/// Each step can be repeated, because a move may end a connection.
 pub async fn write_to(world: &mut World, database: &Database) {
     world.protocol_writes += 1;
     let (row, ports) = (FIRST_ROW + world.protocol_writes, world.server_of(database).ports);
@@ -95,6 +140,19 @@ pub async fn write_to(world: &mut World, database: &Database) {
         .await
     };
     futures::future::join_all((0..PARTS).map(add)).await;
+    let upsert =
+        |code| format!("INSERT INTO visit (code) VALUES ('{code}{row}') ON DUPLICATE KEY UPDATE state = 2");
+    let sql = format!("{CREATE_VISIT}; BEGIN; {}; {}; COMMIT", upsert("é"), upsert("E"));
+    eventually("MySQL's transaction commits", async || {
+        let replies = ports.mysql(database, &sql).await;
+        replies.ends_with("ok 0").then_some(()).ok_or(replies)
+    })
+    .await;
+    let sql = format!("UPDATE visit SET calls = 1 WHERE code = 'e{row}'");
+    eventually("the call succeeds", async || {
+        ports.grpc(database, sql.clone()).await
+    })
+    .await;
     let sql = format!(
         "BEGIN; {CREATE}; INSERT INTO sale (n, note) VALUES ({row}, '{POSTGRES_MARKER}') ON CONFLICT DO NOTHING;
          INSERT INTO ledger (n) SELECT {row} EXCEPT SELECT n FROM ledger; COMMIT"
@@ -106,9 +164,30 @@ pub async fn write_to(world: &mut World, database: &Database) {
     })
     .await;
     database.ledger.acknowledge(row);
+    pull(world, database, row).await;
 }
 
-/// Asserts that both ports show the writes that are among the ledger's `rows`.
+/// The replica may be of an earlier database of this name, or of a state that a restore has undone.
+async fn pull(world: &mut World, database: &Database, row: i64) {
+    let (url, name) = (
+        world.server_of(database).site.url().to_owned(),
+        database.name.as_str(),
+    );
+    let replica = tokio::sync::Mutex::new(world.replicas.entry(name.to_owned()).or_default());
+    let file = eventually("the pull succeeds", async || {
+        replica.lock().await.update(&url, name).await.map(<[u8]>::to_vec)
+    })
+    .await;
+    let folder = tempfile::tempdir().expect("a folder");
+    std::fs::write(folder.path().join("copy"), file).expect("written");
+    let copy = rusqlite::Connection::open(folder.path().join("copy")).expect("a database");
+    let sql =
+        "SELECT (SELECT count(*) FROM ledger WHERE n = ?1), calls FROM visit WHERE code || '' = 'é' || ?1";
+    let found = copy.query_row(sql, [row], |it| Ok((it.get(0)?, it.get(1)?)));
+    assert_eq!(found, Ok((1, 1)), "the replica of {database} lacks {row}");
+}
+
+/// Asserts that the ports show the writes that are among the ledger's `rows`.
 pub async fn check(server: &Server, database: &Database, rows: &[i64]) {
     let rows = Vec::from_iter(rows.iter().filter(|row| **row > FIRST_ROW));
     if rows.is_empty() {
@@ -123,7 +202,14 @@ pub async fn check(server: &Server, database: &Database, rows: &[i64]) {
     );
     let entries = server.ports.redis(database, &["XRANGE", "sales", "-", "+"]).await;
     let parts = server.ports.redis(database, &["SMEMBERS", "parts"]).await;
+    let visits = (server.ports)
+        .mysql(database, "SELECT code, state, calls FROM visit WHERE code >= 'E'")
+        .await;
     for row in rows {
+        assert!(
+            visits.contains(&format!("é{row}|seen|1")),
+            "{database} lacks the visit {row}: {visits}"
+        );
         assert!(
             (0..PARTS).all(|part| parts.contains(&format!("{row}.{part}"))),
             "{database} lacks a part of {row}: {parts}"

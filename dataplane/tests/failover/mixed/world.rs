@@ -52,8 +52,10 @@ pub struct World {
     pub draining: Option<GroupName>,
     /// How many migrations the folder of migrations has.
     pub migrations: i64,
-    /// How many rows were written through the PostgreSQL and Redis ports.
+    /// How many rows were written through the other protocols.
     pub protocol_writes: i64,
+    /// The copies of Turso Sync's clients, by the name that they pull.
+    pub replicas: std::collections::BTreeMap<String, crate::sync::Replica>,
     pub files: TempDir,
     /// The database that an operation must pick, because it is moving.
     moving: watch::Sender<Option<DatabaseId>>,
@@ -161,6 +163,7 @@ impl World {
             remote: None,
             migrations: 0,
             protocol_writes: 0,
+            replicas: Default::default(),
             files: tempfile::tempdir().expect("a folder"),
             moving: watch::Sender::new(None),
             wrong_listings: BTreeSet::new(),

@@ -4,9 +4,9 @@ use super::coerce::common_type;
 use super::{Analyzer, Typed};
 use crate::Dialect;
 use crate::sql::list;
-use orion_pgtypes::mysql::Name;
 use orion_pgtypes::cast::Context;
 use orion_pgtypes::functions::like_to_glob;
+use orion_pgtypes::mysql::Name;
 use orion_pgtypes::{Base, Error, Result, Type, Value, array, state};
 use sqlparser::ast::{OrderByExpr, OrderBySort};
 
@@ -54,7 +54,9 @@ pub(super) fn keys(values: &[Typed]) -> Result<Vec<String>> {
 /// A term of ORDER BY. PostgreSQL sorts NULL after all values, and SQLite and MySQL before them.
 pub(super) fn sort_term(value: &Typed, order: &OrderByExpr, dialect: Dialect) -> Result<Option<String>> {
     if value.ty.traits.name == Some(Name::Enum) && value.stored.is_none() {
-        return Err(Error::unsupported("sorting by an enum that is a column of a view or a subquery"));
+        return Err(Error::unsupported(
+            "sorting by an enum that is a column of a view",
+        ));
     }
     let is_descending = match &order.options.sort {
         Some(OrderBySort::Using(_)) => return Err(Error::unsupported("ORDER BY with USING")),

@@ -55,7 +55,9 @@ impl Analyzer<'_> {
                 Join(JoinConstraint::None) | Inner(JoinConstraint::None) if !self.is_mysql() => {
                     return Err(Error::new(state::SYNTAX_ERROR, "JOIN needs ON or USING"));
                 }
-                Join(constraint) | Inner(constraint) | CrossJoin(constraint) | StraightJoin(constraint) => ("", constraint),
+                Join(constraint) | Inner(constraint) | CrossJoin(constraint) | StraightJoin(constraint) => {
+                    ("", constraint)
+                }
                 Left(constraint) | LeftOuter(constraint) => (" LEFT", constraint),
                 Right(constraint) | RightOuter(constraint) => (" RIGHT", constraint),
                 FullOuter(constraint) => (" FULL", constraint),
@@ -142,7 +144,11 @@ impl Analyzer<'_> {
                 partitions,
                 ..
             } if with_hints.is_empty() && partitions.is_empty() => (alias, self.table(&parts_of(name))?),
-            other @ (TableFactor::Table { .. } | TableFactor::Function { .. } | TableFactor::UNNEST { .. }) if self.is_mysql() => {
+            other @ (TableFactor::Table { .. }
+            | TableFactor::Function { .. }
+            | TableFactor::UNNEST { .. })
+                if self.is_mysql() =>
+            {
                 return Err(unsupported("in FROM, the item", other));
             }
             TableFactor::Table {
@@ -220,7 +226,10 @@ impl Analyzer<'_> {
             rename(&mut relation.columns, alias, self.dialect)?;
         }
         if self.is_mysql() {
-            let table = alias.as_ref().map(|it| &it.name.value).or(relation.table.as_ref());
+            let table = alias
+                .as_ref()
+                .map(|it| &it.name.value)
+                .or(relation.table.as_ref());
             let table = table.unwrap_or(&relation.name);
             (relation.columns.iter_mut()).for_each(|it| (it.ignores_case, it.table) = (true, table.clone()));
         }

@@ -7,6 +7,7 @@ use crate::reader::{given_name, name_of, unsupported};
 use crate::sql::{list, unless};
 use crate::{Column, Dialect, Effect};
 use orion_pgtypes::cast::Context;
+use orion_pgtypes::mysql::Name;
 use orion_pgtypes::{Base, Error, Result, Type, Value, state};
 use sqlparser::ast::{
     Cte, CteAsMaterialized, Expr, LimitClause, NonBlock, OrderByExpr, OrderByKind, Query, SetExpr,
@@ -79,6 +80,12 @@ pub(super) fn rebuild(
 pub(super) fn columns_of(fields: &[Field], alias: &str) -> Vec<Field> {
     rebuild(fields, &mut 0, &mut |number, value| Typed {
         is_never_null: value.is_never_null,
+        // An `enum` keeps its order.
+        stored: (value
+            .stored
+            .as_ref()
+            .filter(|_| value.ty.traits.name == Some(Name::Enum)))
+        .map(|it| it.replacen(&value.sql, &format!("{alias}.c{number}"), 1)),
         ..Typed::new(format!("{alias}.c{number}"), value.ty)
     })
 }

@@ -116,9 +116,15 @@ impl Analyzer<'_> {
         };
         // In MySQL, HAVING alone does not make one group of all rows.
         if self.is_mysql() && groups.is_empty() && self.scope().aggregates == 0 {
-            filter = [filter, having.take()].into_iter().flatten().reduce(|a, b| format!("{a} AND {b}"));
+            filter = [filter, having.take()]
+                .into_iter()
+                .flatten()
+                .reduce(|a, b| format!("{a} AND {b}"));
         }
         let is_grouped = !groups.is_empty() || having.is_some() || self.scope().aggregates > 0;
+        if is_grouped && self.is_mysql() && !self.scope().uses.is_empty() {
+            self.mysql_determine(select);
+        }
         if is_grouped {
             self.check_grouped()?;
         }
@@ -211,7 +217,11 @@ impl Analyzer<'_> {
     /// The value of a term that may name an item of the result list.
     fn term(&mut self, items: &mut [Field], expr: &Expr, clause: &str) -> Result<Typed> {
         let is_null = self.is_mysql() && matches!(expr, Expr::Value(it) if it.value == ast::Value::Null);
-        let Some(index) = (if is_null { None } else { named_item(items, expr, clause)? }) else {
+        let Some(index) = (if is_null {
+            None
+        } else {
+            named_item(items, expr, clause)?
+        }) else {
             let value = self.expr(expr)?;
             return self.settled(value);
         };
@@ -353,7 +363,13 @@ impl Analyzer<'_> {
             .iter()
             .map(key)
             .collect::<Result<Vec<_>>>()?;
-        let within = ordered(Rows::default(), &values(&rows, count..count + sort_count), order, self.dialect)?.rest;
+        let within = ordered(
+            Rows::default(),
+            &values(&rows, count..count + sort_count),
+            order,
+            self.dialect,
+        )?
+        .rest;
         let number = format!("row_number() OVER (PARTITION BY {}{within})", list(partition));
         rows.items
             .push(Field::new("", Typed::new(number, Base::Int8.ty())));
@@ -365,7 +381,12 @@ impl Analyzer<'_> {
     }
 }
 
-pub(super) fn ordered(mut rows: Rows, sorts: &[Typed], order: &[OrderByExpr], dialect: Dialect) -> Result<Rows> {
+pub(super) fn ordered(
+    mut rows: Rows,
+    sorts: &[Typed],
+    order: &[OrderByExpr],
+    dialect: Dialect,
+) -> Result<Rows> {
     let terms = sorts
         .iter()
         .zip(order)

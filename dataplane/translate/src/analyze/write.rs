@@ -155,7 +155,9 @@ impl<'a> Analyzer<'a> {
     pub(super) fn default(&mut self, table: &Table, position: usize) -> Result<String> {
         let column = &table.columns[position];
         let value = match column.clause(&Rule::Default) {
-            _ if column.numbering.is_some() && self.is_mysql() => Typed::constant(Value::Null, Base::Unknown.ty()),
+            _ if column.numbering.is_some() && self.is_mysql() => {
+                Typed::constant(Value::Null, Base::Unknown.ty())
+            }
             _ if column.numbering.is_some() => return Ok("NULL".to_owned()),
             None if self.is_mysql() && column.is_required() => return super::mysql::implicit_default(column),
             Some(clause) => match clause
@@ -256,7 +258,10 @@ impl<'a> Analyzer<'a> {
             let uses_clock = column
                 .clause(&Rule::Default)
                 .is_some_and(|it| it.source.is_some() && it.expression.contains("'now'"));
-            let lacks_default = column.clause(&Rule::Default).or(column.clause(&Rule::Generated)).is_none();
+            let lacks_default = column
+                .clause(&Rule::Default)
+                .or(column.clause(&Rule::Generated))
+                .is_none();
             let is_needed = uses_clock
                 || count == 0
                 || (table.rowid() == Some(position) && column.numbering.is_none())

@@ -15,7 +15,9 @@ impl Change<'_> {
         reader.take("ONLY");
         let name = match self.schema.table(&reader.path()?) {
             // Its notes have sources in MySQL's dialect.
-            Ok(table) if table.is_mysql() => return Err(Error::unsupported("ALTER TABLE of a table from MySQL's dialect")),
+            Ok(table) if table.is_mysql() => {
+                return Err(Error::unsupported("ALTER TABLE of a table from MySQL's dialect"));
+            }
             Ok(table) => table.name.clone(),
             Err(error) => {
                 self.excuse(is_optional, error)?;

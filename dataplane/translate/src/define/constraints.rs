@@ -123,21 +123,21 @@ fn is_comparable(left: Type, right: Type) -> bool {
 
 /// Adds a foreign key. `body` starts with REFERENCES.
 pub(super) fn add_reference(draft: &mut Draft, name: &str, columns: &[String], body: &str) {
-                match (
-                    columns,
-                    columns.first().and_then(|name| draft.table.position(name)),
-                ) {
-                    ([only], Some(position)) => draft.table.columns[position].clauses.push(Clause::parse(
-                        Some(name),
-                        body,
-                        Some(only),
-                    )),
-                    _ => draft.table.constraints.push(Clause::parse(
-                        Some(name),
-                        &format!("FOREIGN KEY ({}) {body}", names(columns)),
-                        None,
-                    )),
-                }
+    match (
+        columns,
+        columns.first().and_then(|name| draft.table.position(name)),
+    ) {
+        ([only], Some(position)) => {
+            draft.table.columns[position]
+                .clauses
+                .push(Clause::parse(Some(name), body, Some(only)))
+        }
+        _ => draft.table.constraints.push(Clause::parse(
+            Some(name),
+            &format!("FOREIGN KEY ({}) {body}", names(columns)),
+            None,
+        )),
+    }
 }
 
 /// The names as the table spells them.
@@ -254,7 +254,11 @@ impl Change<'_> {
                 };
                 let referenced = self.referenced(&parent, &referenced, &draft.table, &columns)?;
                 let name = self.name_for(draft, name, &columns, "fkey")?;
-                let body = format!("REFERENCES {} ({}){options}", quoted(&parent.table.name), names(&referenced));
+                let body = format!(
+                    "REFERENCES {} ({}){options}",
+                    quoted(&parent.table.name),
+                    names(&referenced)
+                );
                 add_reference(draft, &name, &columns, &body);
             }
         }

@@ -2,10 +2,10 @@
 
 use super::alter::no_constraint;
 use super::{Change, Draft};
+use crate::Dialect;
 use crate::reader::Reader;
 use crate::schema::tokens::words;
 use crate::schema::{Clause, Index, PUBLIC, Role, Rule, Schema, Table};
-use crate::Dialect;
 use crate::sql::quoted;
 use orion_pgtypes::{Error, Result, state};
 

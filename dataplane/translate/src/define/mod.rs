@@ -15,12 +15,12 @@ mod redefine;
 pub(crate) use maintain::set_sequence;
 pub(crate) use mysql::collated;
 
-use crate::mysql::Modes;
-use crate::{Dialect, Effect};
 use crate::analyze::{Analyzer, Destination};
+use crate::mysql::Modes;
 use crate::reader::Reader;
 use crate::schema::{Index, Schema, Table};
 use crate::sql::quoted;
+use crate::{Dialect, Effect};
 use orion_pgtypes::{Error, Result, Zone, state};
 
 pub(crate) struct Change<'a> {

@@ -51,7 +51,9 @@ const RELATIONS: [(&str, &str); 20] = [
 
 pub(crate) fn find(path: &[String]) -> Option<Entry> {
     let [schema, wanted] = path else { return None };
-    let index = RELATIONS.iter().position(|it| it.0.eq_ignore_ascii_case(wanted))?;
+    let index = RELATIONS
+        .iter()
+        .position(|it| it.0.eq_ignore_ascii_case(wanted))?;
     let (name, columns) = RELATIONS[index];
     (schema == "information_schema").then_some(Entry {
         name,
@@ -68,15 +70,27 @@ pub(crate) fn rows(schema: &Schema) -> Vec<Arc<str>> {
     for name in ["information_schema", schema.database()] {
         all.add("SCHEMATA", json!(["def", name, "utf8mb4", CASELESS, null, "NO"]));
     }
-    all.add("COLLATIONS", json!([CASELESS, "utf8mb4", 255, "Yes", "Yes", 0, "NO PAD"]));
-    all.add("COLLATIONS", json!([BINARY, "utf8mb4", 309, "", "Yes", 1, "NO PAD"]));
+    all.add(
+        "COLLATIONS",
+        json!([CASELESS, "utf8mb4", 255, "Yes", "Yes", 0, "NO PAD"]),
+    );
+    all.add(
+        "COLLATIONS",
+        json!([BINARY, "utf8mb4", 309, "", "Yes", 1, "NO PAD"]),
+    );
     all.add("CHARACTER_SETS", json!(["utf8mb4", CASELESS, "UTF-8 Unicode", 4]));
-    all.add("ENGINES", json!(["InnoDB", "DEFAULT", "Orion", "YES", "NO", "YES"]));
+    all.add(
+        "ENGINES",
+        json!(["InnoDB", "DEFAULT", "Orion", "YES", "NO", "YES"]),
+    );
     for table in schema.tables.values().filter(|it| !schema.is_shadow(it)) {
         all.table(table);
     }
     let of = |name: &str| Vec::from_iter(all.rows.iter().filter(|it| it.0 == name).map(|it| &it.1));
-    RELATIONS.iter().map(|it| json!(of(it.0)).to_string().into()).collect()
+    RELATIONS
+        .iter()
+        .map(|it| json!(of(it.0)).to_string().into())
+        .collect()
 }
 
 struct Rows<'a> {

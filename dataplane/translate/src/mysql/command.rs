@@ -9,9 +9,15 @@ use orion_pgtypes::{Error, Result, Value, state};
 use sqlparser::ast::{self, Expr};
 use sqlparser::tokenizer::Token;
 
-const FIRST_WORDS: &str = "BEGIN START COMMIT ROLLBACK SAVEPOINT RELEASE SET USE KILL LOCK UNLOCK SHOW CREATE";
+const FIRST_WORDS: &str =
+    "BEGIN START COMMIT ROLLBACK SAVEPOINT RELEASE SET USE KILL LOCK UNLOCK SHOW CREATE";
 
-const LEVELS: [&str; 4] = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
+const LEVELS: [&str; 4] = [
+    "READ UNCOMMITTED",
+    "READ COMMITTED",
+    "REPEATABLE READ",
+    "SERIALIZABLE",
+];
 
 /// What a statement asks of the connection.
 #[derive(Debug, PartialEq)]
@@ -79,7 +85,9 @@ impl Command {
         if is_among(first, "SELECT") && !words.any(|word| is_among(word, "FROM (")) {
             return Ok(reader::read_in(Dialect::Mysql, text, constants).unwrap_or(Command::Sql));
         }
-        if !is_among(first, FIRST_WORDS) || (is_among(first, "CREATE") && !is_among(second, "DATABASE SCHEMA")) {
+        if !is_among(first, FIRST_WORDS)
+            || (is_among(first, "CREATE") && !is_among(second, "DATABASE SCHEMA"))
+        {
             return Ok(Command::Sql);
         }
         reader::read_in(Dialect::Mysql, text, command)
@@ -125,7 +133,11 @@ fn command(reader: &mut Reader) -> Result<Command> {
             Command::Sql
         }
         ("SHOW", kind) => {
-            let prefix = if kind.starts_with("GLOBAL") { "@@global." } else { "@@" };
+            let prefix = if kind.starts_with("GLOBAL") {
+                "@@global."
+            } else {
+                "@@"
+            };
             Command::ShowVariables(prefix, super::show::filter(reader, "Variable_name")?)
         }
         ("CREATE", _) => {
@@ -134,17 +146,26 @@ fn command(reader: &mut Reader) -> Result<Command> {
             Command::RequireDatabase(name)
         }
         _ if reader.sees("CREATE") => {
-            return Err(Error::unsupported("CREATE DATABASE (run `orion db create` instead)"));
+            return Err(Error::unsupported(
+                "CREATE DATABASE (run `orion db create` instead)",
+            ));
         }
         _ => return Err(reader.unexpected()),
     })
 }
 
 fn characteristic(reader: &mut Reader, prefix: &str) -> Result<(String, Operand)> {
-    let (name, value) = match reader.take_any(&["READ ONLY", "READ WRITE", "ISOLATION LEVEL", "WITH CONSISTENT SNAPSHOT"]) {
+    let (name, value) = match reader.take_any(&[
+        "READ ONLY",
+        "READ WRITE",
+        "ISOLATION LEVEL",
+        "WITH CONSISTENT SNAPSHOT",
+    ]) {
         Some("READ ONLY") => ("transaction_read_only", "ON"),
         Some("READ WRITE") => ("transaction_read_only", "OFF"),
-        Some("ISOLATION LEVEL") if let Some(level) = reader.take_any(&LEVELS) => ("transaction_isolation", level),
+        Some("ISOLATION LEVEL") if let Some(level) = reader.take_any(&LEVELS) => {
+            ("transaction_isolation", level)
+        }
         Some("WITH CONSISTENT SNAPSHOT") => ("consistent_snapshot", "ON"),
         _ => return Err(reader.unexpected()),
     };
@@ -160,13 +181,16 @@ fn set(reader: &mut Reader) -> Result<Vec<(String, Operand)>> {
     reader.list(&mut |reader| {
         if reader.take_any(&["NAMES", "CHARACTER SET", "CHARSET"]).is_some() {
             let name = reader.constant()?;
-            assignments.extend(["client", "results"].map(|it| (format!("@@character_set_{it}"), word(&name))));
+            assignments
+                .extend(["client", "results"].map(|it| (format!("@@character_set_{it}"), word(&name))));
             if reader.take("COLLATE") {
                 assignments.push(("@@collation_connection".to_owned(), word(&reader.constant()?)));
             }
             return Ok(());
         }
-        let is_global = reader.take_any(&["SESSION", "LOCAL", "GLOBAL", "PERSIST"]).is_some_and(|it| is_among(it, "GLOBAL PERSIST"));
+        let is_global = reader
+            .take_any(&["SESSION", "LOCAL", "GLOBAL", "PERSIST"])
+            .is_some_and(|it| is_among(it, "GLOBAL PERSIST"));
         let name = match reader.parser.peek_token_ref().token {
             Token::Placeholder(_) => variable(reader.spelled(Reader::skip)?.1.as_bytes()),
             _ if is_global => format!("@@global.{}", reader.name()?.to_lowercase()),
@@ -196,7 +220,9 @@ fn operand(expr: &Expr, text: &str) -> Operand {
     match &literal.value {
         ast::Value::Null => Operand::Constant(Value::Null),
         ast::Value::Boolean(value) => Operand::Constant(Value::Integer((*value).into())),
-        ast::Value::Number(digits, _) if let Ok(integer) = digits.parse() => Operand::Constant(Value::Integer(integer)),
+        ast::Value::Number(digits, _) if let Ok(integer) = digits.parse() => {
+            Operand::Constant(Value::Integer(integer))
+        }
         ast::Value::SingleQuotedString(text) => word(text),
         ast::Value::Placeholder(_) if !text.starts_with('?') => Operand::Variable(variable(text.as_bytes())),
         _ => Operand::Expression(text.to_owned()),
@@ -207,10 +233,17 @@ fn constants(reader: &mut Reader) -> Result<Command> {
     reader.expect("SELECT")?;
     let items = reader.list(&mut |reader| {
         let (expr, text) = reader.spelled(Reader::expr)?;
-        let alias = reader.take("AS").then(|| reader.parser.parse_identifier().map_err(syntax));
+        let alias = reader
+            .take("AS")
+            .then(|| reader.parser.parse_identifier().map_err(syntax));
         match operand(&expr, &text) {
             Operand::Expression(_) => Err(Error::new(state::SYNTAX_ERROR, "no constant")),
-            value => Ok((alias.transpose()?.map_or(crate::analyze::label_of(&expr, &text), |it| it.value), value)),
+            value => Ok((
+                alias
+                    .transpose()?
+                    .map_or(crate::analyze::label_of(&expr, &text), |it| it.value),
+                value,
+            )),
         }
     })?;
     match reader.take("LIMIT") && reader.constant()? != "1" {

@@ -19,13 +19,23 @@ pub(crate) fn key_name(key: &Index) -> &str {
 /// The keys of a table in MySQL's order.
 pub(crate) fn keys(schema: &Schema, table: &Table) -> Vec<Index> {
     let mut keys = schema.keys(table);
-    keys.sort_by_key(|key| (key.role != Role::Primary, !key.is_unique, !is_required(table, key)  && key.is_unique));
+    keys.sort_by_key(|key| {
+        (
+            key.role != Role::Primary,
+            !key.is_unique,
+            !is_required(table, key) && key.is_unique,
+        )
+    });
     keys
 }
 
 /// Whether no column of a key can be NULL.
 pub(crate) fn is_required(table: &Table, key: &Index) -> bool {
-    let is_required = |name: &String| table.position(name).is_some_and(|at| table.columns[at].is_required());
+    let is_required = |name: &String| {
+        table
+            .position(name)
+            .is_some_and(|at| table.columns[at].is_required())
+    };
     key.predicate.is_none() && key.columns().is_some_and(|names| names.iter().all(is_required))
 }
 
@@ -35,12 +45,19 @@ pub(super) fn collation(ty: Type) -> Option<&'static str> {
 }
 
 pub(super) fn table_collation(table: &Table) -> &'static str {
-    if table.extras.is_caseless { CASELESS } else { BINARY }
+    if table.extras.is_caseless {
+        CASELESS
+    } else {
+        BINARY
+    }
 }
 
 pub(super) fn column_type(column: &Column) -> String {
     match column.ty.traits.name {
-        Some(Name::Enum) => format!("enum({})", Vec::from_iter(column.extras.members.iter().map(|it| string(it))).join(",")),
+        Some(Name::Enum) => format!(
+            "enum({})",
+            Vec::from_iter(column.extras.members.iter().map(|it| string(it))).join(",")
+        ),
         _ => column.ty.mysql_definition(),
     }
 }
@@ -55,9 +72,10 @@ pub(super) fn default(column: &Column) -> Option<(String, bool)> {
     let text = source(column.clause(&Rule::Default)?);
     Some(match text.strip_prefix('(').and_then(|it| it.strip_suffix(')')) {
         Some(expression) => (expression.to_owned(), true),
-        None if text.len() > 1 && text.starts_with('\'') && text.ends_with('\'') => {
-            (String::from_utf8_lossy(&unquoted(text.as_bytes())).into_owned(), false)
-        }
+        None if text.len() > 1 && text.starts_with('\'') && text.ends_with('\'') => (
+            String::from_utf8_lossy(&unquoted(text.as_bytes())).into_owned(),
+            false,
+        ),
         None => (text.to_owned(), text.starts_with("CURRENT_")),
     })
 }
@@ -74,7 +92,10 @@ fn column(table: &Table, column: &Column) -> String {
     let (name, generated) = (column.ty.mysql_name(), column.clause(&Rule::Generated));
     let own = collation(column.ty).filter(|it| *it != table_collation(table));
     let shows_null = !column.is_required() && !name.is_long() && generated.is_none();
-    let default = column.clause(&Rule::Default).map(source).or(shows_null.then_some("NULL"));
+    let default = column
+        .clause(&Rule::Default)
+        .map(source)
+        .or(shows_null.then_some("NULL"));
     let parts = [
         Some(format!("  {} {}", quoted(&column.name), column_type(column))),
         own.map(|it| format!("CHARACTER SET utf8mb4 COLLATE {it}")),
@@ -86,19 +107,27 @@ fn column(table: &Table, column: &Column) -> String {
         default.map(|it| format!("DEFAULT {it}")),
         (column.extras.updates_time).then(|| format!("ON UPDATE {}", clock(column.ty))),
         column.numbering.map(|_| "AUTO_INCREMENT".to_owned()),
-        Some(&column.extras.comment).filter(|it| !it.is_empty()).map(|it| format!("COMMENT {}", string(it))),
+        Some(&column.extras.comment)
+            .filter(|it| !it.is_empty())
+            .map(|it| format!("COMMENT {}", string(it))),
     ];
     Vec::from_iter(parts.into_iter().flatten()).join(" ")
 }
 
 fn key(key: &Index) -> String {
     let parts = key.parts.iter().map(|part| {
-        let name = part.column().map_or_else(|| format!("({})", part.sql), |it| quoted(&it));
+        let name = part
+            .column()
+            .map_or_else(|| format!("({})", part.sql), |it| quoted(&it));
         name + if part.is_descending { " DESC" } else { "" }
     });
     let head = match key.role {
         Role::Primary => "PRIMARY KEY".to_owned(),
-        _ => format!("{}KEY {}", if key.is_unique { "UNIQUE " } else { "" }, quoted(key_name(key))),
+        _ => format!(
+            "{}KEY {}",
+            if key.is_unique { "UNIQUE " } else { "" },
+            quoted(key_name(key))
+        ),
     };
     format!("  {head} ({})", Vec::from_iter(parts).join(","))
 }
@@ -108,7 +137,11 @@ pub(super) fn create(schema: &Schema, table: &Table) -> String {
     if let Some(view) = &table.view {
         let columns = Vec::from_iter(table.columns.iter().map(|it| it.name.clone()));
         let query = view.source.as_ref().unwrap_or(&view.query);
-        return format!("CREATE VIEW {} ({}) AS {query}", quoted(&table.name), names(&columns));
+        return format!(
+            "CREATE VIEW {} ({}) AS {query}",
+            quoted(&table.name),
+            names(&columns)
+        );
     }
     let mut lines = Vec::from_iter(table.columns.iter().map(|it| column(table, it)));
     lines.extend(keys(schema, table).iter().map(key));
@@ -120,7 +153,9 @@ pub(super) fn create(schema: &Schema, table: &Table) -> String {
             Rule::Check => lines.push(format!("  CONSTRAINT {name} CHECK ({})", source(clause))),
             Rule::Foreign(to) => {
                 let actions = [("DELETE", to.on_delete.0), ("UPDATE", to.on_update.0)].into_iter();
-                let actions = actions.filter(|it| it.1 != "NO ACTION").map(|it| format!(" ON {} {}", it.0, it.1));
+                let actions = actions
+                    .filter(|it| it.1 != "NO ACTION")
+                    .map(|it| format!(" ON {} {}", it.0, it.1));
                 lines.push(format!(
                     "  CONSTRAINT {name} FOREIGN KEY ({}) REFERENCES {} ({}){}",
                     names(&clause.columns),
@@ -138,6 +173,8 @@ pub(super) fn create(schema: &Schema, table: &Table) -> String {
         quoted(&table.name),
         lines.join(",\n"),
         table_collation(table),
-        comment.map(|it| format!(" COMMENT={}", string(it))).unwrap_or_default()
+        comment
+            .map(|it| format!(" COMMENT={}", string(it)))
+            .unwrap_or_default()
     )
 }

@@ -19,7 +19,9 @@ const VARIABLES: [&str; 10] = [
     "version",
 ];
 
-const SYMBOLS: [&str; 12] = ["<=>", "->>", "->", "<=", ">=", "<>", "!=", "<<", ">>", "||", "&&", ":="];
+const SYMBOLS: [&str; 12] = [
+    "<=>", "->>", "->", "<=", ">=", "<>", "!=", "<<", ">>", "||", "&&", ":=",
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -94,7 +96,12 @@ pub(crate) fn unquoted(lexeme: &[u8]) -> Vec<u8> {
 /// Writes a string literal.
 pub fn string(text: &str) -> String {
     let text = text.replace('\\', r"\\").replace('\'', "''");
-    format!("'{}'", text.replace('\n', r"\n").replace('\r', r"\r").replace('\0', r"\0"))
+    format!(
+        "'{}'",
+        text.replace('\n', r"\n")
+            .replace('\r', r"\r")
+            .replace('\0', r"\0")
+    )
 }
 
 pub(crate) fn quoted(name: &str) -> String {
@@ -137,8 +144,12 @@ impl<'a> Lexer<'a> {
     fn lexeme(&self, rest: &[u8]) -> Option<(Kind, usize)> {
         let follows_dot = self.previous.1 == b".";
         let follows_name = matches!(self.previous.0, Kind::Word | Kind::Quoted)
-            && self.bytes[..self.at].last().is_some_and(|it| is_word(*it) || *it == b'`');
-        let (word, digits) = (run(rest, 0, is_word), |from| run(rest, from, |it| it.is_ascii_digit()));
+            && self.bytes[..self.at]
+                .last()
+                .is_some_and(|it| is_word(*it) || *it == b'`');
+        let (word, digits) = (run(rest, 0, is_word), |from| {
+            run(rest, from, |it| it.is_ascii_digit())
+        });
         Some(match rest {
             [b'/', b'*', ..] => return None,
             [b'`', ..] => (Kind::Quoted, quoted_length(rest)?),
@@ -146,11 +157,18 @@ impl<'a> Lexer<'a> {
             [b'x' | b'X', b'\'', ..] => (Kind::Hex, 1 + quoted_length(&rest[1..])?),
             [b'b' | b'B', b'\'', ..] => (Kind::Bits, 1 + quoted_length(&rest[1..])?),
             [b'@', b'`' | b'\'' | b'"', ..] => (Kind::Variable, 1 + quoted_length(&rest[1..])?),
-            [b'@', ..] => (Kind::Variable, run(rest, 0, |it| is_word(it) || matches!(it, b'@' | b'.'))),
+            [b'@', ..] => (
+                Kind::Variable,
+                run(rest, 0, |it| is_word(it) || matches!(it, b'@' | b'.')),
+            ),
             [b'?', ..] => (Kind::Mark, digits(1)),
             _ if follows_dot && word > 0 => (Kind::Word, word),
-            [b'0', b'x', ..] if word > 2 && rest[2..word].iter().all(u8::is_ascii_hexdigit) => (Kind::Hex, word),
-            [b'0', b'b', ..] if word > 2 && run(rest, 2, |it| matches!(it, b'0' | b'1')) == word => (Kind::Bits, word),
+            [b'0', b'x', ..] if word > 2 && rest[2..word].iter().all(u8::is_ascii_hexdigit) => {
+                (Kind::Hex, word)
+            }
+            [b'0', b'b', ..] if word > 2 && run(rest, 2, |it| matches!(it, b'0' | b'1')) == word => {
+                (Kind::Bits, word)
+            }
             [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] if !follows_name => {
                 let mut end = digits(0);
                 if rest.get(end) == Some(&b'.') {
@@ -166,7 +184,9 @@ impl<'a> Lexer<'a> {
             _ if word > 0 => {
                 let call = rest[word..].trim_ascii_start().strip_prefix(b"(");
                 let is_variable = || {
-                    VARIABLES.iter().any(|it| rest[..word].eq_ignore_ascii_case(it.as_bytes()))
+                    VARIABLES
+                        .iter()
+                        .any(|it| rest[..word].eq_ignore_ascii_case(it.as_bytes()))
                         && !self.previous.1.eq_ignore_ascii_case(b"into")
                 };
                 match call.and_then(|it| it.trim_ascii_start().strip_prefix(b")")) {

@@ -56,7 +56,12 @@ pub fn translate(text: &str, schema: &Schema, modes: Modes, slots: &[Option<Type
     Ok(statement::bind(plan, steps, schema))
 }
 
-fn steps(reader: &mut Reader, analyzer: &mut Analyzer<'_>, schema: &Schema, zone: &Zone) -> Result<Vec<String>> {
+fn steps(
+    reader: &mut Reader,
+    analyzer: &mut Analyzer<'_>,
+    schema: &Schema,
+    zone: &Zone,
+) -> Result<Vec<String>> {
     if reader.take_any(&["EXPLAIN", "DESCRIBE", "DESC"]).is_some() {
         let steps = rows(reader, analyzer)?;
         let sql = &steps[steps.len() / 2];
@@ -74,7 +79,9 @@ fn steps(reader: &mut Reader, analyzer: &mut Analyzer<'_>, schema: &Schema, zone
         return Err(Error::new(state::SYNTAX_ERROR, message));
     }
     let words = [reader.name()?, reader.name().unwrap_or_default()];
-    Err(Error::unsupported(words.join(" ").trim_end().to_ascii_uppercase()))
+    Err(Error::unsupported(
+        words.join(" ").trim_end().to_ascii_uppercase(),
+    ))
 }
 
 fn rows(reader: &mut Reader, analyzer: &mut Analyzer<'_>) -> Result<Vec<String>> {

@@ -28,7 +28,11 @@ pub enum Slot {
 pub(super) fn variable(lexeme: &[u8]) -> String {
     let name = match lexeme {
         [b'@', b'`' | b'\'' | b'"', ..] => [b"@".to_vec(), unquoted(&lexeme[1..])].concat(),
-        _ => lexeme.iter().copied().filter(|it| !it.is_ascii_whitespace()).collect(),
+        _ => lexeme
+            .iter()
+            .copied()
+            .filter(|it| !it.is_ascii_whitespace())
+            .collect(),
     };
     let name = String::from_utf8_lossy(&name).to_lowercase();
     match name.strip_prefix("@@session.").or(name.strip_prefix("@@local.")) {

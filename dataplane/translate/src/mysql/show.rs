@@ -40,7 +40,10 @@ const SHOWS: [(&str, &str, &str); 17] = [
 pub(super) fn query(text: &str, schema: &Schema) -> Result<Option<String>> {
     let mut words = Lexer::new(text.as_bytes()).map(|it| &text[it.1]);
     let (first, second) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-    let explains = is_among(second, "SELECT INSERT REPLACE UPDATE DELETE WITH ( ANALYZE FORMAT");
+    let explains = is_among(
+        second,
+        "SELECT INSERT REPLACE UPDATE DELETE WITH ( ANALYZE FORMAT",
+    );
     if is_among(first, "SHOW") || (is_among(first, "DESCRIBE DESC EXPLAIN") && !explains) {
         return reader::read_in(Dialect::Mysql, text, |reader| show(reader, schema)).map(Some);
     }
@@ -50,7 +53,11 @@ pub(super) fn query(text: &str, schema: &Schema) -> Result<Option<String>> {
 /// Reads LIKE or WHERE, and returns a WHERE clause or nothing.
 pub(super) fn filter(reader: &mut Reader, column: &str) -> Result<String> {
     Ok(match reader.take_any(&["LIKE", "WHERE"]) {
-        Some("LIKE") => format!("WHERE {} LIKE {}", quoted(column), reader.spelled(Reader::expr)?.1),
+        Some("LIKE") => format!(
+            "WHERE {} LIKE {}",
+            quoted(column),
+            reader.spelled(Reader::expr)?.1
+        ),
         Some(_) => format!("WHERE {}", reader.spelled(Reader::expr)?.1),
         None => String::new(),
     })
@@ -59,11 +66,16 @@ pub(super) fn filter(reader: &mut Reader, column: &str) -> Result<String> {
 fn show(reader: &mut Reader, schema: &Schema) -> Result<String> {
     let is_show = reader.take_any(&["SHOW", "DESCRIBE", "DESC", "EXPLAIN"]) == Some("SHOW");
     let found = match is_show {
-        true => SHOWS.iter().find(|it| it.0.split(',').any(|words| reader.take(words))),
+        true => SHOWS
+            .iter()
+            .find(|it| it.0.split(',').any(|words| reader.take(words))),
         false => SHOWS.iter().find(|it| it.1 == "COLUMNS"),
     };
     let Some(mut kind) = found.copied() else {
-        return Err(Error::unsupported(format_args!("SHOW {}", reader.name()?.to_ascii_uppercase())));
+        return Err(Error::unsupported(format_args!(
+            "SHOW {}",
+            reader.name()?.to_ascii_uppercase()
+        )));
     };
     let (relation, mut path) = (kind.1, Vec::new());
     if matches!(relation, "COLUMNS" | "STATISTICS" | "_DEFINITIONS") {
@@ -79,7 +91,9 @@ fn show(reader: &mut Reader, schema: &Schema) -> Result<String> {
         let table = schema.table(&path)?;
         own = format!("WHERE TABLE_NAME = {} COLLATE utf8mb4_bin", string(&table.name));
         match (kind.0, &table.view) {
-            ("CREATE TABLE", Some(_)) => kind = *SHOWS.iter().find(|it| it.0 == "CREATE VIEW").unwrap_or(&kind),
+            ("CREATE TABLE", Some(_)) => {
+                kind = *SHOWS.iter().find(|it| it.0 == "CREATE VIEW").unwrap_or(&kind)
+            }
             ("CREATE VIEW", None) => return Err(Error::unsupported("SHOW CREATE VIEW of a table")),
             _ => {}
         }
@@ -87,7 +101,13 @@ fn show(reader: &mut Reader, schema: &Schema) -> Result<String> {
     let columns = kind.2.split(',').map(|it| it.split_once('=').unwrap_or((it, it)));
     let named = |(name, source): (&str, &'static str)| (name.replace("{}", schema.database()), source);
     let columns: Vec<(String, &str)> = columns.map(named).collect();
-    let items = list(columns.iter().map(|(name, source)| format!("`{source}` AS {}", quoted(name))));
+    let items = list(
+        columns
+            .iter()
+            .map(|(name, source)| format!("`{source}` AS {}", quoted(name))),
+    );
     let filter = filter(reader, &columns[0].0)?;
-    Ok(format!("SELECT * FROM (SELECT {items} FROM information_schema.{relation} {own}) AS shown {filter}"))
+    Ok(format!(
+        "SELECT * FROM (SELECT {items} FROM information_schema.{relation} {own}) AS shown {filter}"
+    ))
 }

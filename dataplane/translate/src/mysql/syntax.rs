@@ -37,7 +37,8 @@ const REWRITES: [(&str, &str); 6] = [
 /// The words that may come before the result list of a SELECT, and those that end it.
 const MODIFIERS: &str = "ALL DISTINCT DISTINCTROW HIGH_PRIORITY STRAIGHT_JOIN SQL_SMALL_RESULT SQL_BIG_RESULT \
     SQL_BUFFER_RESULT SQL_NO_CACHE SQL_CALC_FOUND_ROWS";
-const CLAUSES: &str = "FROM WHERE GROUP HAVING WINDOW ORDER LIMIT UNION EXCEPT INTERSECT FOR LOCK INTO ON ) ;";
+const CLAUSES: &str =
+    "FROM WHERE GROUP HAVING WINDOW ORDER LIMIT UNION EXCEPT INTERSECT FOR LOCK INTO ON ) ;";
 
 /// The words before a string that name its character set. A statement is always in UTF-8.
 const INTRODUCERS: &str = "N _utf8 _utf8mb3 _utf8mb4 _binary";
@@ -58,7 +59,9 @@ pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan
         };
         let previous = tokens.last().map(|it| &it.token);
         let introducer = match previous {
-            Some(Token::Word(word)) if matches!(kind, Kind::Text | Kind::Hex) && word.quote_style.is_none() => {
+            Some(Token::Word(word))
+                if matches!(kind, Kind::Text | Kind::Hex) && word.quote_style.is_none() =>
+            {
                 let is_adjacent = word.value.len() > 1 || source[..at.start].ends_with(['n', 'N']);
                 (is_adjacent && is_among(&word.value, INTRODUCERS)).then(|| word.value.to_ascii_lowercase())
             }
@@ -71,7 +74,9 @@ pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan
                 Token::make_word(lexeme, Some('`'))
             }
             Kind::Word => Token::make_word(lexeme, None),
-            Kind::Quoted => Token::make_word(&String::from_utf8_lossy(&unquoted(lexeme.as_bytes())), Some('`')),
+            Kind::Quoted => {
+                Token::make_word(&String::from_utf8_lossy(&unquoted(lexeme.as_bytes())), Some('`'))
+            }
             Kind::Text => match String::from_utf8(unquoted(lexeme.as_bytes())).map_err(|_| invalid())? {
                 text if text.contains('\0') || introducer.as_deref() == Some("_binary") => {
                     Token::HexStringLiteral(text::hex(text.as_bytes()))
@@ -79,7 +84,9 @@ pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan
                 text => Token::SingleQuotedString(text),
             },
             Kind::Hex if introducer.as_ref().is_some_and(|it| it != "_binary") => return Err(invalid()),
-            Kind::Hex if lexeme.starts_with('0') => Token::HexStringLiteral("0".repeat(lexeme.len() % 2) + digits()),
+            Kind::Hex if lexeme.starts_with('0') => {
+                Token::HexStringLiteral("0".repeat(lexeme.len() % 2) + digits())
+            }
             Kind::Hex if digits().len() % 2 == 0 && digits().bytes().all(|it| it.is_ascii_hexdigit()) => {
                 Token::HexStringLiteral(digits().to_owned())
             }
@@ -94,13 +101,21 @@ pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan
                 "&&" => Token::make_keyword("AND"),
                 "||" => Token::make_keyword("OR"),
                 ":=" => Token::Assignment,
-                _ => SYMBOLS.iter().find(|it| it.0 == lexeme).ok_or_else(invalid)?.1.clone(),
+                _ => SYMBOLS
+                    .iter()
+                    .find(|it| it.0 == lexeme)
+                    .ok_or_else(invalid)?
+                    .1
+                    .clone(),
             },
             Kind::Hex | Kind::Unclosed => return Err(invalid()),
         };
         let introducer = tokens.pop_if(|_| introducer.is_some());
         let start = introducer.map_or(Location::new(1, at.start as u64), |it| it.span.start);
-        tokens.push(TokenWithSpan::new(token, Span::new(start, Location::new(1, at.end as u64))));
+        tokens.push(TokenWithSpan::new(
+            token,
+            Span::new(start, Location::new(1, at.end as u64)),
+        ));
         if kind == Kind::Word {
             rewrite(&mut tokens, lexeme);
         }
@@ -109,7 +124,12 @@ pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan
 }
 
 fn rewrite(tokens: &mut Vec<TokenWithSpan>, last: &str) {
-    let ends_with_it = |words: &str| words.rsplit(' ').next().is_some_and(|it| it.eq_ignore_ascii_case(last));
+    let ends_with_it = |words: &str| {
+        words
+            .rsplit(' ')
+            .next()
+            .is_some_and(|it| it.eq_ignore_ascii_case(last))
+    };
     for (words, replacement) in REWRITES.iter().filter(|it| ends_with_it(it.0)) {
         let start = tokens.len().saturating_sub(words.split(' ').count());
         let found = Vec::from_iter(tokens[start..].iter().map(|it| it.token.to_string()));

@@ -161,7 +161,9 @@ impl Schema {
     }
 
     pub(crate) fn dialect(&self) -> Dialect {
-        self.database.as_ref().map_or(Dialect::Postgres, |_| Dialect::Mysql)
+        self.database
+            .as_ref()
+            .map_or(Dialect::Postgres, |_| Dialect::Mysql)
     }
 
     pub(crate) fn database(&self) -> &str {
@@ -215,7 +217,9 @@ impl Schema {
             [name] => Ok(name.clone()),
             [database, name] if let Some(own) = &self.database => match database.eq_ignore_ascii_case(own) {
                 true => Ok(name.clone()),
-                false => Err(Error::unsupported(format_args!("a table of the other database '{database}'"))),
+                false => Err(Error::unsupported(format_args!(
+                    "a table of the other database '{database}'"
+                ))),
             },
             [schema, name] if schema == PUBLIC || schema == "pg_temp" => Ok(name.clone()),
             [schema, name] if self.namespaces.contains_key(schema) => Ok(format!("{schema}.{name}")),
@@ -249,6 +253,9 @@ impl Schema {
     }
 
     pub(crate) fn table(&self, path: &[String]) -> Result<&Table> {
+        if self.database.is_some() {
+            self.name_of(path)?;
+        }
         let missing = || match &self.database {
             Some(database) if path.len() == 1 => format!("Table '{database}.{}' doesn't exist", path[0]),
             Some(_) => format!("Table '{}' doesn't exist", path.join(".")),

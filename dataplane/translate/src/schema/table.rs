@@ -77,7 +77,9 @@ impl Extras {
     }
 
     fn to_json(&self) -> Option<String> {
-        serde_json::to_string(self).ok().filter(|_| *self != Extras::default())
+        serde_json::to_string(self)
+            .ok()
+            .filter(|_| *self != Extras::default())
     }
 }
 
@@ -174,7 +176,12 @@ impl Table {
         let mut table = Table {
             name: name.to_owned(),
             options: span(outer.get(body + 1..).unwrap_or_default()).to_owned(),
-            extras: Extras::parse(outer.get(body).and_then(|it| it.note.as_deref()).unwrap_or_default()),
+            extras: Extras::parse(
+                outer
+                    .get(body)
+                    .and_then(|it| it.note.as_deref())
+                    .unwrap_or_default(),
+            ),
             ..Table::default()
         };
         for item in items(&outer.get(body).map(Token::inner).unwrap_or_default()) {
@@ -223,7 +230,10 @@ impl Table {
         let sql = format!(
             "CREATE {temporary}TABLE {} {}({}) {}",
             quoted(&self.name),
-            self.extras.to_json().map(|it| note(&it) + " ").unwrap_or_default(),
+            self.extras
+                .to_json()
+                .map(|it| note(&it) + " ")
+                .unwrap_or_default(),
             list(items),
             self.options
         );
@@ -304,7 +314,10 @@ impl Column {
                 .find(|at| starts_clause(rest, *at))
                 .unwrap_or(rest.len()),
         );
-        let noted = declared.first().and_then(|it| it.note.as_deref()).unwrap_or_default();
+        let noted = declared
+            .first()
+            .and_then(|it| it.note.as_deref())
+            .unwrap_or_default();
         let (words, extras) = noted.split_once(" | ").unwrap_or((noted, ""));
         let mut words = words.split(' ');
         let noted = words.next().and_then(Type::parse);
@@ -355,7 +368,12 @@ impl Column {
             Some(base) if base.is_temporal() || base == Base::Uuid => {
                 ty.plain().to_string().to_ascii_uppercase()
             }
-            Some(Base::Numeric) => Type { traits: Traits::NONE, ..ty }.to_string().to_ascii_uppercase(),
+            Some(Base::Numeric) => Type {
+                traits: Traits::NONE,
+                ..ty
+            }
+            .to_string()
+            .to_ascii_uppercase(),
             Some(Base::Bytea | Base::Geometry | Base::Geography) => "BLOB".to_owned(),
             _ => "TEXT".to_owned(),
         };
@@ -374,7 +392,12 @@ impl Column {
             Some((_, word)) => format!("{} {word}", self.ty),
             None => self.ty.to_string(),
         };
-        let noted = noted + &self.extras.to_json().map(|it| format!(" | {it}")).unwrap_or_default();
+        let noted = noted
+            + &self
+                .extras
+                .to_json()
+                .map(|it| format!(" | {it}"))
+                .unwrap_or_default();
         let head = [
             quoted(&self.name),
             if self.is_own { note(&noted) } else { String::new() },

@@ -35,7 +35,9 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         other => other.into_value(),
     }),
     strict("_my_json_unquote text -> text", |call| match call.text(0)? {
-        text if text.len() > 1 && text.starts_with('"') && text.ends_with('"') => unquoted(text)?.into_value(),
+        text if text.len() > 1 && text.starts_with('"') && text.ends_with('"') => {
+            unquoted(text)?.into_value()
+        }
         text => text.into_value(),
     }),
     strict("_my_json_valid any -> bool", |call| {
@@ -60,7 +62,9 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         _ => 1_i64.into_value(),
     }),
     strict("_my_json_keys json -> json", |call| match call.jsonb(0)? {
-        Jsonb::Object(members) => Jsonb::Array(members.into_iter().map(|it| Jsonb::String(it.0)).collect()).into_value(),
+        Jsonb::Object(members) => {
+            Jsonb::Array(members.into_iter().map(|it| Jsonb::String(it.0)).collect()).into_value()
+        }
         _ => Ok(Value::Null),
     }),
     strict("_my_json_contains json json -> bool", |call| {
@@ -74,10 +78,21 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
     lax("_my_json_object -> json", |_| "{}".into_value()),
     lax("_my_json_object any any ... -> json", |call| {
         let member = |at: usize| match call.has(at) && at + 1 < call.arguments.len() {
-            true => Ok((format::string(call.arguments[at], call.types[at])?.into_owned(), value(call, at + 1)?)),
-            false => Err(Error::invalid_argument("json_object() needs pairs of a name and a value")),
+            true => Ok((
+                format::string(call.arguments[at], call.types[at])?.into_owned(),
+                value(call, at + 1)?,
+            )),
+            false => Err(Error::invalid_argument(
+                "json_object() needs pairs of a name and a value",
+            )),
         };
-        Jsonb::object((0..call.arguments.len()).step_by(2).map(member).collect::<Result<_>>()?).into_value()
+        Jsonb::object(
+            (0..call.arguments.len())
+                .step_by(2)
+                .map(member)
+                .collect::<Result<_>>()?,
+        )
+        .into_value()
     }),
     lax("_my_json_set json text any ... -> json", set),
     strict("_my_json_remove json text -> json", |call| {
@@ -103,7 +118,8 @@ fn value(call: &Call<'_>, index: usize) -> Result<Jsonb> {
 
 fn bad_path(text: &str) -> Error {
     let text = crate::error::excerpt(text);
-    let message = format_args!("Invalid JSON path expression '{text}'; wildcards and ranges are not supported");
+    let message =
+        format_args!("Invalid JSON path expression '{text}'; wildcards and ranges are not supported");
     Error::new(state::INVALID_JSON_PATH, message)
 }
 
@@ -112,14 +128,20 @@ fn path(text: &str) -> Result<Vec<Step>> {
         let (mut rest, mut steps) = (text.trim_ascii().strip_prefix('$')?, Vec::new());
         while !rest.is_empty() {
             let (step, length) = match rest.split_at_checked(1)? {
-                ("[", inner) => (Step::Index(inner.split_once(']')?.0.parse().ok()?), inner.find(']')? + 1),
+                ("[", inner) => (
+                    Step::Index(inner.split_once(']')?.0.parse().ok()?),
+                    inner.find(']')? + 1,
+                ),
                 (".", quoted) if quoted.starts_with('"') => {
                     let mut strings = serde_json::Deserializer::from_str(quoted).into_iter();
                     (Step::Key(strings.next()?.ok()?), strings.byte_offset())
                 }
                 (".", name) if !name.starts_with(|it: char| it.is_ascii_digit()) => {
-                    let name = name.split(|it: char| !it.is_alphanumeric() && !matches!(it, '_' | '$')).next();
-                    name.filter(|it| !it.is_empty()).map(|it| (Step::Key(it.to_owned()), it.len()))?
+                    let name = name
+                        .split(|it: char| !it.is_alphanumeric() && !matches!(it, '_' | '$'))
+                        .next();
+                    name.filter(|it| !it.is_empty())
+                        .map(|it| (Step::Key(it.to_owned()), it.len()))?
                 }
                 _ => return None,
             };
@@ -134,7 +156,9 @@ fn path(text: &str) -> Result<Vec<Step>> {
 /// A value that is no array counts as an array of itself.
 fn find<'j>(json: &'j mut Jsonb, steps: &[Step]) -> Option<&'j mut Jsonb> {
     steps.iter().try_fold(json, |json, step| match (json, step) {
-        (Jsonb::Object(members), Step::Key(key)) => members.iter_mut().find(|it| it.0 == *key).map(|it| &mut it.1),
+        (Jsonb::Object(members), Step::Key(key)) => {
+            members.iter_mut().find(|it| it.0 == *key).map(|it| &mut it.1)
+        }
         (Jsonb::Array(items), Step::Index(at)) => items.get_mut(*at),
         (other, Step::Index(0)) => Some(other),
         _ => None,
@@ -144,7 +168,9 @@ fn find<'j>(json: &'j mut Jsonb, steps: &[Step]) -> Option<&'j mut Jsonb> {
 fn set(call: &Call<'_>) -> Result<Value> {
     let count = call.arguments.len();
     if count.is_multiple_of(2) {
-        return Err(Error::invalid_argument("json_set() needs pairs of a path and a value"));
+        return Err(Error::invalid_argument(
+            "json_set() needs pairs of a path and a value",
+        ));
     }
     if !call.has(0) || !(1..count).step_by(2).all(|at| call.has(at)) {
         return Ok(Value::Null);

@@ -33,22 +33,30 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
     strict("_my__divide numeric numeric -> numeric", |call| {
         let (left, right) = (call.numeric(0)?, call.numeric(1)?);
         let places = call.result.places().unwrap_or(left.scale() + MORE_PLACES);
-        divided(call, || left.quotient(&right, places, Rounding::Nearest)?.into_value())
+        divided(call, || {
+            left.quotient(&right, places, Rounding::Nearest)?.into_value()
+        })
     }),
     strict("_my__divide float8 float8 -> float8", |call| {
         divided(call, || finite(call.float(0)? / call.float(1)?)?.into_value())
     }),
     strict("_my__div numeric numeric -> int8", |call| {
         divided(call, || {
-            let whole = call.numeric(0)?.quotient(&call.numeric(1)?, 0, Rounding::TowardZero)?;
+            let whole = call
+                .numeric(0)?
+                .quotient(&call.numeric(1)?, 0, Rounding::TowardZero)?;
             whole.to_integer().ok_or_else(beyond_bigint)?.into_value()
         })
     }),
     strict("_my__mod int8 int8 -> int8", |call| {
-        divided(call, || call.integer(0)?.wrapping_rem(call.integer(1)?).into_value())
+        divided(call, || {
+            call.integer(0)?.wrapping_rem(call.integer(1)?).into_value()
+        })
     }),
     strict("_my__mod numeric numeric -> numeric", |call| {
-        divided(call, || call.numeric(0)?.remainder(&call.numeric(1)?)?.into_value())
+        divided(call, || {
+            call.numeric(0)?.remainder(&call.numeric(1)?)?.into_value()
+        })
     }),
     strict("_my__mod float8 float8 -> float8", |call| {
         divided(call, || (call.float(0)? % call.float(1)?).into_value())
@@ -62,21 +70,30 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
     strict("_my__real_average numeric int8 -> float8", |call| {
         (call.numeric(0)?.to_float() / call.integer(1)? as f64).into_value()
     }),
-    strict("_my__round float8 int8 -> float8", |call| rounded(call, f64::round_ties_even)),
-    strict("_my__truncate float8 int8 -> float8", |call| rounded(call, f64::trunc)),
+    strict("_my__round float8 int8 -> float8", |call| {
+        rounded(call, f64::round_ties_even)
+    }),
+    strict("_my__truncate float8 int8 -> float8", |call| {
+        rounded(call, f64::trunc)
+    }),
 ];
 
 /// A division by zero gives NULL, unless the statement writes.
 fn divided(call: &Call<'_>, divide: impl FnOnce() -> Result<Value>) -> Result<Value> {
     match call.numeric(1)?.sign() {
-        0 => (call.strictness.warn(|| Error::new(state::DIVISION_BY_ZERO, "Division by 0"))).map(|()| Value::Null),
+        0 => (call
+            .strictness
+            .warn(|| Error::new(state::DIVISION_BY_ZERO, "Division by 0")))
+        .map(|()| Value::Null),
         _ => divide(),
     }
 }
 
 fn rounded(call: &Call<'_>, whole: fn(f64) -> f64) -> Result<Value> {
     let (real, places) = (call.float(0)?, call.integer(1)?);
-    let unit: f64 = format!("1e{}", places.unsigned_abs()).parse().unwrap_or(f64::INFINITY);
+    let unit: f64 = format!("1e{}", places.unsigned_abs())
+        .parse()
+        .unwrap_or(f64::INFINITY);
     finite(match places {
         ..0 if unit.is_infinite() => 0.0,
         ..0 => whole(real / unit) * unit,

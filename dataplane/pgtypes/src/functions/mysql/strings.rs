@@ -22,7 +22,9 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
     }),
     lax("_my_concat_ws text text ... -> text", |call| {
         let present = (1..call.arguments.len()).filter(|index| call.has(*index));
-        let texts = present.map(|index| call.text(index)).collect::<Result<Vec<_>>>()?;
+        let texts = present
+            .map(|index| call.text(index))
+            .collect::<Result<Vec<_>>>()?;
         let separator = call.has(0).then(|| call.text(0)).transpose()?;
         separator.map(|it| texts.join(it)).into_value()
     }),
@@ -79,7 +81,8 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         let even = String::from_iter(repeat_n('0', digits.len() % 2).chain(digits.chars()));
         let bytes = text::unhex(&even).filter(|it| it.len() * 2 == even.len());
         if bytes.is_none() {
-            call.strictness.warn(|| Error::invalid_argument("unhex() needs hexadecimal digits"))?;
+            call.strictness
+                .warn(|| Error::invalid_argument("unhex() needs hexadecimal digits"))?;
         }
         bytes.into_value()
     }),
@@ -121,7 +124,8 @@ fn like(call: &Call<'_>) -> Result<Value> {
             Some('_') => text.next().is_some(),
             Some(letter) => {
                 let escaped = escape.starts_with(letter).then(|| pattern.next()).flatten();
-                text.next().is_some_and(|it| is_same(it, escaped.unwrap_or(letter)))
+                text.next()
+                    .is_some_and(|it| is_same(it, escaped.unwrap_or(letter)))
             }
         };
         match &mut retry {
@@ -147,15 +151,25 @@ fn regexp(call: &Call<'_>) -> Result<Value> {
     if differs {
         return Err(Error::unsupported("this regular expression on this text"));
     }
-    let flags = if call.types[0].traits.is_caseless { "(?i)" } else { "" };
+    let flags = if call.types[0].traits.is_caseless {
+        "(?i)"
+    } else {
+        ""
+    };
     patterns::is_match(call, text, format!("{flags}{pattern}"))?.into_value()
 }
 
 fn locate(call: &Call<'_>) -> Result<Value> {
     let (text, wanted, first) = (call.text(0)?, call.text(1)?, call.integer(2)?);
-    check_product(text.len(), wanted.len().saturating_mul(wanted.len()).saturating_mul(8))?;
+    check_product(
+        text.len(),
+        wanted.len().saturating_mul(wanted.len()).saturating_mul(8),
+    )?;
     let is_plain = |text: &str| text.bytes().all(|it| (b' '..=b'~').contains(&it));
-    let (is_caseless, are_plain) = (call.types[0].traits.is_caseless, is_plain(text) && is_plain(wanted));
+    let (is_caseless, are_plain) = (
+        call.types[0].traits.is_caseless,
+        is_plain(text) && is_plain(wanted),
+    );
     let is_at = |rest: &str| match is_caseless && !wanted.is_empty() {
         false => rest.starts_with(wanted),
         true if are_plain => (rest.get(..wanted.len())).is_some_and(|it| it.eq_ignore_ascii_case(wanted)),
@@ -176,9 +190,16 @@ fn member(call: &Call<'_>) -> Result<Value> {
         other => {
             let wanted = raw::string(other)?.trim_end_matches(' ');
             let is_caseless = call.result.traits.is_caseless;
-            (members.iter()).find(|it| *it == wanted || (is_caseless && collation::compare(it, wanted).is_eq()))
+            (members.iter())
+                .find(|it| *it == wanted || (is_caseless && collation::compare(it, wanted).is_eq()))
         }
     };
-    let message = format_args!("Data truncated for column '{}': the value is not in its enum", call.text(2)?);
-    found.cloned().ok_or_else(|| Error::new(state::DATA_TRUNCATED, message))?.into_value()
+    let message = format_args!(
+        "Data truncated for column '{}': the value is not in its enum",
+        call.text(2)?
+    );
+    found
+        .cloned()
+        .ok_or_else(|| Error::new(state::DATA_TRUNCATED, message))?
+        .into_value()
 }

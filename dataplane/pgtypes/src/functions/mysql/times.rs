@@ -43,7 +43,9 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
             days: 0,
             micros: count.saturating_mul(micros),
         };
-        call.time(0)?.plus(interval, &call.zone)?.to_value(call.result.base)
+        call.time(0)?
+            .plus(interval, &call.zone)?
+            .to_value(call.result.base)
     }),
     strict("_my__difference timestamp timestamp text -> int8", |call| {
         let (from, to) = (call.time(0)?, call.time(1)?);
@@ -60,7 +62,8 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
     strict("_my__unix timestamp -> numeric", |call| {
         let micros = Some(call.time(0)?.0).filter(|it| (1..=UNIX_SECONDS_MAX).contains(&(it / SECOND)));
         let places = call.types[0].places().unwrap_or(6);
-        crate::numeric::Numeric::scaled((micros.unwrap_or(0) / 10_i64.pow(6 - places)).into(), places).into_value()
+        crate::numeric::Numeric::scaled((micros.unwrap_or(0) / 10_i64.pow(6 - places)).into(), places)
+            .into_value()
     }),
     strict("_my__from_unix numeric -> timestamp", |call| {
         let micros = call.numeric(0)?.times(&SECOND.into()).to_integer();
@@ -102,7 +105,12 @@ fn zone(name: &str) -> Result<Zone> {
         Some(("+", rest)) if rest.contains(':') => Zone::of_text(&format!("UTC-{rest}")),
         Some(("-", rest)) if rest.contains(':') => Zone::of_text(&format!("UTC+{rest}")),
         _ if name.contains('/') => Zone::of_text(name),
-        _ if ["UTC", "GMT", "SYSTEM"].iter().any(|it| it.eq_ignore_ascii_case(name)) => Ok(Zone::default()),
+        _ if ["UTC", "GMT", "SYSTEM"]
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(name)) =>
+        {
+            Ok(Zone::default())
+        }
         _ => Err(Error::unsupported(format_args!("the time zone '{name}'"))),
     }
 }

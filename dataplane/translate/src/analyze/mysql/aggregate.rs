@@ -24,9 +24,17 @@ impl Decoration {
 }
 
 impl Analyzer<'_> {
-    pub(in crate::analyze) fn mysql_aggregate(&mut self, name: &str, mut arguments: Vec<Typed>, decoration: Decoration) -> Result<Typed> {
+    pub(in crate::analyze) fn mysql_aggregate(
+        &mut self,
+        name: &str,
+        mut arguments: Vec<Typed>,
+        decoration: Decoration,
+    ) -> Result<Typed> {
         let of_class = |sql, class: Class| Ok(Typed::new(sql, class.ty()));
-        let has_offset = matches!(arguments.get(1).map(Typed::value), None | Some(Some(Value::Integer(0..))));
+        let has_offset = matches!(
+            arguments.get(1).map(Typed::value),
+            None | Some(Some(Value::Integer(0..)))
+        );
         match (name, &mut arguments[..]) {
             ("count", []) => of_class(decoration.call(name, "*"), Class::Integer),
             ("count", [value]) => of_class(decoration.call(name, &value.collated()), Class::Integer),
@@ -38,7 +46,10 @@ impl Analyzer<'_> {
             }
             ("sum", [value]) => self.sum(value.clone(), &decoration),
             ("avg", [value]) => {
-                let count = Typed::new(format!("nullif({}, 0)", decoration.call("count", &value.sql)), Class::Integer.ty());
+                let count = Typed::new(
+                    format!("nullif({}, 0)", decoration.call("count", &value.sql)),
+                    Class::Integer.ty(),
+                );
                 match self.sum(value.clone(), &decoration)? {
                     sum if sum.ty.class() == Class::Double => self.mysql_arithmetic("/", sum, count),
                     sum => {
@@ -51,12 +62,17 @@ impl Analyzer<'_> {
                 let value = self.mysql_call("concat", arguments)?;
                 let value = self.as_class(value, Class::Text)?;
                 // SQLite's DISTINCT needs an aggregate of one argument.
-                let texts = Typed::new(decoration.call("json_group_array", &value.collated()), Class::Text.ty());
+                let texts = Typed::new(
+                    decoration.call("json_group_array", &value.collated()),
+                    Class::Text.ty(),
+                );
                 let separator = self.as_class(decoration.separator.unwrap_or(text_of(",")), Class::Text)?;
                 Ok(self.helper("_my__join", &[texts, separator], value.ty))
             }
             ("json_arrayagg", [value]) => {
-                let json = self.helper("_my__to_json", std::slice::from_ref(value), Class::Json.ty()).sql;
+                let json = self
+                    .helper("_my__to_json", std::slice::from_ref(value), Class::Json.ty())
+                    .sql;
                 let items = decoration.call("group_concat", &format!("coalesce({json}, 'null'), ', '"));
                 of_class(format!("('[' || {items} || ']')"), Class::Json)
             }
@@ -66,12 +82,27 @@ impl Analyzer<'_> {
                 Ok(Typed::new(decoration.call(name, ""), ty))
             }
             ("percent_rank" | "cume_dist", []) => of_class(decoration.call(name, ""), Class::Double),
-            ("ntile", [count]) if count.ty.class() == Class::Integer => of_class(decoration.call(name, &count.sql), Class::Integer),
-            ("first_value" | "last_value", [_]) | ("nth_value", [_, _]) | ("lag" | "lead", [_] | [_, _] | [_, _, _]) if has_offset => {
+            ("ntile", [count]) if count.ty.class() == Class::Integer => {
+                of_class(decoration.call(name, &count.sql), Class::Integer)
+            }
+            ("first_value" | "last_value", [_])
+            | ("nth_value", [_, _])
+            | ("lag" | "lead", [_] | [_, _] | [_, _, _])
+                if has_offset =>
+            {
                 let offset = (arguments.len() > 1).then(|| arguments.remove(1));
                 let mut values = self.mysql_unify(arguments)?;
-                values.splice(1..1, offset.map(|it| Typed { ty: integer(0).ty, ..it }));
-                Ok(Typed::new(decoration.call(name, &list(values.iter().map(|it| &it.sql))), values[0].ty))
+                values.splice(
+                    1..1,
+                    offset.map(|it| Typed {
+                        ty: integer(0).ty,
+                        ..it
+                    }),
+                );
+                Ok(Typed::new(
+                    decoration.call(name, &list(values.iter().map(|it| &it.sql))),
+                    values[0].ty,
+                ))
             }
             _ => Err(Error::unsupported(format_args!("{name}() with these arguments"))),
         }
@@ -79,7 +110,12 @@ impl Analyzer<'_> {
 
     fn sum(&mut self, value: Typed, decoration: &Decoration) -> Result<Typed> {
         let value = self.as_number(value)?;
-        let ty = value.ty.class().max(Class::Decimal).ty().with_places(value.ty.places());
+        let ty = value
+            .ty
+            .class()
+            .max(Class::Decimal)
+            .ty()
+            .with_places(value.ty.places());
         if value.ty.class() == Class::Integer {
             let sum = decoration.call("sum", &value.sql);
             return Ok(Typed {
@@ -88,10 +124,22 @@ impl Analyzer<'_> {
             });
         }
         if decoration.is_distinct {
-            return Err(Error::unsupported("DISTINCT in a sum or an average of other numbers than integers"));
+            return Err(Error::unsupported(
+                "DISTINCT in a sum or an average of other numbers than integers",
+            ));
         }
-        let (name, plain) = (if decoration.moves { "pg_fold_window" } else { "pg_fold" }, ty.plain());
+        let (name, plain) = (
+            if decoration.moves {
+                "pg_fold_window"
+            } else {
+                "pg_fold"
+            },
+            ty.plain(),
+        );
         let value = self.mysql_convert(value, ty)?;
-        Ok(Typed::new(decoration.call(name, &format!("'+ {plain} {plain} {plain}', {}", value.sql)), ty))
+        Ok(Typed::new(
+            decoration.call(name, &format!("'+ {plain} {plain} {plain}', {}", value.sql)),
+            ty,
+        ))
     }
 }

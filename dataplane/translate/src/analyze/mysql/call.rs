@@ -23,12 +23,22 @@ impl Analyzer<'_> {
     pub(super) fn mysql_function(&mut self, function: &Function) -> Result<Typed> {
         let name = function.name.to_string().to_ascii_lowercase();
         let is_private = name.starts_with('_') && self.expansion.is_none();
-        let has_others = !function.within_group.is_empty() || function.null_treatment.is_some() || function.filter.is_some();
+        let has_others = !function.within_group.is_empty()
+            || function.null_treatment.is_some()
+            || function.filter.is_some();
         let list = match &function.args {
             _ if is_private || has_others => return Err(unsupported("the call", function)),
             FunctionArguments::None => return self.mysql_call(&name, Vec::new()),
-            FunctionArguments::List(list) if is_among(&name, AGGREGATES) => return self.aggregate(&name, function, list),
-            FunctionArguments::List(list) if function.over.is_none() && list.clauses.is_empty() && list.duplicate_treatment.is_none() => list,
+            FunctionArguments::List(list) if is_among(&name, AGGREGATES) => {
+                return self.aggregate(&name, function, list);
+            }
+            FunctionArguments::List(list)
+                if function.over.is_none()
+                    && list.clauses.is_empty()
+                    && list.duplicate_treatment.is_none() =>
+            {
+                list
+            }
             _ => return Err(unsupported("the call", function)),
         };
         let sign = if name.contains("sub") { "-" } else { "+" };
@@ -37,12 +47,16 @@ impl Analyzer<'_> {
                 self.mysql_interval(time, sign, interval)
             }
             ("adddate" | "subdate", [time, days]) => self.add_time(time, sign, days, "day"),
-            ("timestampadd", [Expr::Identifier(unit), count, time]) => self.add_time(time, sign, count, &name_of(unit)),
+            ("timestampadd", [Expr::Identifier(unit), count, time]) => {
+                self.add_time(time, sign, count, &name_of(unit))
+            }
             ("timestampdiff", [Expr::Identifier(unit), from, to]) => {
                 let arguments = vec![self.expr(from)?, self.expr(to)?, text_of(&name_of(unit))];
                 self.mysql_call("_difference", arguments)
             }
-            ("values", [Expr::Identifier(column)]) => self.column(&[super::write::INSERTED.to_owned(), name_of(column)]),
+            ("values", [Expr::Identifier(column)]) => {
+                self.column(&[super::write::INSERTED.to_owned(), name_of(column)])
+            }
             ("any_value", [expr]) => {
                 let uses = self.scope().uses.len();
                 self.expr(expr).inspect(|_| self.scope().uses.truncate(uses))
@@ -58,29 +72,48 @@ impl Analyzer<'_> {
     }
 
     pub(super) fn mysql_call(&mut self, name: &str, mut arguments: Vec<Typed>) -> Result<Typed> {
+        if name == "concat" {
+            self.prefer_text(&mut arguments)?;
+        }
         let types = Vec::from_iter(arguments.iter().map(|it| it.ty));
         let has = |class: Class| types.iter().any(|it| it.class() == class);
         match (name, arguments.len()) {
             ("coalesce", 1..) => {
                 let values = self.mysql_unify(arguments)?;
-                Ok(Typed::new(format!("coalesce({}, NULL)", list(values.iter().map(|it| &it.sql))), values[0].ty))
+                Ok(Typed::new(
+                    format!("coalesce({}, NULL)", list(values.iter().map(|it| &it.sql))),
+                    values[0].ty,
+                ))
             }
             ("greatest" | "least", 2..=100) => {
-                let kind = |it: &orion_pgtypes::Type| Some(it.class().max(Class::Double)).filter(|_| it.class() != Class::Null);
+                let kind = |it: &orion_pgtypes::Type| {
+                    Some(it.class().max(Class::Double)).filter(|_| it.class() != Class::Null)
+                };
                 let kinds = Vec::from_iter(types.iter().filter_map(kind));
                 if kinds.windows(2).any(|pair| pair[0] != pair[1]) || has(Class::Json) {
-                    return Err(Error::unsupported(format_args!("{name}() of values of different types")));
+                    return Err(Error::unsupported(format_args!(
+                        "{name}() of values of different types"
+                    )));
                 }
                 let values = self.mysql_unify(arguments)?;
                 let function = if name == "least" { "min" } else { "max" };
-                Ok(Typed::new(format!("{function}({})", list(values.iter().map(Typed::collated))), values[0].ty))
+                Ok(Typed::new(
+                    format!("{function}({})", list(values.iter().map(Typed::collated))),
+                    values[0].ty,
+                ))
             }
             ("concat", 1..) => {
-                let class = if has(Class::Binary) { Class::Binary } else { Class::Text };
+                let class = if has(Class::Binary) {
+                    Class::Binary
+                } else {
+                    Class::Text
+                };
                 let parts = arguments.into_iter().map(|it| Ok(self.as_class(it, class)?.sql));
                 let sql = parts.collect::<Result<Vec<_>>>()?.join(" || ");
+                let mut binary = Class::Binary.ty();
+                binary.traits.is_collated = types.iter().any(|it| it.traits.is_collated);
                 Ok(match class {
-                    Class::Binary => Typed::new(format!("CAST({sql} AS BLOB)"), class.ty()),
+                    Class::Binary => Typed::new(format!("CAST({sql} AS BLOB)"), binary),
                     _ => Typed::new(format!("({sql} || '')"), common_text(types.iter())),
                 })
             }
@@ -99,7 +132,14 @@ impl Analyzer<'_> {
                 let time = self.as_class(arguments.remove(0), Class::Datetime)?;
                 let ty = Class::Decimal.ty().with_places(time.ty.places());
                 let seconds = self.helper("_my__unix", &[time], ty);
-                self.as_class(seconds, if ty.places() == Some(0) { Class::Integer } else { Class::Decimal })
+                self.as_class(
+                    seconds,
+                    if ty.places() == Some(0) {
+                        Class::Integer
+                    } else {
+                        Class::Decimal
+                    },
+                )
             }
             _ => self.defined_call(name, arguments),
         }
@@ -108,19 +148,34 @@ impl Analyzer<'_> {
     /// Of several definitions, the first whose parameters have the classes of the arguments counts, or else the last.
     fn defined_call(&mut self, name: &str, arguments: Vec<Typed>) -> Result<Typed> {
         let (name, shown) = (format!("_my_{name}"), name.trim_start_matches('_'));
-        let with_patterns = |it: &'static Definition| Some((it, Vec::from_iter(it.signature.parameters(arguments.len())?)));
-        let mut choices = Vec::from_iter(DEFINITIONS.get(&name).into_iter().flatten().filter_map(with_patterns));
+        let with_patterns =
+            |it: &'static Definition| Some((it, Vec::from_iter(it.signature.parameters(arguments.len())?)));
+        let mut choices = Vec::from_iter(
+            DEFINITIONS
+                .get(&name)
+                .into_iter()
+                .flatten()
+                .filter_map(with_patterns),
+        );
         let fits = |(pattern, value): (&Pattern, &Typed)| !matches!(pattern, Pattern::Exact(ty) if ty.class() != value.ty.class());
-        if let Some(index) = choices.iter().position(|it| it.1.iter().zip(&arguments).all(fits)) {
+        if let Some(index) = choices
+            .iter()
+            .position(|it| it.1.iter().zip(&arguments).all(fits))
+        {
             choices.truncate(index + 1);
         }
         let Some((definition, patterns)) = choices.pop().filter(|it| it.0.kind != Kind::Refused) else {
-            return Err(Error::unsupported(format_args!("the function {shown}() with these arguments")));
+            return Err(Error::unsupported(format_args!(
+                "the function {shown}() with these arguments"
+            )));
         };
-        let converted = arguments.into_iter().zip(patterns).map(|(value, pattern)| match pattern {
-            Pattern::Exact(ty) => self.as_class(value, ty.class()),
-            _ => Ok(value),
-        });
+        let converted = arguments
+            .into_iter()
+            .zip(patterns)
+            .map(|(value, pattern)| match pattern {
+                Pattern::Exact(ty) => self.as_class(value, ty.class()),
+                _ => Ok(value),
+            });
         let mut arguments = converted.collect::<Result<Vec<_>>>()?;
         let mut ty = match definition.signature.result {
             Pattern::Exact(ty) if ty.base == Base::Bool || ty.class() == Class::Decimal => ty,
@@ -130,15 +185,26 @@ impl Analyzer<'_> {
         ty = ty.with_places(arguments.first().and_then(|it| it.ty.places()));
         if definition.kind == Kind::Macro {
             let is_repeated = |number: usize| definition.body.matches(&format!("?{number}")).count() > 1;
-            if (1..).zip(&arguments).any(|(number, it)| is_random(&it.sql) && is_repeated(number)) {
+            if (1..)
+                .zip(&arguments)
+                .any(|(number, it)| is_random(&it.sql) && is_repeated(number))
+            {
                 return Err(Error::unsupported(format_args!("a random value in {shown}()")));
             }
-            return self.expand(&definition.body, Expansion { arguments, decoration: None });
+            return self.expand(
+                &definition.body,
+                Expansion {
+                    arguments,
+                    decoration: None,
+                },
+            );
         }
         let mut text = common_text(arguments.iter().map(|it| &it.ty));
         text.traits.is_caseless &= !shown.starts_with("json_");
         let texts = arguments.iter_mut().map(|it| &mut it.ty).chain([&mut ty]);
-        texts.filter(|it| it.class() == Class::Text).for_each(|it| *it = text);
+        texts
+            .filter(|it| it.class() == Class::Text)
+            .for_each(|it| *it = text);
         Ok(match definition.kind {
             Kind::Runtime => self.helper(&name, &arguments, ty),
             _ => Typed::new(format!("({})", self.fill(&definition.body, &arguments)?), ty),
@@ -150,19 +216,38 @@ impl Analyzer<'_> {
         let (value, places) = (self.as_number(value)?, self.as_class(places, Class::Integer)?);
         let (class, own) = (value.ty.class(), value.ty.places());
         let places = match places.value() {
-            _ if class == Class::Double => return self.defined_call(&format!("_{name}"), vec![value, places]),
+            _ if class == Class::Double => {
+                return self.defined_call(&format!("_{name}"), vec![value, places]);
+            }
             Some(Value::Integer(places)) => (*places).clamp(-100, own.unwrap_or(30).into()),
-            _ => return Err(Error::unsupported(format_args!("{name}() of a decimal or an integer to places that are no constant"))),
+            _ => {
+                return Err(Error::unsupported(format_args!(
+                    "{name}() of a decimal or an integer to places that are no constant"
+                )));
+            }
         };
-        let (ty, operation) = (Class::Decimal.ty().with_places(Some(places.max(0) as u32)), &name[..5]);
+        let (ty, operation) = (
+            Class::Decimal.ty().with_places(Some(places.max(0) as u32)),
+            &name[..5],
+        );
         let arguments = [self.as_class(value, Class::Decimal)?, Typed::integer(places)];
         let rounded = self.helper(operation, &arguments, ty);
         self.as_class(rounded, class)
     }
 
     pub(super) fn mysql_interval(&mut self, time: &Expr, sign: &str, interval: &Interval) -> Result<Typed> {
-        let unit = interval.leading_field.as_ref().filter(|_| interval.last_field.is_none());
-        self.add_time(time, sign, &interval.value, &unit.map(|it| it.to_string().to_ascii_lowercase()).unwrap_or_default())
+        let unit = interval
+            .leading_field
+            .as_ref()
+            .filter(|_| interval.last_field.is_none());
+        self.add_time(
+            time,
+            sign,
+            &interval.value,
+            &unit
+                .map(|it| it.to_string().to_ascii_lowercase())
+                .unwrap_or_default(),
+        )
     }
 
     fn add_time(&mut self, time: &Expr, sign: &str, count: &Expr, unit: &str) -> Result<Typed> {
@@ -171,22 +256,38 @@ impl Analyzer<'_> {
         // MySQL returns a string for a string, in the form of a date if that has no time.
         let is_date = match time.value() {
             Some(Value::Text(text)) if class == Class::Text => !text.contains(':'),
-            _ if class == Class::Text => return Err(Error::unsupported("date arithmetic on a string without a CAST")),
+            _ if class == Class::Text => {
+                return Err(Error::unsupported("date arithmetic on a string without a CAST"));
+            }
             _ => class == Class::Date,
         };
         let time = self.as_class(time, Class::Datetime)?;
-        let mut places = if unit == "microsecond" { Some(6) } else { time.ty.places() };
+        let mut places = if unit == "microsecond" {
+            Some(6)
+        } else {
+            time.ty.places()
+        };
         if unit == "second" && count.ty.class() != Class::Integer {
             let seconds = self.as_number(count)?;
             places = places.max(Some(seconds.ty.places().unwrap_or(6)));
-            (count, unit) = (self.mysql_arithmetic("*", seconds, integer(1_000_000))?, "microsecond");
+            (count, unit) = (
+                self.mysql_arithmetic("*", seconds, integer(1_000_000))?,
+                "microsecond",
+            );
         }
         let count = self.as_class(count, Class::Integer)?;
         let count = Typed::new(format!("({sign} {})", count.sql), Class::Integer.ty());
-        let ty = if is_date && is_daily { Class::Date } else { Class::Datetime }.ty();
+        let ty = if is_date && is_daily {
+            Class::Date
+        } else {
+            Class::Datetime
+        }
+        .ty();
         let sum = self.helper("_my__add", &[time, count, text_of(unit)], ty.with_places(places));
         match (class, places) {
-            (Class::Text, Some(1..)) => Err(Error::unsupported("date arithmetic with fractions on a string without a CAST")),
+            (Class::Text, Some(1..)) => Err(Error::unsupported(
+                "date arithmetic with fractions on a string without a CAST",
+            )),
             (Class::Text, _) => self.as_class(sum, Class::Text),
             _ => Ok(sum),
         }

@@ -1,6 +1,7 @@
 //! MySQL's comparisons. A column stays as it is stored wherever that is possible, so that its index serves.
 
 use super::convert::common_text;
+use super::is_column;
 use crate::analyze::coerce::nearest;
 use crate::analyze::compare::{any_of, keys};
 use crate::analyze::{Analyzer, Typed};
@@ -10,23 +11,42 @@ use orion_pgtypes::{Base, Error, Result, Value};
 
 impl Analyzer<'_> {
     /// The SQL by which two values are compared.
-    pub(in crate::analyze) fn mysql_comparable(&mut self, left: Typed, right: Typed) -> Result<(String, String)> {
+    pub(in crate::analyze) fn mysql_comparable(
+        &mut self,
+        left: Typed,
+        right: Typed,
+    ) -> Result<(String, String)> {
+        let mut both = [left, right];
+        self.prefer_text(&mut both)?;
+        let [left, right] = both;
         let (types, class) = ([left.ty, right.ty], left.ty.class().max(right.ty.class()));
         let has = |class: Class| types.iter().any(|it| it.class() == class);
         let has_number = types.iter().any(|it| it.class().is_number());
         // MySQL takes 24 for the year 2024.
-        let is_short = |it: &Typed| !matches!(it.value(), Some(Value::Integer(100..) | Value::Null)) && it.value().is_some();
-        let is_year = types.iter().any(|it| it.traits.name == Some(Name::Year)) && (is_short(&left) || is_short(&right));
+        let is_short = |it: &Typed| {
+            !matches!(it.value(), Some(Value::Integer(100..) | Value::Null)) && it.value().is_some()
+        };
+        let is_year = types.iter().any(|it| it.traits.name == Some(Name::Year))
+            && (is_short(&left) || is_short(&right));
+        // Only beside a column does MySQL heed the offset of a time.
+        let has_offset = |it: &Typed| matches!(it.value(), Some(Value::Text(it)) if it.get(16..).is_some_and(|it| it.contains(['+', '-'])));
+        let is_unsure =
+            |it: &Typed, other: &Typed| has_offset(it) && other.ty.class().is_temporal() && !is_column(other);
+        let is_refused = is_year || is_unsure(&left, &right) || is_unsure(&right, &left);
         let both = |this: &mut Self, key: &dyn Fn(&mut Self, Typed) -> Result<String>| {
             Ok((key(this, left.clone())?, key(this, right.clone())?))
         };
         let refusal = || {
             let [left, right] = types.map(|it| it.mysql_name().word());
-            Err(Error::unsupported(format_args!("this comparison of {left} with {right}")))
+            Err(Error::unsupported(format_args!(
+                "this comparison of {left} with {right}"
+            )))
         };
         match class {
-            Class::Other if types.iter().any(|it| it.is(Base::Dynamic)) => Err(crate::analyze::compare::untyped()),
-            _ if class == Class::Other || has(Class::Json) || is_year => refusal(),
+            Class::Other if types.iter().any(|it| it.is(Base::Dynamic)) => {
+                Err(crate::analyze::compare::untyped())
+            }
+            _ if class == Class::Other || has(Class::Json) || is_refused => refusal(),
             Class::Null | Class::Integer => Ok((left.sql, right.sql)),
             Class::Decimal => {
                 let both = [self.as_class(left, class)?, self.as_class(right, class)?];
@@ -35,7 +55,17 @@ impl Analyzer<'_> {
             }
             _ if has_number || class == Class::Double => both(self, &Self::number_key),
             _ if has(Class::Time) && !has(Class::Date) && !has(Class::Datetime) => {
-                both(self, &|this, value| Ok(this.as_class(value, Class::Time)?.sql))
+                // Only beside a column does MySQL read a string as a time.
+                let is_read = |it: &Typed| match it.ty.class() {
+                    Class::Time => class == Class::Time || is_column(it),
+                    _ => it.value().is_some() || it.sql.starts_with('?'),
+                };
+                let class = if is_read(&left) && is_read(&right) {
+                    Class::Time
+                } else {
+                    Class::Text
+                };
+                both(self, &|this, value| Ok(this.as_class(value, class)?.collated()))
             }
             _ if has(Class::Date) => both(self, &|this, value| match value.ty.class() {
                 Class::Date => Ok(value.sql),
@@ -44,9 +74,15 @@ impl Analyzer<'_> {
                     Ok(this.helper("_my__date_key", &[time], Class::Text.ty()).sql)
                 }
             }),
-            _ if has(Class::Datetime) => both(self, &|this, value| Ok(this.as_class(value, Class::Datetime)?.sql)),
+            _ if has(Class::Datetime) => both(self, &|this, value| {
+                Ok(this.as_class(value, Class::Datetime)?.sql)
+            }),
             Class::Text => {
-                let collation = if common_text(types.iter()).traits.is_caseless { COLLATION } else { "BINARY" };
+                let collation = if common_text(types.iter()).traits.is_caseless {
+                    COLLATION
+                } else {
+                    "BINARY"
+                };
                 both(self, &|_, value| Ok(format!("{} COLLATE {collation}", value.sql)))
             }
             _ => both(self, &|this, value| Ok(this.as_class(value, Class::Binary)?.sql)),
@@ -66,22 +102,38 @@ impl Analyzer<'_> {
     }
 
     /// In MySQL's dialect, compares two values of which one is JSON.
-    pub(in crate::analyze) fn mysql_json_test(&mut self, operator: &str, left: &Typed, right: &Typed) -> Result<Option<Typed>> {
-        if !self.is_mysql() || operator == "IS" || ![left, right].iter().any(|it| it.ty.class() == Class::Json) {
+    pub(in crate::analyze) fn mysql_json_test(
+        &mut self,
+        operator: &str,
+        left: &Typed,
+        right: &Typed,
+    ) -> Result<Option<Typed>> {
+        if !self.is_mysql()
+            || operator == "IS"
+            || ![left, right].iter().any(|it| it.ty.class() == Class::Json)
+        {
             return Ok(None);
         }
         let json = |value: &Typed| match value.ty.class() {
-            class if class.is_temporal() || class >= Class::Binary => Err(Error::unsupported("this comparison with JSON")),
+            class if class.is_temporal() || class >= Class::Binary => {
+                Err(Error::unsupported("this comparison with JSON"))
+            }
             _ => Ok(self.helper("_my__to_json", std::slice::from_ref(value), Class::Json.ty())),
         };
         let is_equality = Typed::boolean(i32::from(matches!(operator, "=" | "<>")).to_string());
-        let order = self.helper("_my__json_order", &[json(left)?, json(right)?, is_equality], Class::Integer.ty());
+        let order = self.helper(
+            "_my__json_order",
+            &[json(left)?, json(right)?, is_equality],
+            Class::Integer.ty(),
+        );
         Ok(Some(Typed::boolean(format!("({} {operator} 0)", order.sql))))
     }
 
     pub(super) fn mysql_in(&mut self, left: Typed, items: Vec<Typed>) -> Result<Typed> {
         if !left.fields.is_empty() {
-            let tests = items.into_iter().map(|it| Ok(self.compare("=", left.clone(), it)?.sql));
+            let tests = items
+                .into_iter()
+                .map(|it| Ok(self.compare("=", left.clone(), it)?.sql));
             return Ok(Typed::boolean(any_of(&tests.collect::<Result<Vec<_>>>()?)));
         }
         // One list for each form in which the value is compared.
@@ -90,7 +142,9 @@ impl Analyzer<'_> {
             let (key, item) = self.mysql_comparable(left.clone(), item)?;
             lists.entry(key).or_default().push(item);
         }
-        let tests = lists.iter().map(|(key, items)| format!("({key} IN ({}))", list(items)));
+        let tests = lists
+            .iter()
+            .map(|(key, items)| format!("({key} IN ({}))", list(items)));
         Ok(Typed::boolean(any_of(&Vec::from_iter(tests))))
     }
 }

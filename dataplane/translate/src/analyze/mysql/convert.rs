@@ -11,7 +11,9 @@ use orion_pgtypes::{Base, Error, Result, Type, Value, raw, state};
 
 /// The type of a text that is made of texts of these types, or by which they are compared.
 pub(super) fn common_text<'t>(types: impl Iterator<Item = &'t Type> + Clone) -> Type {
-    let mut texts = types.filter(|it| matches!(it.class(), Class::Text | Class::Json)).map(|it| it.traits);
+    let mut texts = types
+        .filter(|it| matches!(it.class(), Class::Text | Class::Json))
+        .map(|it| it.traits);
     let collated = texts.clone().find(|it| it.is_collated);
     let mut ty = Class::Text.ty();
     ty.traits.is_collated = collated.is_some();
@@ -33,21 +35,32 @@ pub(in crate::analyze) fn common_type(types: &[Type]) -> Result<Type> {
     let is_unsigned = all(&|it| it.traits.is_unsigned);
     let class = match highest {
         _ if !all(&|it| it.class() != Class::Other && it.traits.name != Some(Name::Bit)) => Class::Other,
-        Class::Integer if !is_unsigned && !all(&|it| !it.traits.is_unsigned || it.mysql_name() != Name::BigInt) => Class::Decimal,
+        Class::Integer
+            if !is_unsigned && !all(&|it| !it.traits.is_unsigned || it.mysql_name() != Name::BigInt) =>
+        {
+            Class::Decimal
+        }
         _ if highest.is_number() || highest == Class::Binary || all(&|it| it.class() == highest) => highest,
         Class::Datetime if all(&|it| it.class().is_temporal()) => highest,
         Class::Time if all(&|it| it.class().is_temporal()) => Class::Other,
         _ => Class::Text,
     };
     // MySQL would give a `float` here.
-    let is_narrow = class == Class::Double && !all(&|it| it.base != Base::Float4) && all(&|it| it.base != Base::Float8 && it.class() != Class::Decimal);
-    let places = known.clone().map(|it| it.places()).try_fold(0, |most, it| Some(it?.max(most)));
+    let is_narrow = class == Class::Double
+        && !all(&|it| it.base != Base::Float4)
+        && all(&|it| it.base != Base::Float8 && it.class() != Class::Decimal);
+    let places = known
+        .clone()
+        .map(|it| it.places())
+        .try_fold(0, |most, it| Some(it?.max(most)));
     let mut ty = class.ty().with_places(places);
     ty.traits.is_unsigned = is_unsigned && class == Class::Integer;
     match class {
         _ if class == Class::Other || is_narrow => {
             let names = list(known.map(|it| it.mysql_name().word()));
-            Err(Error::unsupported(format_args!("a mix of the types {names} without a CAST")))
+            Err(Error::unsupported(format_args!(
+                "a mix of the types {names} without a CAST"
+            )))
         }
         Class::Text => Ok(common_text(known)),
         _ => Ok(ty),
@@ -68,7 +81,9 @@ fn refusal(from: Type, to: Type) -> Error {
 
 impl Analyzer<'_> {
     fn strictness(&self) -> Strictness {
-        match self.plan.effect == Effect::Writes || (self.destination == Destination::Schema && self.source.is_empty()) {
+        match self.plan.effect == Effect::Writes
+            || (self.destination == Destination::Schema && self.source.is_empty())
+        {
             true => Strictness::Strict,
             false => Strictness::Lenient,
         }
@@ -77,10 +92,17 @@ impl Analyzer<'_> {
     /// Calls a function of `orion-pgtypes` whose arguments have their types already.
     pub(super) fn helper(&self, name: &str, arguments: &[Typed], result: Type) -> Typed {
         let types = arguments.iter().map(|argument| argument.ty).chain([result]);
-        let mark = if self.strictness() == Strictness::Strict { " !" } else { "" };
+        let mark = if self.strictness() == Strictness::Strict {
+            " !"
+        } else {
+            ""
+        };
         let call = string(&(types.fold(name.to_owned(), |call, ty| format!("{call} {ty}")) + mark));
         let arguments = arguments.iter().map(|argument| &argument.sql);
-        Typed::new(format!("pg({})", list([&call].into_iter().chain(arguments))), result)
+        Typed::new(
+            format!("pg({})", list([&call].into_iter().chain(arguments))),
+            result,
+        )
     }
 
     /// Converts a value where an expression needs another type. Only a CAST reads a binary string as text.
@@ -99,12 +121,17 @@ impl Analyzer<'_> {
         let keeps_form = match class {
             _ if from.class() != class => from.class() == Class::Null,
             Class::Integer => from.traits.is_unsigned || !to.traits.is_unsigned,
-            Class::Decimal => from.places() == to.places() && to == to.with_places(to.places()) && !has_average(&value),
+            Class::Decimal => {
+                from.places() == to.places() && to == to.with_places(to.places()) && !has_average(&value)
+            }
             Class::Datetime | Class::Time => from.places() <= to.places(),
             _ => true,
         };
         if let Some(constant) = value.value() {
-            return Ok(Typed::constant(mysql::convert(raw(constant), from, to, self.strictness())?, to));
+            return Ok(Typed::constant(
+                mysql::convert(raw(constant), from, to, self.strictness())?,
+                to,
+            ));
         }
         let (sql, stored) = match (from.class(), class) {
             // A column of SQLite would keep its own collation.
@@ -115,13 +142,21 @@ impl Analyzer<'_> {
             (Class::Integer, Class::Decimal) if to == Class::Decimal.ty().with_places(Some(0)) => {
                 (format!("CAST({} AS TEXT)", value.sql), Some(value.sql))
             }
-            (Class::Decimal, Class::Double) if let Some(rest) = value.sql.strip_prefix("pg('_my__average ") => {
+            (Class::Decimal, Class::Double)
+                if let Some(rest) = value.sql.strip_prefix("pg('_my__average ") =>
+            {
                 let arguments = rest.split_once('\'').map_or(rest, |it| it.1);
-                (format!("pg('_my__real_average numeric int8 float8'{arguments}"), None)
+                (
+                    format!("pg('_my__real_average numeric int8 float8'{arguments}"),
+                    None,
+                )
             }
             _ => {
                 value.ty.traits.is_collated = false;
-                (self.helper("_my__cast", std::slice::from_ref(&value), to).sql, None)
+                (
+                    self.helper("_my__cast", std::slice::from_ref(&value), to).sql,
+                    None,
+                )
             }
         };
         Ok(Typed {
@@ -150,6 +185,27 @@ impl Analyzer<'_> {
             _ => from.places(),
         };
         self.mysql_convert(value, to.with_places(places))
+    }
+
+    /// Makes texts of the binary literals and parameters among values, if those have a text from a table.
+    pub(super) fn prefer_text(&mut self, values: &mut [Typed]) -> Result<()> {
+        let uses_table = |it: &Typed| {
+            it.sql
+                .split('\'')
+                .step_by(2)
+                .any(|it| it.contains('"') || it.contains(".c"))
+        };
+        let has = |class: Class| {
+            values
+                .iter()
+                .any(|it| it.ty.class() == class && (it.ty.traits.is_collated || uses_table(it)))
+        };
+        if values.iter().any(|it| it.ty.class() == Class::Binary) && has(Class::Text) && !has(Class::Binary) {
+            for value in values.iter_mut().filter(|it| it.ty.class() == Class::Binary) {
+                *value = self.mysql_cast(value.clone(), Class::Text.ty())?;
+            }
+        }
+        Ok(())
     }
 
     /// Makes a value an integer, a decimal or a double.
@@ -184,7 +240,10 @@ impl Analyzer<'_> {
     pub(in crate::analyze) fn mysql_branches(&mut self, values: Vec<Typed>) -> Result<Vec<Typed>> {
         let ty = common_type(&Vec::from_iter(values.iter().map(|it| it.ty)))?;
         let branch = |value| match ty.class() {
-            Class::Decimal => Ok(Typed { ty, ..self.as_class(value, Class::Decimal)? }),
+            Class::Decimal => Ok(Typed {
+                ty,
+                ..self.as_class(value, Class::Decimal)?
+            }),
             _ => self.mysql_convert(value, ty),
         };
         values.into_iter().map(branch).collect()
@@ -194,7 +253,10 @@ impl Analyzer<'_> {
     pub(in crate::analyze) fn mysql_assign(&mut self, mut value: Typed, column: &Column) -> Result<String> {
         let (from, to) = (value.ty, column.ty);
         let is_bits = from.class() == Class::Binary && to.traits.name == Some(Name::Bit);
-        if from.base == Base::Record || to.class() == Class::Other || !(is_bits || from.converts_to(to.class())) {
+        if from.base == Base::Record
+            || to.class() == Class::Other
+            || !(is_bits || from.converts_to(to.class()))
+        {
             return Err(refusal(from, to));
         }
         let name = text_of(&column.name);

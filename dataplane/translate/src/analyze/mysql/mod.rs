@@ -7,6 +7,7 @@ mod aggregate;
 mod call;
 mod compare;
 mod convert;
+mod grouping;
 mod write;
 
 pub(super) use convert::common_type;
@@ -20,8 +21,8 @@ use crate::reader::{name_of, unsupported};
 use orion_pgtypes::mysql::{Class, Name, Strictness};
 use orion_pgtypes::{Base, Error, Result, Type, Value, text};
 use sqlparser::ast::{
-    self, BinaryOperator, CastKind, CeilFloorKind, DataType, DateTimeField, Expr, InTarget, Select, SelectItem,
-    TrimWhereField, UnaryOperator,
+    self, BinaryOperator, CastKind, CeilFloorKind, DataType, DateTimeField, Expr, InTarget, Select,
+    SelectItem, TrimWhereField, UnaryOperator,
 };
 
 /// LIMIT: the name of a column that has no alias.
@@ -33,7 +34,14 @@ fn text_of(text: &str) -> Typed {
 
 /// Whether SQL calls RAND or UUID outside its strings.
 fn is_random(sql: &str) -> bool {
-    sql.split('\'').step_by(2).any(|it| it.contains("random()") || it.contains("random_uuid()"))
+    sql.split('\'')
+        .step_by(2)
+        .any(|it| it.contains("random()") || it.contains("random_uuid()"))
+}
+
+/// Whether a value is a column, and not an expression or a constant.
+fn is_column(value: &Typed) -> bool {
+    value.value().is_none() && !value.sql.starts_with('?') && !value.sql.contains('(')
 }
 
 fn integer(integer: i64) -> Typed {
@@ -46,7 +54,7 @@ pub(crate) fn label_of(expr: &Expr, text: &str) -> String {
         (Expr::Identifier(name), _) => &name.value,
         (Expr::CompoundIdentifier(path), _) if let Some(name) = path.last() => &name.value,
         (Expr::Value(literal), _) => match &literal.value {
-            ast::Value::SingleQuotedString(text) | ast::Value::Number(text, _) => text,
+            ast::Value::SingleQuotedString(text) | ast::Value::Number(text, _) => text.trim_start(),
             ast::Value::Null => "NULL",
             _ => text,
         },
@@ -77,17 +85,21 @@ fn cast_type(data_type: &DataType) -> Result<(Type, Option<i64>)> {
         ("signed" | "signed integer" | "unsigned" | "unsigned integer", []) => Class::Integer.ty(),
         ("decimal", []) => Class::Decimal.ty().with_precision(10, 0),
         ("decimal", &[digits @ 1..=65]) => Class::Decimal.ty().with_precision(digits, 0),
-        ("decimal", &[digits @ 1..=65, scale @ ..=30]) if scale <= digits => Class::Decimal.ty().with_precision(digits, scale),
+        ("decimal", &[digits @ 1..=65, scale @ ..=30]) if scale <= digits => {
+            Class::Decimal.ty().with_precision(digits, scale)
+        }
         ("double" | "double precision" | "real", []) => Class::Double.ty(),
         ("char", [] | [_]) => return Ok((Class::Text.ty(), numbers.first().map(|it| (*it).into()))),
         ("binary", []) => Class::Binary.ty(),
         ("date", []) => Class::Date.ty(),
-        ("datetime", [] | [..=6]) => Class::Datetime.ty().with_places(numbers.first().copied().or(Some(0))),
+        ("datetime", [] | [..=6]) => Class::Datetime
+            .ty()
+            .with_places(numbers.first().copied().or(Some(0))),
         ("time", [] | [..=6]) => Class::Time.ty().with_places(numbers.first().copied().or(Some(0))),
         ("json", []) => Class::Json.ty(),
         _ => return Err(unsupported("a cast to", data_type)),
     };
-    ty.traits.is_unsigned = name.starts_with("unsigned");
+    (ty.traits.is_unsigned, ty.traits.is_collated) = (name.starts_with("unsigned"), name == "binary");
     Ok((ty, None))
 }
 
@@ -98,7 +110,10 @@ impl Analyzer<'_> {
             Expr::Value(literal) => self.mysql_literal(&literal.value),
             Expr::Function(function) => self.mysql_function(function),
             Expr::UnaryOp { op, expr } => self.mysql_unary(op, expr),
-            Expr::BinaryOp { op: BinaryOperator::And | BinaryOperator::Or, .. }
+            Expr::BinaryOp {
+                op: BinaryOperator::And | BinaryOperator::Or,
+                ..
+            }
             | Expr::CompoundIdentifier(_)
             | Expr::Nested(_)
             | Expr::Tuple(_)
@@ -106,7 +121,10 @@ impl Analyzer<'_> {
             | Expr::Subquery(_)
             | Expr::Exists { .. }
             | Expr::Between { .. }
-            | Expr::In { target: InTarget::Subquery(_), .. }
+            | Expr::In {
+                target: InTarget::Subquery(_),
+                ..
+            }
             | Expr::IsNull(_)
             | Expr::IsNotNull(_)
             | Expr::IsTrue(_)
@@ -115,29 +133,51 @@ impl Analyzer<'_> {
             | Expr::IsNotFalse(_)
             | Expr::IsUnknown(_)
             | Expr::IsNotUnknown(_) => self.any_expr(expr),
-            Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } if matches!(**right, Expr::Subquery(_)) => self.any_expr(expr),
+            Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } if matches!(**right, Expr::Subquery(_)) => {
+                self.any_expr(expr)
+            }
             Expr::BinaryOp { left, op, right } => match (&**left, symbol_of(op).as_str(), &**right) {
-                (time, sign @ ("+" | "-"), Expr::Interval(interval)) | (Expr::Interval(interval), sign @ "+", time) => {
-                    self.mysql_interval(time, sign, interval)
-                }
+                (time, sign @ ("+" | "-"), Expr::Interval(interval))
+                | (Expr::Interval(interval), sign @ "+", time) => self.mysql_interval(time, sign, interval),
                 (left, operator, right) => {
                     let (left, right) = (self.expr(left)?, self.expr(right)?);
                     self.mysql_binary(operator, left, right)
                 }
             },
-            Expr::In { expr, target: InTarget::List(items), negated, .. } => {
+            Expr::In {
+                expr,
+                target: InTarget::List(items),
+                negated,
+                ..
+            } => {
                 let (left, items) = (repeatable(self.expr(expr)?, "IN")?, self.exprs(items)?);
                 Ok(not(self.mysql_in(left, items)?, *negated))
             }
-            Expr::Like { negated, any: false, expr, pattern, escape_char } => {
-                let escape = escape_char.as_ref().map_or(Ok(text_of("\\")), |it| self.expr(it))?;
+            Expr::Like {
+                negated,
+                any: false,
+                expr,
+                pattern,
+                escape_char,
+            } => {
+                let escape = escape_char
+                    .as_ref()
+                    .map_or(Ok(text_of("\\")), |it| self.expr(it))?;
                 let arguments = vec![self.expr(expr)?, self.expr(pattern)?, escape];
                 Ok(not(self.mysql_call("_like", arguments)?, *negated))
             }
-            Expr::RLike { negated, expr, pattern, .. } => Ok(not(self.mysql_call_with("_regexp", &[expr, pattern])?, *negated)),
+            Expr::RLike {
+                negated,
+                expr,
+                pattern,
+                ..
+            } => Ok(not(self.mysql_call_with("_regexp", &[expr, pattern])?, *negated)),
             Expr::Collate { expr, collation } => {
                 let value = self.expr(expr)?;
-                let mut ty = crate::define::collated(Class::Text.ty(), &collation.to_string().replace(['`', '\''], ""))?;
+                let mut ty = crate::define::collated(
+                    Class::Text.ty(),
+                    &collation.to_string().replace(['`', '\''], ""),
+                )?;
                 ty.traits.is_collated = true;
                 self.mysql_convert(value, ty)
             }
@@ -149,13 +189,30 @@ impl Analyzer<'_> {
     fn mysql_special(&mut self, expr: &Expr) -> Result<Typed> {
         const WHOLE: CeilFloorKind = CeilFloorKind::DateTimeField(DateTimeField::NoDateTime);
         match expr {
-            Expr::Cast { kind: CastKind::Cast, expr, data_type, format: None }
-            | Expr::Convert { expr, data_type: Some(data_type), charset: None, .. } => {
+            Expr::Cast {
+                kind: CastKind::Cast,
+                expr,
+                data_type,
+                format: None,
+            }
+            | Expr::Convert {
+                expr,
+                data_type: Some(data_type),
+                charset: None,
+                ..
+            } => {
                 let (value, (ty, length)) = (self.expr(expr)?, cast_type(data_type)?);
                 let value = self.mysql_cast(value, ty)?;
-                length.map_or(Ok(value.clone()), |it| self.mysql_call("left", vec![value, integer(it)]))
+                length.map_or(Ok(value.clone()), |it| {
+                    self.mysql_call("left", vec![value, integer(it)])
+                })
             }
-            Expr::Convert { expr, data_type: None, charset: Some(name), .. } if syntax::is_among(&name.to_string(), "utf8 utf8mb4") => {
+            Expr::Convert {
+                expr,
+                data_type: None,
+                charset: Some(name),
+                ..
+            } if syntax::is_among(&name.to_string(), "utf8 utf8mb4") => {
                 let value = self.expr(expr)?;
                 self.mysql_cast(value, Class::Text.ty())
             }
@@ -174,14 +231,27 @@ impl Analyzer<'_> {
             Expr::Ceil { expr, field } if *field == WHOLE => self.mysql_call_with("ceiling", &[expr]),
             Expr::Floor { expr, field } if *field == WHOLE => self.mysql_call_with("floor", &[expr]),
             Expr::Position { expr, r#in } => self.mysql_call_with("locate", &[expr, r#in]),
-            Expr::Substring { expr, substring_from: Some(start), substring_for, .. } => match substring_for {
+            Expr::Substring {
+                expr,
+                substring_from: Some(start),
+                substring_for,
+                ..
+            } => match substring_for {
                 Some(length) => self.mysql_call_with("substring", &[expr, start, length]),
                 None => self.mysql_call_with("substring", &[expr, start]),
             },
-            Expr::Trim { trim_where, trim_what, expr, trim_characters: None } => {
+            Expr::Trim {
+                trim_where,
+                trim_what,
+                expr,
+                trim_characters: None,
+            } => {
                 let removed = trim_what.as_ref().map_or(Ok(text_of(" ")), |it| self.expr(it))?;
                 let mut value = self.expr(expr)?;
-                for (name, other) in [("_ltrim", TrimWhereField::Trailing), ("_rtrim", TrimWhereField::Leading)] {
+                for (name, other) in [
+                    ("_ltrim", TrimWhereField::Trailing),
+                    ("_rtrim", TrimWhereField::Leading),
+                ] {
                     if *trim_where != Some(other) {
                         value = self.mysql_call(name, vec![value, removed.clone()])?;
                     }
@@ -213,7 +283,8 @@ impl Analyzer<'_> {
                 Ok(Typed::constant(bytes, Class::Binary.ty()))
             }
             ast::Value::SingleQuotedByteStringLiteral(digits) => {
-                let bits = i64::from_str_radix(&format!("0{digits}"), 2).map_err(|_| unsupported("the literal", value))?;
+                let bits = i64::from_str_radix(&format!("0{digits}"), 2)
+                    .map_err(|_| unsupported("the literal", value))?;
                 let mut ty = Name::Bit.ty();
                 ty.traits.width = digits.len().min(64) as u16;
                 Ok(Typed::constant(Value::Integer(bits), ty))
@@ -230,7 +301,9 @@ impl Analyzer<'_> {
         match (operator, operand) {
             (UnaryOperator::Plus, _) => self.expr(operand),
             (UnaryOperator::Not, _) => Ok(not(Typed::boolean(self.condition(operand, "NOT")?), true)),
-            (UnaryOperator::Minus, Expr::Value(it)) if let ast::Value::Number(digits, _) = &it.value => number(&format!("-{digits}")),
+            (UnaryOperator::Minus, Expr::Value(it)) if let ast::Value::Number(digits, _) = &it.value => {
+                number(&format!("-{digits}"))
+            }
             (UnaryOperator::Minus, _) => self.mysql_call_with("_negate", &[operand]),
             _ => Err(unsupported("the prefix operator", operator)),
         }
@@ -282,25 +355,36 @@ impl Analyzer<'_> {
     }
 
     pub(super) fn mysql_labels(&mut self, select: &Select) {
-        let is_computed = |item: &SelectItem| {
-            matches!(item, SelectItem::UnnamedExpr(it) if !matches!(it, Expr::Identifier(_) | Expr::CompoundIdentifier(_)))
-        };
+        let is_computed = |item: &SelectItem| matches!(item, SelectItem::UnnamedExpr(it) if !matches!(it, Expr::Identifier(_) | Expr::CompoundIdentifier(_)));
         if self.is_mysql() && select.projection.iter().any(is_computed) {
-            let source = self.source.get(select.select_token.0.span.start.column as usize..);
+            let source = self
+                .source
+                .get(select.select_token.0.span.start.column as usize..);
             self.scope().labels = syntax::items(source.unwrap_or_default());
         }
     }
 
     /// Names the item of a result list with this index.
-    pub(super) fn mysql_item(&mut self, index: usize, expr: &Expr, alias: Option<String>, mut value: Typed) -> Field {
+    pub(super) fn mysql_item(
+        &mut self,
+        index: usize,
+        expr: &Expr,
+        alias: Option<String>,
+        mut value: Typed,
+    ) -> Field {
         let scope = self.scope();
-        let is_column = matches!(bare(expr), Expr::Identifier(_) | Expr::CompoundIdentifier(_));
+        let is_name = matches!(bare(expr), Expr::Identifier(_) | Expr::CompoundIdentifier(_));
         let mut columns = scope.relations.iter().flat_map(|it| &it.columns);
-        let column = columns.find(|it| is_column && it.value.sql == value.sql);
+        let column = columns.find(|it| is_name && it.value.sql == value.sql);
         // A column of a subquery keeps its spelling.
-        let own = column.filter(|it| !it.value.sql.contains('"')).map(|it| it.name.clone());
+        let own = column
+            .filter(|it| !it.value.sql.contains('"'))
+            .map(|it| it.name.clone());
         let label = || label_of(expr, scope.labels.get(index).map_or("", String::as_str));
-        let (name, table) = (alias.or(own).unwrap_or_else(label), column.map(|it| it.table.clone()));
+        let (name, table) = (
+            alias.or(own).unwrap_or_else(label),
+            column.map(|it| it.table.clone()),
+        );
         if aggregate::has_average(&value) {
             value = self.helper("_my__scaled", std::slice::from_ref(&value), value.ty);
         }
@@ -322,6 +406,11 @@ fn number(digits: &str) -> Result<Typed> {
         true => Class::Double.ty(),
         false => Class::Decimal.ty().with_places(Some(places)),
     };
-    let value = orion_pgtypes::mysql::convert(orion_pgtypes::Raw::Text(digits.as_bytes()), Class::Text.ty(), ty, Strictness::Strict)?;
+    let value = orion_pgtypes::mysql::convert(
+        orion_pgtypes::Raw::Text(digits.as_bytes()),
+        Class::Text.ty(),
+        ty,
+        Strictness::Strict,
+    )?;
     Ok(Typed::constant(value, ty))
 }

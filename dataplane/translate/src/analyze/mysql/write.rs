@@ -1,12 +1,12 @@
 //! INSERT, REPLACE, UPDATE and DELETE.
 
+use super::is_random;
 use crate::analyze::compare::any_of;
 use crate::analyze::query::with_clause;
 use crate::analyze::scope::{Relation, read_column};
 use crate::analyze::select::ordered;
 use crate::analyze::write::{check_once, check_settable, is_default, position};
 use crate::analyze::{Analyzer, Rows, Typed};
-use super::is_random;
 use crate::reader::{name_of, parts_of, unsupported};
 use crate::schema::{Column, Rule, Table};
 use crate::sql::{list, quoted, required, string};
@@ -14,8 +14,8 @@ use crate::{Counting, Effect, Number};
 use orion_pgtypes::mysql::TALLY;
 use orion_pgtypes::{Error, Result, Value, state};
 use sqlparser::ast::{
-    self, Assignment, AssignmentTarget, Delete, Expr, FromTable, Insert, ObjectName, OnInsert, OrderByExpr, SetExpr,
-    Statement, TableObject, TableWithJoins, Update, With,
+    self, Assignment, AssignmentTarget, Delete, Expr, FromTable, Insert, ObjectName, OnInsert, OrderByExpr,
+    SetExpr, Statement, TableObject, TableWithJoins, Update, With,
 };
 
 /// The name of the relation from which `VALUES(column)` reads. A client's names are in lower case.
@@ -50,10 +50,15 @@ struct Changes {
 impl Changes {
     /// The list after SET, which also counts the row.
     fn to_sql(&self) -> String {
-        list(self.values.iter().enumerate().map(|(index, (name, sql))| match index {
-            0 => format!("{name} = {TALLY}({}, {sql})", self.differs),
-            _ => format!("{name} = {sql}"),
-        }))
+        list(
+            self.values
+                .iter()
+                .enumerate()
+                .map(|(index, (name, sql))| match index {
+                    0 => format!("{name} = {TALLY}({}, {sql})", self.differs),
+                    _ => format!("{name} = {sql}"),
+                }),
+        )
     }
 }
 
@@ -72,8 +77,14 @@ impl<'a> Analyzer<'a> {
         let with = self.with(with)?;
         self.plan.counting = Counting::Rows;
         let (tag, sql) = match statement {
-            Statement::Insert(it) if it.returning.is_none() && it.partitioned.is_none() && it.or.is_none() => ("INSERT", self.mysql_insert(it)?),
-            Statement::Update(it) if it.returning.is_none() && it.from.is_none() && it.or.is_none() => ("UPDATE", self.mysql_update(it)?),
+            Statement::Insert(it)
+                if it.returning.is_none() && it.partitioned.is_none() && it.or.is_none() =>
+            {
+                ("INSERT", self.mysql_insert(it)?)
+            }
+            Statement::Update(it) if it.returning.is_none() && it.from.is_none() && it.or.is_none() => {
+                ("UPDATE", self.mysql_update(it)?)
+            }
             Statement::Delete(it) if it.returning.is_none() => ("DELETE", self.mysql_delete(it)?),
             other => return Err(unsupported("the statement", other)),
         };
@@ -89,12 +100,20 @@ impl<'a> Analyzer<'a> {
 
     /// The SQL for an AUTO_INCREMENT column of a new row. NULL and zero ask for the next number.
     pub(in crate::analyze) fn mysql_number(&mut self, value: Typed, column: &Column) -> Result<String> {
-        let parameter = value.sql.strip_prefix('?').and_then(|it| it.parse::<usize>().ok());
+        let parameter = value
+            .sql
+            .strip_prefix('?')
+            .and_then(|it| it.parse::<usize>().ok());
         let sql = self.assign(value, column)?;
         let (number, sql) = match parameter {
-            _ if sql == "NULL" || (sql == "0" && !self.modes.keeps_zero) => (Number::Generated, "NULL".to_owned()),
+            _ if sql == "NULL" || (sql == "0" && !self.modes.keeps_zero) => {
+                (Number::Generated, "NULL".to_owned())
+            }
             _ if self.modes.keeps_zero || sql.parse::<i64>().is_ok() => (Number::Given, sql),
-            _ => (parameter.map_or(Number::Given, |it| Number::Parameter(it - 1)), format!("nullif({sql}, 0)")),
+            _ => (
+                parameter.map_or(Number::Given, |it| Number::Parameter(it - 1)),
+                format!("nullif({sql}, 0)"),
+            ),
         };
         self.plan.numbers.push(number);
         Ok(sql)
@@ -105,21 +124,50 @@ impl<'a> Analyzer<'a> {
             return Err(unsupported("the statement", insert));
         };
         let table = self.target(name)?;
-        let names = insert.columns.iter().map(Ok).chain(insert.assignments.iter().map(column_of));
-        let mut positions = names.map(|it| position_of(table, it?)).collect::<Result<Vec<_>>>()?;
+        let names = insert
+            .columns
+            .iter()
+            .map(Ok)
+            .chain(insert.assignments.iter().map(column_of));
+        let mut positions = names
+            .map(|it| position_of(table, it?))
+            .collect::<Result<Vec<_>>>()?;
         check_once(table, &positions)?;
-        let expected = if positions.is_empty() { table.columns.len() } else { positions.len() };
-        let check_count = |count: usize, row: usize| match count == expected || (count == 0 && insert.columns.is_empty()) {
-            true => Ok(()),
-            false => Err(Error::new(state::VALUE_COUNT, format_args!("Column count doesn't match value count at row {row}"))),
+        let expected = if positions.is_empty() {
+            table.columns.len()
+        } else {
+            positions.len()
         };
+        let check_count =
+            |count: usize, row: usize| match count == expected || (count == 0 && insert.columns.is_empty()) {
+                true => Ok(()),
+                false => Err(Error::new(
+                    state::VALUE_COUNT,
+                    format_args!("Column count doesn't match value count at row {row}"),
+                )),
+            };
         let assigned = Vec::from_iter(insert.assignments.iter().map(|it| it.value.clone()));
         let (source, is_single) = match insert.source.as_deref() {
-            None => (self.inserted_values(table, &mut positions, &[&assigned], true)?, true),
-            Some(query @ ast::Query { with: None, order_by: None, limit_clause: None, .. }) if let SetExpr::Values(values) = &*query.body => {
+            None => (
+                self.inserted_values(table, &mut positions, &[&assigned], true)?,
+                true,
+            ),
+            Some(
+                query @ ast::Query {
+                    with: None,
+                    order_by: None,
+                    limit_clause: None,
+                    ..
+                },
+            ) if let SetExpr::Values(values) = &*query.body => {
                 let rows = Vec::from_iter(values.rows.iter().map(|row| &row.content[..]));
-                rows.iter().zip(1..).try_for_each(|(row, number)| check_count(row.len(), number))?;
-                (self.inserted_values(table, &mut positions, &rows, true)?, rows.len() == 1)
+                rows.iter()
+                    .zip(1..)
+                    .try_for_each(|(row, number)| check_count(row.len(), number))?;
+                (
+                    self.inserted_values(table, &mut positions, &rows, true)?,
+                    rows.len() == 1,
+                )
             }
             Some(query) => {
                 let rows = self.query(query)?;
@@ -131,14 +179,21 @@ impl<'a> Analyzer<'a> {
         let conflict = self.mysql_conflict(insert, table, &parts_of(name).pop().unwrap_or_default())?;
         let is_uniform = numbers.windows(2).all(|pair| pair[0] == pair[1]);
         // Otherwise the last rowid tells the first generated number.
-        let is_told = (is_uniform && conflict.is_empty()) || (is_single && self.plan.counting == Counting::Ignore);
-        let numbered = table.columns.iter().find(|it| it.numbering.is_some()).filter(|_| !is_told);
+        let is_told =
+            (is_uniform && conflict.is_empty()) || (is_single && self.plan.counting == Counting::Ignore);
+        let numbered = table
+            .columns
+            .iter()
+            .find(|it| it.numbering.is_some())
+            .filter(|_| !is_told);
         (self.plan.numbers, self.plan.sets_references) = (numbers, true);
         Ok(format!(
             "INSERT INTO {} ({}) {source}{conflict}{}",
             quoted(&table.name),
             list(positions.iter().map(|at| quoted(&table.columns[*at].name))),
-            numbered.map(|it| format!(" RETURNING {}", quoted(&it.name))).unwrap_or_default()
+            numbered
+                .map(|it| format!(" RETURNING {}", quoted(&it.name)))
+                .unwrap_or_default()
         ))
     }
 
@@ -146,13 +201,22 @@ impl<'a> Analyzer<'a> {
         let prefix = format!("{}.", quoted(&table.name));
         let changes = match &insert.on {
             None if insert.replace_into => {
-                let has_triggers = self.schema.triggers.iter().any(|it| it.0.eq_ignore_ascii_case(&table.name));
+                let has_triggers = self
+                    .schema
+                    .triggers
+                    .iter()
+                    .any(|it| it.0.eq_ignore_ascii_case(&table.name));
                 // An update of all columns differs from a deletion and an insertion only in these cases.
                 if has_triggers || self.schema.references_to(&table.name).next().is_some() {
-                    return Err(Error::unsupported("REPLACE into a table that has a trigger, or that a foreign key refers to,"));
+                    return Err(Error::unsupported(
+                        "REPLACE into a table that has a trigger, or that a foreign key refers to,",
+                    ));
                 }
                 self.plan.counting = Counting::Replace;
-                let stored = table.columns.iter().filter(|it| it.clause(&Rule::Generated).is_none());
+                let stored = table
+                    .columns
+                    .iter()
+                    .filter(|it| it.clause(&Rule::Generated).is_none());
                 let values = stored.map(|it| (quoted(&it.name), format!("excluded.{}", quoted(&it.name))));
                 changes(values.collect(), &prefix)
             }
@@ -169,8 +233,15 @@ impl<'a> Analyzer<'a> {
                     return Err(Error::unsupported("names for the columns of a row alias"));
                 }
                 let inserted = self.relation_of(table, &table.columns, "excluded.");
-                for name in alias.into_iter().flat_map(|it| parts_of(&it.row_alias)).chain([INSERTED.to_owned()]) {
-                    self.scope().relations.push(Relation { name, ..inserted.clone() });
+                for name in alias
+                    .into_iter()
+                    .flat_map(|it| parts_of(&it.row_alias))
+                    .chain([INSERTED.to_owned()])
+                {
+                    self.scope().relations.push(Relation {
+                        name,
+                        ..inserted.clone()
+                    });
                 }
                 self.mysql_changes(table, name, &prefix, assignments)?
             }
@@ -180,7 +251,13 @@ impl<'a> Analyzer<'a> {
     }
 
     /// Analyzes the assignments to the relation `name`, whose columns have `prefix` in SQL. Each sees those before it.
-    fn mysql_changes(&mut self, table: &Table, name: &str, prefix: &str, assignments: &[Assignment]) -> Result<Changes> {
+    fn mysql_changes(
+        &mut self,
+        table: &Table,
+        name: &str,
+        prefix: &str,
+        assignments: &[Assignment],
+    ) -> Result<Changes> {
         let mut values = Vec::new();
         for assignment in assignments {
             let target = column_of(assignment)?;
@@ -200,17 +277,28 @@ impl<'a> Analyzer<'a> {
             if table.rowid() == Some(position) {
                 sql = required(&table.name, &column.name, &sql);
             }
-            let is_foreign = |it: &crate::schema::Clause| it.reference().is_some() && it.mentions(&column.name);
+            let is_foreign =
+                |it: &crate::schema::Clause| it.reference().is_some() && it.mentions(&column.name);
             self.plan.sets_references |= table.clauses().any(is_foreign);
             let (scope, new) = (self.scope(), read_column(column, false, format!("({sql})")));
-            let Some(relation) = scope.relations.iter_mut().find(|it| it.name == name) else { continue };
+            let Some(relation) = scope.relations.iter_mut().find(|it| it.name == name) else {
+                continue;
+            };
             let old = relation.columns[position].value.sql.clone();
-            let unqualified = scope.columns.iter_mut().filter(|it| it.is_named(&column.name) && it.value.sql == old);
+            let unqualified = scope
+                .columns
+                .iter_mut()
+                .filter(|it| it.is_named(&column.name) && it.value.sql == old);
             for field in unqualified.chain([&mut relation.columns[position]]) {
                 // A second use would compute another value.
                 match is_random(&sql) {
                     true => field.name.clear(),
-                    false => field.value = Typed { is_never_null: false, ..new.clone() },
+                    false => {
+                        field.value = Typed {
+                            is_never_null: false,
+                            ..new.clone()
+                        }
+                    }
                 }
             }
             values.retain(|(name, _)| *name != quoted(&column.name));
@@ -235,9 +323,15 @@ impl<'a> Analyzer<'a> {
             let (table, name) = self.named_target(&update.table)?;
             self.enter_target(table, &name)?;
             let (filter, target) = (self.filter(update.selection.as_ref())?, quoted(&table.name));
-            let changes = self.mysql_changes(table, &name, &format!("{target}."), &update.assignments)?.to_sql();
+            let changes = self
+                .mysql_changes(table, &name, &format!("{target}."), &update.assignments)?
+                .to_sql();
             // Only with FROM does SQLite compute all new values first.
-            let from = if changes.contains("SELECT ") { " FROM (SELECT 1)" } else { "" };
+            let from = if changes.contains("SELECT ") {
+                " FROM (SELECT 1)"
+            } else {
+                ""
+            };
             return Ok(format!("UPDATE {target} SET {changes}{from}{filter}"));
         }
         let selection = Selection {
@@ -246,16 +340,28 @@ impl<'a> Analyzer<'a> {
             order: &update.order_by,
             limit: update.limit.as_ref(),
         };
-        let first = update.assignments.first().map(column_of).transpose()?.map(parts_of).unwrap_or_default();
+        let first = update
+            .assignments
+            .first()
+            .map(column_of)
+            .transpose()?
+            .map(parts_of)
+            .unwrap_or_default();
         let (table, name, prefix, rest) = self.select_rows(&selection, &|relation| match &first[..] {
             [.., name, _] => relation.name == *name,
-            other => relation.columns.iter().any(|it| other.iter().any(|name| it.is_named(name))),
+            other => relation
+                .columns
+                .iter()
+                .any(|it| other.iter().any(|name| it.is_named(name))),
         })?;
         let mut changes = self.mysql_changes(table, &name, &prefix, &update.assignments)?;
         let mut items = vec![format!("{prefix}_rowid_ AS id")];
         let values = changes.values.iter_mut().map(|it| &mut it.1);
         for (sql, number) in values.chain([&mut changes.differs]).zip(1..) {
-            items.push(format!("{} AS c{number}", std::mem::replace(sql, format!("_new.c{number}"))));
+            items.push(format!(
+                "{} AS c{number}",
+                std::mem::replace(sql, format!("_new.c{number}"))
+            ));
         }
         let (target, items) = (quoted(&table.name), list(items));
         Ok(format!(
@@ -270,10 +376,21 @@ impl<'a> Analyzer<'a> {
             ([], [only], None) if delete.limit.is_none() => {
                 let (table, name) = self.named_target(only)?;
                 self.enter_target(table, &name)?;
-                return Ok(format!("DELETE FROM {}{}", quoted(&table.name), self.filter(delete.selection.as_ref())?));
+                return Ok(format!(
+                    "DELETE FROM {}{}",
+                    quoted(&table.name),
+                    self.filter(delete.selection.as_ref())?
+                ));
             }
             ([], [only], None) => (self.named_target(only)?.1, from),
-            ([name], _, None) => (name.0.last().and_then(|it| it.as_ident()).map(name_of).unwrap_or_default(), from),
+            ([name], _, None) => (
+                name.0
+                    .last()
+                    .and_then(|it| it.as_ident())
+                    .map(name_of)
+                    .unwrap_or_default(),
+                from,
+            ),
             ([], [only], Some(using)) => (only.to_string().trim_matches('`').to_ascii_lowercase(), using),
             _ => return Err(Error::unsupported("a DELETE from several tables")),
         };
@@ -284,21 +401,33 @@ impl<'a> Analyzer<'a> {
             limit: delete.limit.as_ref(),
         };
         let (table, _, prefix, rest) = self.select_rows(&selection, &|relation| relation.name == wanted)?;
-        Ok(format!("DELETE FROM {} WHERE _rowid_ IN (SELECT {prefix}_rowid_{rest})", quoted(&table.name)))
+        Ok(format!(
+            "DELETE FROM {} WHERE _rowid_ IN (SELECT {prefix}_rowid_{rest})",
+            quoted(&table.name)
+        ))
     }
 
     /// Returns the table that `is_target` selects, its name in the statement, the prefix of its columns, and the
     /// clauses of a query that finds each of its rows once.
-    fn select_rows(&mut self, selection: &Selection<'_>, is_target: &dyn Fn(&Relation) -> bool) -> Result<(&'a Table, String, String, String)> {
+    fn select_rows(
+        &mut self,
+        selection: &Selection<'_>,
+        is_target: &dyn Fn(&Relation) -> bool,
+    ) -> Result<(&'a Table, String, String, String)> {
         let mut rest = format!(" FROM {}", self.from(selection.from)?);
         rest += &self.filter(selection.filter)?;
         let (schema, relations) = (self.schema, &self.scope().relations);
         let target = match Vec::from_iter(relations.iter().filter(|it| is_target(it)))[..] {
-            [only] => (only.table.as_ref().and_then(|it| schema.get(it))).zip(only.rowid.as_ref()).map(|it| (it, only)),
+            [only] => (only.table.as_ref().and_then(|it| schema.get(it)))
+                .zip(only.rowid.as_ref())
+                .map(|it| (it, only)),
             _ => None,
         };
-        let Some(((table, rowid), relation)) = target.filter(|it| it.0.0.position("_rowid_").is_none()) else {
-            return Err(Error::unsupported("a write whose target is not exactly one of its tables"));
+        let Some(((table, rowid), relation)) = target.filter(|it| it.0.0.position("_rowid_").is_none())
+        else {
+            return Err(Error::unsupported(
+                "a write whose target is not exactly one of its tables",
+            ));
         };
         let (name, prefix) = (relation.name.clone(), rowid.trim_end_matches("rowid").to_owned());
         if relations.len() > 1 {

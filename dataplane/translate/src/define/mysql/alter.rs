@@ -24,7 +24,10 @@ struct Renames {
 }
 
 fn position(draft: &Draft, name: &str) -> Result<usize> {
-    draft.table.position(name).ok_or_else(|| no_column(&draft.table, name))
+    draft
+        .table
+        .position(name)
+        .ok_or_else(|| no_column(&draft.table, name))
 }
 
 /// Reads FIRST or AFTER, and moves the column there.
@@ -33,7 +36,11 @@ fn place(reader: &mut Reader, draft: &mut Draft, at: usize) -> Result<()> {
         return Ok(());
     };
     let column = draft.table.columns.remove(at);
-    let at = if word == "FIRST" { 0 } else { position(draft, &reader.name()?)? + 1 };
+    let at = if word == "FIRST" {
+        0
+    } else {
+        position(draft, &reader.name()?)? + 1
+    };
     draft.table.columns.insert(at, column);
     Ok(())
 }
@@ -59,13 +66,26 @@ impl Change<'_> {
         reader.list(&mut |reader| self.mysql_action(reader, self.draft_of(&name)?, &mut renames))?;
         let table = self.draft_of(&name)?.table;
         for (old, new) in renames.columns.iter().filter(|it| it.0 != it.1) {
-            let has_source = |it: &&Clause| matches!(it.rule, Rule::Check | Rule::Generated) && !it.is_private();
-            if table.clauses().filter(has_source).any(|it| it.mentions(old)) || !self.views_on(&name, Some(old)).is_empty() {
-                return Err(Error::unsupported("a new name for a column that a check, a view or another column uses"));
+            let has_source =
+                |it: &&Clause| matches!(it.rule, Rule::Check | Rule::Generated) && !it.is_private();
+            if table.clauses().filter(has_source).any(|it| it.mentions(old))
+                || !self.views_on(&name, Some(old)).is_empty()
+            {
+                return Err(Error::unsupported(
+                    "a new name for a column that a check, a view or another column uses",
+                ));
             }
-            self.step("ALTER TABLE", &name, &format!("RENAME COLUMN {} TO {}", quoted(old), quoted(new)));
+            self.step(
+                "ALTER TABLE",
+                &name,
+                &format!("RENAME COLUMN {} TO {}", quoted(old), quoted(new)),
+            );
         }
-        renames.table.map(|new| self.mysql_rename(&name, new)).transpose().map(|_| TAG)
+        renames
+            .table
+            .map(|new| self.mysql_rename(&name, new))
+            .transpose()
+            .map(|_| TAG)
     }
 
     fn mysql_action(&mut self, reader: &mut Reader, mut draft: Draft, renames: &mut Renames) -> Result<()> {
@@ -99,10 +119,16 @@ impl Change<'_> {
                 self.mysql_modify(reader, draft, Some(old), renames)
             }
             "DROP PRIMARY KEY" => self.drop_key(&table.name, &self.key_named(&table, "PRIMARY")?.name, false),
-            "DROP INDEX" | "DROP KEY" => self.drop_key(&table.name, &self.key_named(&table, &reader.name()?)?.name, false),
+            "DROP INDEX" | "DROP KEY" => {
+                self.drop_key(&table.name, &self.key_named(&table, &reader.name()?)?.name, false)
+            }
             "DROP FOREIGN KEY" | "DROP CHECK" | "DROP CONSTRAINT" => match reader.name()? {
-                name if self.clause_named(&draft, &name).is_some() => self.drop_constraint(draft, &name, false, false),
-                name if verb == "DROP CONSTRAINT" => self.drop_key(&table.name, &self.key_named(&table, &name)?.name, false),
+                name if self.clause_named(&draft, &name).is_some() => {
+                    self.drop_constraint(draft, &name, false, false)
+                }
+                name if verb == "DROP CONSTRAINT" => {
+                    self.drop_key(&table.name, &self.key_named(&table, &name)?.name, false)
+                }
                 name => Err(cannot_drop(&name)),
             },
             "DROP" => self.mysql_drop_column(draft, &reader.name()?),
@@ -120,7 +146,9 @@ impl Change<'_> {
             }
             "RENAME" => {
                 reader.take_any(&["TO", "AS"]);
-                self.schema.name_of(&reader.path()?).map(|new| renames.table = Some(new))
+                self.schema
+                    .name_of(&reader.path()?)
+                    .map(|new| renames.table = Some(new))
             }
             "ALGORITHM" | "LOCK" => {
                 reader.take("=");
@@ -129,13 +157,26 @@ impl Change<'_> {
             _ => {
                 let (old, (), new) = (reader.name()?, reader.expect("TO")?, reader.name()?);
                 if verb == "RENAME COLUMN" {
-                    return position(&draft, &old).map(|at| renames.columns.push((table.columns[at].name.clone(), new)));
+                    return position(&draft, &old)
+                        .map(|at| renames.columns.push((table.columns[at].name.clone(), new)));
                 }
-                let (old, name) = (self.key_named(&table, &old)?, self.stored_key_name(&draft, "", &new));
-                if draft.indexes.iter().any(|it| key_name(it).eq_ignore_ascii_case(&new)) || !draft.indexes.contains(&old) {
+                let (old, name) = (
+                    self.key_named(&table, &old)?,
+                    self.stored_key_name(&draft, "", &new),
+                );
+                if draft
+                    .indexes
+                    .iter()
+                    .any(|it| key_name(it).eq_ignore_ascii_case(&new))
+                    || !draft.indexes.contains(&old)
+                {
                     return Err(Error::unsupported(format_args!("the name '{new}' for this key")));
                 }
-                draft.indexes.iter_mut().filter(|it| **it == old).for_each(|it| it.name.clone_from(&name));
+                draft
+                    .indexes
+                    .iter_mut()
+                    .filter(|it| **it == old)
+                    .for_each(|it| it.name.clone_from(&name));
                 self.redefine(draft)
             }
         }
@@ -144,11 +185,18 @@ impl Change<'_> {
     fn mysql_add_column(&mut self, reader: &mut Reader, mut draft: Draft) -> Result<()> {
         let mut keys = Vec::new();
         let definition = Definition::read(reader, &mut keys)?;
-        let (column, at) = (self.mysql_column(&draft.table, &definition)?, draft.table.columns.len());
+        let (column, at) = (
+            self.mysql_column(&draft.table, &definition)?,
+            draft.table.columns.len(),
+        );
         Change::push_column(&mut draft, column)?;
         self.mysql_complete(&mut draft, &[definition], keys)?;
         let column = &draft.table.columns[at];
-        let has_value = column.numbering.is_some() || column.clause(&Rule::Default).or(column.clause(&Rule::Generated)).is_some();
+        let has_value = column.numbering.is_some()
+            || column
+                .clause(&Rule::Default)
+                .or(column.clause(&Rule::Generated))
+                .is_some();
         // The rows that exist get the type's own default.
         let implicit = match (column.ty.class(), column.extras.members.first()) {
             _ if has_value || !column.is_required() => None,
@@ -159,27 +207,45 @@ impl Change<'_> {
             (Class::Binary, _) if column.ty.mysql_name() != Name::Binary => Some("x''".to_owned()),
             (class, _) => class.is_number().then(|| "0".to_owned()),
         };
-        draft.conversions.extend(implicit.map(|sql| (column.name.clone(), sql)));
+        draft
+            .conversions
+            .extend(implicit.map(|sql| (column.name.clone(), sql)));
         place(reader, &mut draft, at)?;
         self.redefine(draft)
     }
 
     /// MODIFY, or CHANGE of the column `old`.
-    fn mysql_modify(&mut self, reader: &mut Reader, mut draft: Draft, old: Option<String>, renames: &mut Renames) -> Result<()> {
+    fn mysql_modify(
+        &mut self,
+        reader: &mut Reader,
+        mut draft: Draft,
+        old: Option<String>,
+        renames: &mut Renames,
+    ) -> Result<()> {
         let mut keys = Vec::new();
         let mut definition = Definition::read(reader, &mut keys)?;
         let at = position(&draft, old.as_ref().unwrap_or(&definition.name))?;
         let old = draft.table.columns[at].clone();
-        renames.columns.push((old.name.clone(), std::mem::replace(&mut definition.name, old.name.clone())));
+        renames.columns.push((
+            old.name.clone(),
+            std::mem::replace(&mut definition.name, old.name.clone()),
+        ));
         let mut column = self.mysql_column(&draft.table, &definition)?;
         if !holds_values(&old, &column) {
-            let is_used = draft.table.clauses().any(|it| it.rule == Rule::Generated && it.mentions(&old.name));
+            let is_used = draft
+                .table
+                .clauses()
+                .any(|it| it.rule == Rule::Generated && it.mentions(&old.name));
             if is_used || !self.views_on(&draft.table.name, Some(&old.name)).is_empty() {
-                return Err(Error::unsupported("a new type for a column that a view or another column uses"));
+                return Err(Error::unsupported(
+                    "a new type for a column that a view or another column uses",
+                ));
             }
             let mut analyzer = self.analyzer(Some(&draft.table))?;
             let value = analyzer.expr(&Expr::Identifier(Ident::with_quote('`', &old.name)))?;
-            draft.conversions.push((old.name.clone(), analyzer.assign(value, &column)?));
+            draft
+                .conversions
+                .push((old.name.clone(), analyzer.assign(value, &column)?));
         }
         let is_kept = |it: &&Clause| !it.is_private() && matches!(it.rule, Rule::Check | Rule::Foreign(_));
         column.clauses.extend(old.clauses.iter().filter(is_kept).cloned());
@@ -204,12 +270,28 @@ impl Change<'_> {
     fn mysql_drop_column(&mut self, mut draft: Draft, name: &str) -> Result<()> {
         let at = draft.table.position(name).ok_or_else(|| cannot_drop(name))?;
         let (table, name) = (draft.table.name.clone(), draft.table.columns[at].name.clone());
-        let others = Vec::from_iter(draft.table.columns.iter().map(|it| &it.name).filter(|it| **it != name));
+        let others = Vec::from_iter(
+            draft
+                .table
+                .columns
+                .iter()
+                .map(|it| &it.name)
+                .filter(|it| **it != name),
+        );
         let is_shared = |it: &Clause| it.rule == Rule::Check && others.iter().any(|other| it.mentions(other));
-        if draft.table.clauses().any(|it| it.mentions(&name) && (it.reference().is_some() || is_shared(it))) {
-            return Err(Error::unsupported("dropping a column that a foreign key or a check of several columns uses"));
+        if draft
+            .table
+            .clauses()
+            .any(|it| it.mentions(&name) && (it.reference().is_some() || is_shared(it)))
+        {
+            return Err(Error::unsupported(
+                "dropping a column that a foreign key or a check of several columns uses",
+            ));
         }
-        if let Some((key, mut columns)) = self.primary_of(&draft).filter(|it| it.1.len() > 1 && it.1.contains(&name)) {
+        if let Some((key, mut columns)) = self
+            .primary_of(&draft)
+            .filter(|it| it.1.len() > 1 && it.1.contains(&name))
+        {
             columns.retain(|it| *it != name);
             self.set_primary(&mut draft, Some((key, columns)))?;
         }

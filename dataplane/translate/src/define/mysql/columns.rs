@@ -28,7 +28,8 @@ const ALIASES: [(&str, &str); 12] = [
 ];
 
 pub(super) fn check_character_set(name: &str) -> Result<()> {
-    (is_among(name, CHARACTER_SETS).then_some(())).ok_or_else(|| Error::unsupported(format_args!("the character set {name}")))
+    (is_among(name, CHARACTER_SETS).then_some(()))
+        .ok_or_else(|| Error::unsupported(format_args!("the character set {name}")))
 }
 
 /// A text with the collation of this name.
@@ -44,7 +45,10 @@ pub(crate) fn collated(mut ty: Type, name: &str) -> Result<Type> {
 /// A column with the clauses that its type needs.
 pub(super) fn new_column(name: &str, ty: Type) -> Result<Column> {
     let mut column = crate::define::columns::new_column(name, ty)?;
-    let collation = ty.traits.is_caseless.then(|| Clause::parse(None, &format!("COLLATE {COLLATION}"), Some(name)));
+    let collation = ty
+        .traits
+        .is_caseless
+        .then(|| Clause::parse(None, &format!("COLLATE {COLLATION}"), Some(name)));
     column.clauses.extend(collation);
     Ok(Column {
         heeds_case: false,
@@ -88,14 +92,20 @@ impl Definition {
 
     fn read_type(&mut self, reader: &mut Reader) -> Result<()> {
         let alias = ALIASES.iter().find(|it| reader.take(it.0));
-        let word = alias.map_or_else(|| reader.name(), |it| Ok(it.1.to_owned()))?.to_ascii_lowercase();
+        let word = alias
+            .map_or_else(|| reader.name(), |it| Ok(it.1.to_owned()))?
+            .to_ascii_lowercase();
         let mut arguments = Vec::new();
         if reader.take("(") {
             arguments = reader.list(&mut Reader::constant)?;
             reader.expect(")")?;
         }
         let refusal = || {
-            let arguments = if arguments.is_empty() { String::new() } else { format!("({})", arguments.join(",")) };
+            let arguments = if arguments.is_empty() {
+                String::new()
+            } else {
+                format!("({})", arguments.join(","))
+            };
             Error::unsupported(format_args!("the type {word}{arguments}"))
         };
         let (name, mut numbers) = match word.as_str() {
@@ -114,22 +124,32 @@ impl Definition {
         self.ty = match (name, &numbers[..]) {
             (Name::Enum, _) if !arguments.is_empty() => name.ty(),
             (Name::TinyInt, [1]) | (Name::Char | Name::Binary | Name::Bit, []) => with_width(1),
-            (Name::Char | Name::Binary, &[width @ ..=255]) | (Name::Bit, &[width @ 1..=64]) => with_width(width),
+            (Name::Char | Name::Binary, &[width @ ..=255]) | (Name::Bit, &[width @ 1..=64]) => {
+                with_width(width)
+            }
             (Name::Varchar | Name::Varbinary, &[width @ ..=65535]) => with_width(width),
             (Name::Decimal, []) => name.ty().with_precision(10, 0),
             (Name::Decimal, &[digits @ 1..=65]) => name.ty().with_precision(digits, 0),
-            (Name::Decimal, &[digits @ 1..=65, scale @ ..=30]) if scale <= digits => name.ty().with_precision(digits, scale),
+            (Name::Decimal, &[digits @ 1..=65, scale @ ..=30]) if scale <= digits => {
+                name.ty().with_precision(digits, scale)
+            }
             (Name::Float, [25..=53]) => Name::Double.ty(),
-            (Name::Datetime | Name::Timestamp | Name::Time, [] | [..=6]) => name.ty().with_places(numbers.pop().or(Some(0))),
+            (Name::Datetime | Name::Timestamp | Name::Time, [] | [..=6]) => {
+                name.ty().with_places(numbers.pop().or(Some(0)))
+            }
             (Name::Enum | Name::Varchar | Name::Varbinary, _) => return Err(refusal()),
             (_, []) | (Name::Float, [..=24]) => name.ty(),
             (_, [_]) if name <= Name::Year => name.ty(),
             _ => return Err(refusal()),
         };
         let sign = reader.take_any(&["UNSIGNED", "SIGNED"]);
-        self.ty.traits.is_unsigned = sign == Some("UNSIGNED") || self.is_numbered || matches!(name, Name::Year | Name::Bit);
+        self.ty.traits.is_unsigned =
+            sign == Some("UNSIGNED") || self.is_numbered || matches!(name, Name::Year | Name::Bit);
         if name == Name::Enum {
-            self.extras.members = arguments.iter().map(|it| it.trim_end_matches(' ').to_owned()).collect();
+            self.extras.members = arguments
+                .iter()
+                .map(|it| it.trim_end_matches(' ').to_owned())
+                .collect();
         }
         Ok(())
     }
@@ -144,11 +164,16 @@ impl Definition {
             None => keys.push(Key::read(reader, Some(&self.name))?),
             Some("NOT NULL") => self.is_required = true,
             Some("AUTO_INCREMENT") => self.is_numbered = true,
-            Some("DEFAULT") => self.default = Some(reader.spelled(|it| it.parser.parse_prefix().map_err(syntax))?),
+            Some("DEFAULT") => {
+                self.default = Some(reader.spelled(|it| it.parser.parse_prefix().map_err(syntax))?)
+            }
             Some("ON UPDATE") => {
                 self.extras.updates_time = is_clock(&reader.parser.parse_prefix().map_err(syntax)?);
                 if !self.extras.updates_time || self.ty.class() != Class::Datetime {
-                    return Err(Error::unsupported(format_args!("this ON UPDATE of '{}'", self.name)));
+                    return Err(Error::unsupported(format_args!(
+                        "this ON UPDATE of '{}'",
+                        self.name
+                    )));
                 }
             }
             Some("COMMENT") => self.extras.comment = reader.constant()?,
@@ -156,7 +181,9 @@ impl Definition {
                 check_character_set(&reader.constant()?)?;
                 self.ty.traits.is_caseless |= !std::mem::replace(&mut self.has_collation, true);
             }
-            Some("COLLATE") => (self.ty, self.has_collation) = (collated(self.ty, &reader.constant()?)?, true),
+            Some("COLLATE") => {
+                (self.ty, self.has_collation) = (collated(self.ty, &reader.constant()?)?, true)
+            }
             Some("BINARY") => (self.ty.traits.is_caseless, self.has_collation) = (false, true),
             Some("GENERATED ALWAYS AS" | "AS") => {
                 reader.expect("(")?;
@@ -198,9 +225,18 @@ impl Change<'_> {
             check_numbered(&column)?;
             column.numbering = Some(Numbering::Serial);
             // SQLite would count on beyond the type's range.
-            if let bits @ ..63 = ty.mysql_name().bits().saturating_sub(u32::from(!ty.traits.is_unsigned)) {
-                let (label, check) = (format!("{PRIVATE}: the numbers are used up"), format!("CHECK ({} < {})", quoted(name), 1_i64 << bits));
-                column.clauses.push(Clause::parse(Some(&label), &check, Some(name)));
+            if let bits @ ..63 = ty
+                .mysql_name()
+                .bits()
+                .saturating_sub(u32::from(!ty.traits.is_unsigned))
+            {
+                let (label, check) = (
+                    format!("{PRIVATE}: the numbers are used up"),
+                    format!("CHECK ({} < {})", quoted(name), 1_i64 << bits),
+                );
+                column
+                    .clauses
+                    .push(Clause::parse(Some(&label), &check, Some(name)));
             }
         }
         Ok(column)
@@ -210,7 +246,9 @@ impl Change<'_> {
     pub(super) fn mysql_default(&self, column: &Column, expr: &Expr, text: &str) -> Result<Option<Clause>> {
         let (mut analyzer, ty) = (self.analyzer(None)?, column.ty);
         let value = analyzer.expr(expr)?;
-        let stored = value.value().map(|it| mysql::assign(raw(it), value.ty, ty, &column.name));
+        let stored = value
+            .value()
+            .map(|it| mysql::assign(raw(it), value.ty, ty, &column.name));
         let source = match stored.transpose()? {
             Some(Value::Null) => return Ok(None),
             Some(Value::Integer(bits)) if ty.mysql_name() == Name::Bit => format!("b'{bits:b}'"),
@@ -230,22 +268,47 @@ impl Change<'_> {
     }
 
     /// Applies what depends on the other columns of a draft, which has these columns already.
-    pub(super) fn mysql_complete(&self, draft: &mut Draft, columns: &[Definition], keys: Vec<Key>) -> Result<()> {
-        if draft.table.columns.iter().filter(|it| it.numbering.is_some()).count() > 1 {
-            return Err(Error::new(state::WRONG_AUTO_KEY, "there can be only one auto column"));
+    pub(super) fn mysql_complete(
+        &self,
+        draft: &mut Draft,
+        columns: &[Definition],
+        keys: Vec<Key>,
+    ) -> Result<()> {
+        if draft
+            .table
+            .columns
+            .iter()
+            .filter(|it| it.numbering.is_some())
+            .count()
+            > 1
+        {
+            return Err(Error::new(
+                state::WRONG_AUTO_KEY,
+                "there can be only one auto column",
+            ));
         }
-        if columns.iter().any(|it| it.is_numbered) || draft.table.has_sequence() && draft.table.columns.iter().all(|it| it.numbering.is_none()) {
+        if columns.iter().any(|it| it.is_numbered)
+            || draft.table.has_sequence() && draft.table.columns.iter().all(|it| it.numbering.is_none())
+        {
             self.set_primary(draft, self.primary_of(draft))?;
         }
         for definition in columns {
-            let (Some((expr, text)), Some(position)) = (&definition.generated, draft.table.position(&definition.name)) else {
+            let (Some((expr, text)), Some(position)) =
+                (&definition.generated, draft.table.position(&definition.name))
+            else {
                 continue;
             };
             let mut analyzer = self.analyzer(Some(&draft.table))?;
             let (value, column) = (analyzer.expr(expr)?, &mut draft.table.columns[position]);
-            let body = format!("GENERATED ALWAYS AS {} ({}) STORED", note(text), analyzer.assign(value, column)?);
+            let body = format!(
+                "GENERATED ALWAYS AS {} ({}) STORED",
+                note(text),
+                analyzer.assign(value, column)?
+            );
             column.clauses.retain(|clause| clause.rule != Rule::Generated);
-            column.clauses.push(Clause::parse(None, &body, Some(&column.name)));
+            column
+                .clauses
+                .push(Clause::parse(None, &body, Some(&column.name)));
         }
         self.mysql_keys(draft, keys)
     }

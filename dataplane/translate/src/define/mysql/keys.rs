@@ -69,12 +69,25 @@ fn parts(reader: &mut Reader) -> Result<Vec<KeyPart>> {
     skip_options(reader)?;
     reader.expect("(")?;
     let parts = reader.list(&mut KeyPart::read)?;
-    reader.expect(")").and_then(|()| skip_options(reader)).map(|()| parts)
+    reader
+        .expect(")")
+        .and_then(|()| skip_options(reader))
+        .map(|()| parts)
 }
 
 impl Key {
     pub fn starts(reader: &Reader) -> bool {
-        let words = ["CONSTRAINT", "PRIMARY", "UNIQUE", "KEY", "INDEX", "FOREIGN", "CHECK", "FULLTEXT", "SPATIAL"];
+        let words = [
+            "CONSTRAINT",
+            "PRIMARY",
+            "UNIQUE",
+            "KEY",
+            "INDEX",
+            "FOREIGN",
+            "CHECK",
+            "FULLTEXT",
+            "SPATIAL",
+        ];
         words.iter().any(|it| reader.sees(it))
     }
 
@@ -90,14 +103,29 @@ impl Key {
     pub fn read(reader: &mut Reader, column: Option<&str>) -> Result<Key> {
         let has_name = reader.take("CONSTRAINT") && !Key::starts(reader);
         let mut name = has_name.then(|| reader.name()).transpose()?;
-        let foreign = if column.is_some() { "REFERENCES" } else { "FOREIGN KEY" };
-        let words = ["PRIMARY KEY", "UNIQUE KEY", "UNIQUE INDEX", "UNIQUE", "KEY", "INDEX", "CHECK", foreign];
+        let foreign = if column.is_some() {
+            "REFERENCES"
+        } else {
+            "FOREIGN KEY"
+        };
+        let words = [
+            "PRIMARY KEY",
+            "UNIQUE KEY",
+            "UNIQUE INDEX",
+            "UNIQUE",
+            "KEY",
+            "INDEX",
+            "CHECK",
+            foreign,
+        ];
         let word = reader.take_any(&words).ok_or_else(|| reader.unexpected())?;
         let parts = match column {
             _ if word == "CHECK" => Vec::new(),
             Some(column) => vec![KeyPart::of(column)],
             None => {
-                let own = (!reader.sees("(") && !reader.sees("USING")).then(|| reader.name()).transpose()?;
+                let own = (!reader.sees("(") && !reader.sees("USING"))
+                    .then(|| reader.name())
+                    .transpose()?;
                 name = if word == foreign { name } else { own.or(name) };
                 parts(reader)?
             }
@@ -117,7 +145,9 @@ impl Key {
                 reader.take("REFERENCES");
                 let (table, columns, mut actions) = (reader.path()?, reader.names()?, String::new());
                 while let Some(event) = reader.take_any(&["ON DELETE", "ON UPDATE"]) {
-                    let action = reader.take_any(&ACTIONS.map(|it| it.0)).ok_or_else(|| reader.unexpected())?;
+                    let action = reader
+                        .take_any(&ACTIONS.map(|it| it.0))
+                        .ok_or_else(|| reader.unexpected())?;
                     actions += &format!(" {event} {action}");
                 }
                 Rule::Foreign(table, columns, actions)
@@ -131,17 +161,28 @@ impl Key {
     fn columns(&self, table: &Table) -> Result<Vec<String>> {
         for part in &self.parts {
             let name = &part.column;
-            let missing = || Error::new(state::KEY_COLUMN_MISSING, format_args!("Key column '{name}' doesn't exist in table"));
+            let missing = || {
+                Error::new(
+                    state::KEY_COLUMN_MISSING,
+                    format_args!("Key column '{name}' doesn't exist in table"),
+                )
+            };
             let ty = table.columns[table.position(name).ok_or_else(missing)?].ty;
-            if ty.class() == Class::Json || (ty.traits.name.is_some_and(|it| it.is_long()) && !part.has_prefix) {
-                let message = format_args!("BLOB/TEXT column '{name}' used in key specification without a key length");
+            if ty.class() == Class::Json
+                || (ty.traits.name.is_some_and(|it| it.is_long()) && !part.has_prefix)
+            {
+                let message =
+                    format_args!("BLOB/TEXT column '{name}' used in key specification without a key length");
                 return Err(Error::new(state::KEY_WITHOUT_LENGTH, message));
             }
             if part.has_prefix && !matches!(self.rule, Rule::Index) {
                 return Err(Error::unsupported("a unique key on a prefix of a column"));
             }
         }
-        spelled(table, &Vec::from_iter(self.parts.iter().map(|it| it.column.clone())))
+        spelled(
+            table,
+            &Vec::from_iter(self.parts.iter().map(|it| it.column.clone())),
+        )
     }
 }
 
@@ -154,7 +195,9 @@ impl Change<'_> {
     pub(super) fn stored_key_name(&self, draft: &Draft, mark: &str, name: &str) -> String {
         let table = draft.table.name.replace(['/', '~'], "_");
         let mut names = (0..).map(|count| format!("{table}{}{mark}/{name}", "'".repeat(count)));
-        names.find(|it| self.check_free(it, false).is_ok()).unwrap_or_default()
+        names
+            .find(|it| self.check_free(it, false).is_ok())
+            .unwrap_or_default()
     }
 
     pub(super) fn mysql_keys(&self, draft: &mut Draft, mut keys: Vec<Key>) -> Result<()> {
@@ -165,11 +208,20 @@ impl Change<'_> {
 
     fn mysql_key(&self, draft: &mut Draft, key: Key) -> Result<()> {
         let columns = key.columns(&draft.table)?;
-        let taken = Vec::from_iter(self.schema.constraints(&draft.table).into_iter().map(|it| it.name));
+        let taken = Vec::from_iter(
+            self.schema
+                .constraints(&draft.table)
+                .into_iter()
+                .map(|it| it.name),
+        );
         let numbered = |kind: &str| {
             let prefix = format!("{}_{kind}_", draft.table.name);
-            let numbers = taken.iter().filter_map(|it| it.strip_prefix(&prefix)?.parse::<u32>().ok());
-            key.name.clone().unwrap_or(format!("{prefix}{}", numbers.max().unwrap_or(0) + 1))
+            let numbers = taken
+                .iter()
+                .filter_map(|it| it.strip_prefix(&prefix)?.parse::<u32>().ok());
+            key.name
+                .clone()
+                .unwrap_or(format!("{prefix}{}", numbers.max().unwrap_or(0) + 1))
         };
         match &key.rule {
             Rule::Unique | Rule::Index => self.mysql_index(draft, &key, ""),
@@ -180,45 +232,79 @@ impl Change<'_> {
             Rule::Check(expr, text) => {
                 let name = self.name_for(draft, Some(numbered("chk")), &[], "")?;
                 let clause = self.mysql_check(&draft.table, Some(&name), expr, text)?;
-                let position = draft.table.columns.iter().position(|it| clause.mentions(&it.name));
+                let position = draft
+                    .table
+                    .columns
+                    .iter()
+                    .position(|it| clause.mentions(&it.name));
                 draft.table.columns[position.unwrap_or(0)].clauses.push(clause);
                 Ok(())
             }
             Rule::Foreign(path, referenced, actions) => {
                 let (name, parent) = (numbered("ibfk"), self.schema.name_of(path)?);
-                let primary = self.primary_of(draft).is_some_and(|it| it.1.starts_with(&columns));
+                let primary = self
+                    .primary_of(draft)
+                    .is_some_and(|it| it.1.starts_with(&columns));
                 if !primary && !draft.indexes.iter().any(|it| starts_with(it, &columns)) {
                     self.mysql_index(draft, &key, IMPLICIT)?;
                 }
-                if self.modes.ignores_references && self.schema.get(&parent).is_none() && !referenced.is_empty() {
+                if self.modes.ignores_references
+                    && self.schema.get(&parent).is_none()
+                    && !referenced.is_empty()
+                {
                     let body = format!("REFERENCES {} ({}){actions}", quoted(&parent), names(referenced));
                     add_reference(draft, &name, &columns, &body);
                     return Ok(());
                 }
-                let (name, kind) = (Some(name), Kind::Foreign(path.clone(), referenced.clone(), actions.clone()));
+                let (name, kind) = (
+                    Some(name),
+                    Kind::Foreign(path.clone(), referenced.clone(), actions.clone()),
+                );
                 self.constrain(draft, Constraint { name, columns, kind })
             }
         }
     }
 
-    pub(super) fn mysql_check(&self, table: &Table, name: Option<&str>, expr: &Expr, text: &str) -> Result<Clause> {
+    pub(super) fn mysql_check(
+        &self,
+        table: &Table,
+        name: Option<&str>,
+        expr: &Expr,
+        text: &str,
+    ) -> Result<Clause> {
         let sql = self.analyzer(Some(table))?.condition(expr, "CHECK")?;
-        Ok(Clause::parse(name, &format!("CHECK {} ({sql})", note(text)), None))
+        Ok(Clause::parse(
+            name,
+            &format!("CHECK {} ({sql})", note(text)),
+            None,
+        ))
     }
 
     fn mysql_index(&self, draft: &mut Draft, key: &Key, mark: &str) -> Result<()> {
         let columns = key.columns(&draft.table)?;
-        let is_replaced = |it: &Index| it.name.contains("~/") && it.columns().is_some_and(|own| columns.starts_with(&own));
+        let is_replaced =
+            |it: &Index| it.name.contains("~/") && it.columns().is_some_and(|own| columns.starts_with(&own));
         draft.indexes.retain(|it| !is_replaced(it));
-        let is_taken = |name: &str| draft.indexes.iter().any(|it| key_name(it).eq_ignore_ascii_case(name));
+        let is_taken = |name: &str| {
+            draft
+                .indexes
+                .iter()
+                .any(|it| key_name(it).eq_ignore_ascii_case(name))
+        };
         let name = match &key.name {
             Some(name) if is_taken(name) => {
-                return Err(Error::new(state::DUPLICATE_KEY_NAME, format_args!("Duplicate key name '{name}'")));
+                return Err(Error::new(
+                    state::DUPLICATE_KEY_NAME,
+                    format_args!("Duplicate key name '{name}'"),
+                ));
             }
             Some(name) => name.clone(),
             None => {
                 let mut names = (2..).map(|number| format!("{}_{number}", columns[0]));
-                Some(columns[0].clone()).filter(|it| !is_taken(it)).or_else(|| names.find(|it| !is_taken(it))).unwrap_or_default()
+                Some(columns[0].clone())
+                    .filter(|it| !is_taken(it))
+                    .or_else(|| names.find(|it| !is_taken(it)))
+                    .unwrap_or_default()
             }
         };
         let part = |(column, part): (&String, &KeyPart)| Part {
@@ -243,7 +329,10 @@ impl Change<'_> {
         skip_options(reader)?;
         reader.expect("ON")?;
         let mut draft = self.draft(self.schema.table(&reader.path()?)?)?;
-        let (parts, rule) = (parts(reader)?, if word == "KEY" { Rule::Index } else { Rule::Unique });
+        let (parts, rule) = (
+            parts(reader)?,
+            if word == "KEY" { Rule::Index } else { Rule::Unique },
+        );
         self.mysql_index(&mut draft, &Key { name, parts, rule }, "")?;
         self.redefine(draft)
     }
@@ -258,10 +347,14 @@ impl Change<'_> {
 
     pub(super) fn key_named(&self, table: &Table, name: &str) -> Result<Index> {
         let mut keys = keys(&self.schema, table).into_iter();
-        keys.find(|it| key_name(it).eq_ignore_ascii_case(name)).ok_or_else(|| cannot_drop(name))
+        keys.find(|it| key_name(it).eq_ignore_ascii_case(name))
+            .ok_or_else(|| cannot_drop(name))
     }
 }
 
 pub(super) fn cannot_drop(name: &str) -> Error {
-    Error::new(state::CANNOT_DROP, format_args!("Can't DROP '{name}'; check that column/key exists"))
+    Error::new(
+        state::CANNOT_DROP,
+        format_args!("Can't DROP '{name}'; check that column/key exists"),
+    )
 }

@@ -9,8 +9,8 @@ pub(crate) use columns::collated;
 use super::drop::depends;
 use super::{Change, Draft, Handler};
 use crate::analyze::{Analyzer, Rows};
-use crate::mysql::definitions::key_name;
 use crate::mysql::DEFINITION as TAG;
+use crate::mysql::definitions::key_name;
 use crate::reader::Reader;
 use crate::schema::tokens::note;
 use crate::schema::{Extras, Table};
@@ -27,17 +27,37 @@ const STORAGE_OPTIONS: [&str; 12] = [
 ];
 
 pub(super) const HANDLERS: &[(&str, Handler)] = &[
-    ("CREATE TABLE", |it, reader, analyzer| it.mysql_create(reader, analyzer).map(|()| TAG)),
-    ("CREATE INDEX", |it, reader, _| it.mysql_create_index(reader, "KEY").map(|()| TAG)),
-    ("CREATE UNIQUE INDEX", |it, reader, _| it.mysql_create_index(reader, "UNIQUE").map(|()| TAG)),
-    ("CREATE TEMPORARY", |_, _, _| Err(Error::unsupported("a temporary table"))),
-    ("CREATE", |it, reader, analyzer| it.mysql_create_view(reader, analyzer.source).map(|()| TAG)),
+    ("CREATE TABLE", |it, reader, analyzer| {
+        it.mysql_create(reader, analyzer).map(|()| TAG)
+    }),
+    ("CREATE INDEX", |it, reader, _| {
+        it.mysql_create_index(reader, "KEY").map(|()| TAG)
+    }),
+    ("CREATE UNIQUE INDEX", |it, reader, _| {
+        it.mysql_create_index(reader, "UNIQUE").map(|()| TAG)
+    }),
+    ("CREATE TEMPORARY", |_, _, _| {
+        Err(Error::unsupported("a temporary table"))
+    }),
+    ("CREATE", |it, reader, analyzer| {
+        it.mysql_create_view(reader, analyzer.source).map(|()| TAG)
+    }),
     ("ALTER TABLE", |it, reader, _| it.mysql_alter(reader)),
-    ("RENAME TABLE", |it, reader, _| reader.list(&mut |reader| it.mysql_rename_to(reader)).map(|_| TAG)),
-    ("DROP TABLE", |it, reader, _| it.mysql_drop_tables(reader).map(|()| TAG)),
-    ("DROP VIEW", |it, reader, _| it.drop_tables(reader, true).map(|_| TAG)),
-    ("DROP INDEX", |it, reader, _| it.mysql_drop_index_on(reader).map(|()| TAG)),
-    ("TRUNCATE", |it, reader, _| it.mysql_truncate(reader).map(|()| TAG)),
+    ("RENAME TABLE", |it, reader, _| {
+        reader.list(&mut |reader| it.mysql_rename_to(reader)).map(|_| TAG)
+    }),
+    ("DROP TABLE", |it, reader, _| {
+        it.mysql_drop_tables(reader).map(|()| TAG)
+    }),
+    ("DROP VIEW", |it, reader, _| {
+        it.drop_tables(reader, true).map(|_| TAG)
+    }),
+    ("DROP INDEX", |it, reader, _| {
+        it.mysql_drop_index_on(reader).map(|()| TAG)
+    }),
+    ("TRUNCATE", |it, reader, _| {
+        it.mysql_truncate(reader).map(|()| TAG)
+    }),
 ];
 
 /// What follows the columns of a table.
@@ -53,7 +73,10 @@ fn option(reader: &mut Reader, extras: &mut Extras, options: &mut Options) -> Re
         "DEFAULT CHARACTER SET", "DEFAULT CHARSET", "DEFAULT COLLATE", "CHARACTER SET", "CHARSET", "COLLATE", "COMMENT",
         "AUTO_INCREMENT",
     ];
-    let Some(name) = reader.take_any(&own).or_else(|| reader.take_any(&STORAGE_OPTIONS)) else {
+    let Some(name) = reader
+        .take_any(&own)
+        .or_else(|| reader.take_any(&STORAGE_OPTIONS))
+    else {
         return Ok(false);
     };
     reader.take("=");
@@ -62,7 +85,9 @@ fn option(reader: &mut Reader, extras: &mut Extras, options: &mut Options) -> Re
         "CHARACTER SET" | "CHARSET" => columns::check_character_set(&value)?,
         "COLLATE" => extras.is_caseless = collated(Class::Text.ty(), &value)?.traits.is_caseless,
         "COMMENT" => extras.comment = value,
-        "AUTO_INCREMENT" => options.first_number = value.parse().ok().filter(|it| (1..=i64::MAX as u64).contains(it)),
+        "AUTO_INCREMENT" => {
+            options.first_number = value.parse().ok().filter(|it| (1..=i64::MAX as u64).contains(it))
+        }
         _ => {}
     }
     Ok(true)
@@ -71,18 +96,33 @@ fn option(reader: &mut Reader, extras: &mut Extras, options: &mut Options) -> Re
 /// Gives a draft the columns of a query.
 fn add_columns(draft: &mut Draft, rows: &Rows, names: &[String]) -> Result<()> {
     if !names.is_empty() && names.len() != rows.items.len() {
-        return Err(Error::new(state::SYNTAX_ERROR, "the list of names does not fit the columns of the query"));
+        return Err(Error::new(
+            state::SYNTAX_ERROR,
+            "the list of names does not fit the columns of the query",
+        ));
     }
     for (index, item) in rows.items.iter().enumerate() {
         let mut ty = item.value.ty;
-        let name = Some(ty.mysql_name()).filter(|it| *it != Name::Enum).unwrap_or(Name::LongText);
+        let name = Some(ty.mysql_name())
+            .filter(|it| *it != Name::Enum)
+            .unwrap_or(Name::LongText);
         if ty.class() == Class::Other || (name == Name::Decimal && ty.places().is_none()) {
-            return Err(Error::unsupported(format_args!("the column '{}' without a CAST", item.name)));
+            return Err(Error::unsupported(format_args!(
+                "the column '{}' without a CAST",
+                item.name
+            )));
         }
         // The members of an `enum` are not known here, and only a view can do without them.
-        ty.traits.name = Some(if draft.table.view.is_some() { ty.mysql_name() } else { name });
+        ty.traits.name = Some(if draft.table.view.is_some() {
+            ty.mysql_name()
+        } else {
+            name
+        });
         (ty.base, ty.traits.is_collated) = (name.ty().base, false);
-        Change::push_column(draft, columns::new_column(names.get(index).unwrap_or(&item.name), ty)?)?;
+        Change::push_column(
+            draft,
+            columns::new_column(names.get(index).unwrap_or(&item.name), ty)?,
+        )?;
     }
     Ok(())
 }
@@ -105,9 +145,16 @@ impl Change<'_> {
             analyzer.note_effect(Effect::Writes);
             let rows = analyzer.query(&*reader.query()?)?;
             add_columns(&mut draft, &rows, &[])?;
-            let (table, source) = (draft.table.clone(), analyzer.inserted_rows(&draft.table, &mut Vec::new(), rows, true)?);
+            let (table, source) = (
+                draft.table.clone(),
+                analyzer.inserted_rows(&draft.table, &mut Vec::new(), rows, true)?,
+            );
             self.create(draft)?;
-            self.steps.push(format!("{}INSERT INTO {} {source}", analyzer.catalog_clause(), quoted(&table.name)));
+            self.steps.push(format!(
+                "{}INSERT INTO {} {source}",
+                analyzer.catalog_clause(),
+                quoted(&table.name)
+            ));
             analyzer.plan.counting = Counting::Rows;
             return Ok(());
         }
@@ -137,7 +184,10 @@ impl Change<'_> {
         draft.table.name = name;
         draft.table.retain_clauses(&|clause| clause.reference().is_none());
         for mut index in std::mem::take(&mut draft.indexes) {
-            (index.name, index.table) = (self.stored_key_name(&draft, "", key_name(&index)), draft.table.name.clone());
+            (index.name, index.table) = (
+                self.stored_key_name(&draft, "", key_name(&index)),
+                draft.table.name.clone(),
+            );
             draft.indexes.push(index);
         }
         self.create(draft)
@@ -147,7 +197,9 @@ impl Change<'_> {
     fn mysql_draft(&self, path: &[String]) -> Result<Draft> {
         match self.draft(self.schema.table(path)?)? {
             draft if draft.table.is_mysql() => Ok(draft),
-            _ => Err(Error::unsupported("this statement on a table from another dialect")),
+            _ => Err(Error::unsupported(
+                "this statement on a table from another dialect",
+            )),
         }
     }
 
@@ -161,7 +213,10 @@ impl Change<'_> {
             }
         }
         if !reader.take("VIEW") {
-            return Err(Error::unsupported(format_args!("CREATE {}", reader.name()?.to_ascii_uppercase())));
+            return Err(Error::unsupported(format_args!(
+                "CREATE {}",
+                reader.name()?.to_ascii_uppercase()
+            )));
         }
         let (name, names) = (self.schema.name_of(&reader.path()?)?, reader.names()?);
         reader.expect("AS")?;
@@ -171,14 +226,30 @@ impl Change<'_> {
         draft.table.view = Some(Default::default());
         add_columns(&mut draft, &rows, &names)?;
         let sql = analyzer.statement_of(rows);
-        match self.schema.get(&name).filter(|old| replaces && old.view.is_some()) {
+        match self
+            .schema
+            .get(&name)
+            .filter(|old| replaces && old.view.is_some())
+        {
             None => self.check_free(&name, false)?,
-            Some(old) if let Some(view) = self.views_on(&old.name, None).first() => return Err(depends(&self.schema, &name, view)),
-            Some(old) if sql.contains(&format!("{} AS _", quoted(&old.name))) => return Err(depends(&self.schema, &name, &name)),
+            Some(old) if let Some(view) = self.views_on(&old.name, None).first() => {
+                return Err(depends(&self.schema, &name, view));
+            }
+            Some(old) if sql.contains(&format!("{} AS _", quoted(&old.name))) => {
+                return Err(depends(&self.schema, &name, &name));
+            }
             Some(_) => self.step("DROP VIEW", &name, ""),
         }
-        let columns = draft.table.columns.iter().map(|it| format!("{} {}", note(&it.ty.to_string()), quoted(&it.name)));
-        self.step("CREATE VIEW", &name, &format!("({}) AS {} {sql}", list(columns), note(&text)));
+        let columns = draft
+            .table
+            .columns
+            .iter()
+            .map(|it| format!("{} {}", note(&it.ty.to_string()), quoted(&it.name)));
+        self.step(
+            "CREATE VIEW",
+            &name,
+            &format!("({}) AS {} {sql}", list(columns), note(&text)),
+        );
         Ok(())
     }
 
@@ -198,7 +269,9 @@ impl Change<'_> {
         }
         for name in &names {
             let children = self.schema.references_to(name).map(|it| it.0.name.clone());
-            let mut dependents = children.chain(self.views_on(name, None)).filter(|it| !names.contains(it));
+            let mut dependents = children
+                .chain(self.views_on(name, None))
+                .filter(|it| !names.contains(it));
             if let Some(dependent) = dependents.next().filter(|_| !self.modes.ignores_references) {
                 return Err(depends(&self.schema, name, &dependent));
             }
@@ -210,9 +283,15 @@ impl Change<'_> {
     fn mysql_truncate(&mut self, reader: &mut Reader) -> Result<()> {
         reader.take("TABLE");
         let table: Table = self.draft(self.schema.table(&reader.path()?)?)?.table;
-        let child = self.schema.references_to(&table.name).find(|it| it.0.name != table.name);
+        let child = self
+            .schema
+            .references_to(&table.name)
+            .find(|it| it.0.name != table.name);
         if let Some((child, _)) = child.filter(|_| !self.modes.ignores_references) {
-            let message = format_args!("Cannot truncate a table referenced in a foreign key constraint of '{}'", child.name);
+            let message = format_args!(
+                "Cannot truncate a table referenced in a foreign key constraint of '{}'",
+                child.name
+            );
             return Err(Error::new(state::TRUNCATE_REFERENCED, message));
         }
         self.step("DELETE FROM", &table.name, "");

@@ -1,0 +1,60 @@
+"""The dialect against a real MySQL, and that server's dumps."""
+
+import os
+import pathlib
+import subprocess
+
+import compare
+import pytest
+from conftest import PROGRAMS
+from pymysql.constants import CLIENT
+
+HERE = pathlib.Path(__file__).parent
+SEED, ROUNDS = int(os.environ.get("ORION_SEED", "0")), int(os.environ.get("ORION_ROUNDS", "1000"))
+
+
+def with_tables(ports, name, flags=0):
+    both = [compare.Server(port, name, flags) for port in ports]
+    assert compare.run_script(both, HERE / "tables.sql") == []
+    return both
+
+
+@pytest.mark.parametrize(("script", "flags"), [("queries", 0), ("writes", 0), ("writes", CLIENT.FOUND_ROWS), ("definitions", 0)])
+def test_a_script_has_the_same_results(node, mysql, name, script, flags):
+    differences = compare.run_script(with_tables([node.mysql, mysql], name, flags), HERE / f"{script}.sql")
+    assert not differences, "\n".join(differences)
+
+
+def test_a_generated_query_has_the_same_result_or_is_refused(node, mysql, name):
+    counts, differences = compare.run_generated(with_tables([node.mysql, mysql], name), range(SEED, SEED + ROUNDS))
+    print(dict(counts), *differences["refused"][:10], sep="\n")
+    assert not differences["wrong"], "\n".join(differences["wrong"][:20])
+    assert counts["equal"] >= 0.9 * (counts["equal"] + counts["refused"])
+
+
+@pytest.mark.parametrize(("dump", "shell"), [(PROGRAMS / "mysqldump", PROGRAMS / "mysql"), ("mariadb-dump", "mariadb")])
+def test_a_dump_loads_and_loads_again(node, mysql, name, dump, shell):
+    ours, theirs = (compare.Server(port, name) for port in (node.mysql, mysql))
+    for script in ["tables.sql", "writes.sql"]:
+        for sql in (HERE / script).read_text().split(";\n"):
+            if sql.strip() and not sql.startswith("-- refused"):
+                theirs.ask(sql)
+
+    def run(program, port, *options, text=None):
+        command = [program, "--no-defaults", "-h127.0.0.1", f"-P{port}", "-uroot", *options, name]
+        done = subprocess.run(command, input=text, capture_output=True, check=False)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    # MariaDB's program would write the values of generated columns.
+    theirs.ask("ALTER TABLE kinds DROP q")
+    text = run(dump, mysql, "--ssl" if shell == "mariadb" else "--ssl-mode=REQUIRED")
+    for _ in range(2):
+        run(shell, node.mysql, text=text)
+    tables = [row[0] for row in theirs.ask("SHOW TABLES").rows]
+    assert len(tables) == 7
+    for table in tables:
+        assert ours.ask(f"SELECT * FROM {table} ORDER BY 1") == theirs.ask(f"SELECT * FROM {table} ORDER BY 1"), table
+    for sql in ["INSERT INTO item () VALUES ()", "INSERT INTO toy VALUES (9, 99)", "INSERT INTO account (email) VALUES ('APPLE')"]:
+        first, second = ours.ask(sql), theirs.ask(sql)
+        assert first == second or first.error == second.error is not None
