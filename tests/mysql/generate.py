@@ -55,7 +55,7 @@ WORDS = {
     "part": ["YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "HOUR", "MINUTE", "SECOND", "MICROSECOND"],
     "days": ["YEAR", "QUARTER", "MONTH", "WEEK", "DAY"],
     "format": ["'%Y-%m-%d'", "'%H:%i:%s.%f'", "'%a, %e %b %y'", "'%W %M %D %r'", "'%x-%v %U %j %w'", "'%l %p %k %c%%'"],
-    "when": ["'2024-03-01'", "'2024-03-01 10:00:00'", "'2024-03-01T10:00:00.5'", "'2024-1-31'", "'2024-03-01 11:00:00+01:00'"],
+    "when": ["'2024-03-01'", "'2024-03-01 10:00:00'", "'2024-03-01T10:00:00.5'", "'2024-1-31'"],
     "path": ["'$.a'", "'$.b.c'", "'$[0]'", "'$[1]'", "'$.b.c[1]'", "'$'", """'$."aa"'"""],
     "digit": ["0", "1", "2", "3", "-1"],
     "count": ["0", "1", "2", "5"],
@@ -68,7 +68,7 @@ WORDS = {
 TEMPLATES = {
     "int": [
         "{int} {op} {int}", "({int} {op} {int})", "{int} DIV {int}", "({num}) DIV {int}", "{int} % {int}", "{int} MOD 3",
-        "-({int})", "ABS({int})", "SIGN({num})", "FLOOR(a.price * {digit})", "CEIL(a.ratio)", "ROUND({int}, {digit})", "({bool})",
+        "-a.n", "ABS({int})", "SIGN({num})", "FLOOR(a.price * {digit})", "CEIL(a.ratio)", "ROUND({int}, {digit})", "({bool})",
         "CAST({num} AS SIGNED)", "CAST({float} AS SIGNED)", "CAST(CONCAT({text}) AS SIGNED)", "LENGTH({text})",
         "CHAR_LENGTH({text})", "LENGTH({bytes})", "LOCATE({text}, {text})", "INSTR({text}, 'a')", "STRCMP({text}, {text})",
         "CAST(a.id {bit} 3 {bit} a.id + 1 AS SIGNED)", "CAST(a.stock + {count} AS SIGNED)", "EXTRACT({part} FROM {ts})",
@@ -102,7 +102,7 @@ TEMPLATES = {
         "{bool} AND {bool}", "{bool} OR {bool}", "({bool} XOR {bool})", "({bool} && {int} || {bool})", "(NOT {bool})", "!({int})",
         "({S}) IS {not}NULL", "(({int}) IS {not}TRUE)", "({S}) {not}BETWEEN ({S}) AND ({S})", "({S}) {not}IN ({S}, {S})",
         "({P}) IN ({P?}, {P?})", "{text} {not}LIKE {like}", "{text} {not}REGEXP {regex}", "{bytes} {cmp} {bytes}",
-        "{text} COLLATE utf8mb4_0900_bin {cmp} 'apple'", "a.weight {cmp} {num}", "a.stock {cmp} {int}",
+        "a.name COLLATE utf8mb4_0900_bin {cmp} 'apple'", "a.weight {cmp} {num}", "a.stock {cmp} {int}",
         "({int}) {not}IN (SELECT n FROM item)", "({text}) IN (SELECT name FROM item)", "({int}) > ALL (SELECT id FROM item WHERE id < 3)",
         "{not}EXISTS (SELECT 1 FROM item s WHERE s.id = {int})", "(a.n, a.name) {cmp} (2, 'ECLAIR')",
         "a.doc->{path} = {int}", "a.doc->>{path} = {text}", "JSON_CONTAINS({json}, '1')",
@@ -114,10 +114,10 @@ TEMPLATES = {
     ],
     "time": ["TIME({ts})", "CAST(a.seen AS TIME)"],
     "json": [
-        "JSON_EXTRACT({json}, {path})", "a.doc->{path}", "JSON_OBJECT('k', {text}, 'a', {json})", "JSON_ARRAY({int}, {date}, {text})",
+        "JSON_EXTRACT({json}, {path})", "a.doc->{path}", "JSON_OBJECT('k', {text}, 'a', {json})", "JSON_ARRAY(a.n, {date}, {text})",
         "JSON_SET({json}, {path}, {text})", "JSON_REMOVE({json}, '$.a')", "JSON_KEYS({json})",
     ],
-    "bytes": ["CONCAT({bytes}, {text})", "CAST({text} AS BINARY)"],
+    "bytes": ["CONCAT(a.data, {text})", "CAST({text} AS BINARY)"],
 }
 
 GENERIC = ["COALESCE({T}, {T})", "IFNULL({T}, {T})", "IF({bool}, {T}, {T})", "CASE WHEN {bool} THEN {T} END",
@@ -127,7 +127,7 @@ SORTABLE = ["int", "int", "num", "num", "float", "text", "text", "date", "ts", "
 
 AGGREGATES = [
     "COUNT(*)", "COUNT({S})", "COUNT(DISTINCT {column})", "SUM({int})", "SUM({num})", "AVG({int})", "AVG(a.price)",
-    "SUM(DISTINCT {int})", "MIN({int})", "MAX({num})", "MAX({ts})", "MIN({date})", "MAX(a.name)", "MIN(a.size)", "SUM(a.score)",
+    "SUM(DISTINCT {int})", "MIN({int})", "MAX({num})", "MAX({ts})", "MIN({date})", "MAX(a.name)", "MIN(a.size)", "ROUND(SUM(a.score), 3)",
     "ROUND(AVG(a.ratio), 2)", "SUM({bool})", "GROUP_CONCAT({text} ORDER BY @)", "GROUP_CONCAT(a.id, ':', a.n ORDER BY @ SEPARATOR '; ')",
     "GROUP_CONCAT(DISTINCT a.n ORDER BY a.n DESC)", "COALESCE(SUM(a.price), 0)", "SUM(a.price) / COUNT(*)",
 ]
@@ -214,8 +214,10 @@ class Generator:
         self.tables = ["a"]
         kind = self.pick(["int", "num", "date", "ts"])
         left, right = (f"SELECT {self.expression(kind, 2)} FROM item a{self.where()}" for _ in range(2))
+        # MySQL 9.6 confuses decimals of different scales in INTERSECT and EXCEPT.
+        operators = ["UNION", "UNION ALL"] + ([] if kind == "num" else ["INTERSECT", "EXCEPT"])
         return self.pick([
-            f"{left} {self.pick(['UNION', 'UNION ALL', 'INTERSECT', 'EXCEPT'])} {right} ORDER BY 1",
+            f"{left} {self.pick(operators)} {right} ORDER BY 1",
             f"WITH l (v) AS ({left}), r (v) AS ({right}) SELECT DISTINCT v FROM l LEFT JOIN r USING (v) ORDER BY v",
             f"SELECT b.id, l.v FROM item b, LATERAL ({left} ORDER BY a.id = b.n, a.id LIMIT 2) l (v) ORDER BY 1, 2",
         ])

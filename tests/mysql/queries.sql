@@ -33,6 +33,8 @@ SELECT NOW() = CURRENT_TIMESTAMP, CURDATE() = DATE(NOW(6)), UNIX_TIMESTAMP() > 1
 SELECT JSON_ARRAYAGG(n), JSON_OBJECT('b', 1 = 1, 'a', MAX(price)) FROM item WHERE id = 1;
 SELECT doc->'$.a', doc->>'$.a', JSON_TYPE(doc), JSON_VALID(name), JSON_CONTAINS_PATH(doc, 'one', '$.a') FROM item ORDER BY id;
 SELECT id FROM item WHERE seen > '2024-03-01T00:00:00.000Z' ORDER BY id;
+SELECT name LIKE BINARY 'A%', name LIKE BINARY '__clair', data LIKE 'a_', REGEXP_LIKE(name, '^a', 'c'), REGEXP_LIKE(exact, '^a', 'i'),
+    WEEK(day, 3), name = x'6170706c65' FROM item ORDER BY id;
 -- refused
 SELECT n FROM item ORDER BY doc;
 -- refused

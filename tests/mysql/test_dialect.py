@@ -51,6 +51,8 @@ def test_a_dump_loads_and_loads_again(node, mysql, name, dump, shell):
     text = run(dump, mysql, "--ssl" if shell == "mariadb" else "--ssl-mode=REQUIRED")
     for _ in range(2):
         run(shell, node.mysql, text=text)
+    # Orion's own dump must restore the same.
+    run(PROGRAMS / "mysql", mysql, text=run(PROGRAMS / "mysqldump", node.mysql, "--single-transaction", "--force"))
     tables = [row[0] for row in theirs.ask("SHOW TABLES").rows]
     assert len(tables) == 7
     for table in tables:

@@ -72,6 +72,8 @@ impl Done {
                 numbers.get((inserted as usize).checked_sub(1)?).copied()
             }
         });
+        let generated =
+            generated.or(last.filter(|_| matched > 0 && plan.numbers.last() == Some(&Number::Updated)));
         // An updated row counts twice.
         let rows = inserted + changed + counted;
         Done {

@@ -1,7 +1,9 @@
 //! MySQL's error numbers.
 
+use crate::variables::Typed;
+use orion_api::Value;
 use orion_dialect::{Error, state};
-use orion_translate::{Plan, Schema};
+use orion_translate::{Assigned, Plan, Schema};
 
 /// Messages can quote a whole statement. MySQL's own client library keeps this much.
 const MESSAGE_BYTES_MAX: usize = 511;
@@ -91,21 +93,48 @@ pub(crate) fn packet(error: &Error) -> Vec<u8> {
     .concat()
 }
 
+/// SQLite does not tell the values of a duplicate, so they come from the statement if it shows them.
+fn assigned(column: &str, plan: &Plan, values: &[Typed]) -> String {
+    let value = match plan.assigned.iter().find(|it| it.0 == column).map(|it| &it.1) {
+        Some(Assigned::Constant(value)) => value,
+        Some(Assigned::Parameter(index)) if let Some(it) = values.get(*index) => &it.value,
+        _ => &Value::Null,
+    };
+    match value {
+        Value::Integer(integer) => integer.to_string(),
+        Value::Real(real) => real.to_string(),
+        Value::Text(text) => text[..text.floor_char_boundary(MESSAGE_BYTES_MAX / 2)].to_owned(),
+        Value::Null | Value::Blob(_) => "?".to_owned(),
+    }
+}
+
 /// Words a violated constraint as MySQL does, because applications read its name from the message.
-pub(crate) fn in_mysql_words(mut error: Error, plan: &Plan, schema: Option<&Schema>) -> Error {
+pub(crate) fn in_mysql_words(
+    mut error: Error,
+    plan: &Plan,
+    values: &[Typed],
+    schema: Option<&Schema>,
+) -> Error {
     let subject = error
         .message
         .split_once(" constraint failed: ")
         .map_or("", |it| it.1);
     error.message = match (error.state, subject.rsplit_once('.')) {
-        // SQLite does not tell the values.
         (state::UNIQUE_VIOLATION, _)
             if let Some((table, key)) = schema.and_then(|it| it.violated_key(subject)) =>
         {
-            format!("Duplicate entry '?' for key '{table}.{key}'")
+            let columns = subject
+                .split(", ")
+                .map(|it| it.get(table.len() + 1..).unwrap_or(it));
+            let entry = Vec::from_iter(columns.map(|it| assigned(it, plan, values))).join("-");
+            format!("Duplicate entry '{entry}' for key '{table}.{key}'")
         }
-        (state::NOT_NULL_VIOLATION, Some((_, column))) => format!("Column '{column}' cannot be null"),
-        (state::CHECK_VIOLATION, _) => format!("Check constraint '{subject}' is violated."),
+        (state::NOT_NULL_VIOLATION, Some((_, column))) if !subject.contains(';') => {
+            format!("Column '{column}' cannot be null")
+        }
+        (state::CHECK_VIOLATION, _) if !subject.contains(';') => {
+            format!("Check constraint '{subject}' is violated.")
+        }
         (state::FOREIGN_KEY_VIOLATION, _)
             if plan.sets_references || plan.tag == orion_translate::mysql::DEFINITION =>
         {

@@ -113,7 +113,7 @@ async fn a_lost_transaction_is_reported_as_a_deadlock() {
     assert_eq!(client.run(CREATE).await, "ok 0");
     let failing = format!("BEGIN; {}; {}", insert("a"), insert("A"));
     assert_eq!(client.run(&failing).await, "ok 0; ok 1; error 1062");
-    assert_eq!(client.error, "Duplicate entry '?' for key 'person.Name'");
+    assert_eq!(client.error, "Duplicate entry 'A' for key 'person.Name'");
     for (next, name) in [(insert("b"), "x"), ("COMMIT".to_owned(), "y")] {
         // This waits for the write lock, which the idle transaction loses.
         assert_eq!(other.run(&insert(name)).await, "ok 1");

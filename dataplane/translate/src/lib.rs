@@ -25,7 +25,7 @@ mod statement;
 mod tests;
 
 pub use copy::{Copy, CopyFormat};
-pub use plan::{Argument, Column, Counting, Effect, Number, Plan, SessionCall, Step};
+pub use plan::{Argument, Assigned, Column, Counting, Effect, Number, Plan, SessionCall, Step};
 pub use schema::{Object, Schema};
 pub use statement::translate;
 

@@ -1,7 +1,7 @@
 //! The result of a translation.
 
 use crate::Copy;
-use orion_pgtypes::Type;
+use orion_pgtypes::{Type, Value};
 use std::sync::Arc;
 
 /// How to run a statement on the schema that it was translated for.
@@ -40,6 +40,21 @@ pub struct Plan {
     pub numbers: Vec<Number>,
     /// Whether a violated foreign key is probably one of the changed table, and not one that refers to it.
     pub sets_references: bool,
+    /// Whether it reads a table or a view of the database.
+    pub reads_tables: bool,
+    /// In MySQL's dialect, each column that a write sets, with its value as far as that is known. An error quotes them.
+    pub assigned: Vec<(String, Assigned)>,
+}
+
+/// The value that a write gives a column.
+#[derive(Debug, PartialEq)]
+pub enum Assigned {
+    /// A literal.
+    Constant(Value),
+    /// The parameter with this index.
+    Parameter(usize),
+    /// It is computed, or differs between rows.
+    Unknown,
 }
 
 /// How MySQL counts the rows of a write. From `Update` on, the write is the second of three steps, and the last
@@ -70,6 +85,8 @@ pub enum Number {
     Given,
     /// From the parameter with this index, unless that is zero.
     Parameter(usize),
+    /// No row has this entry. `id = LAST_INSERT_ID(id)` asks for the number of an updated row too.
+    Updated,
 }
 
 /// A call of a function that acts on the connection, such as `set_config` or `pg_advisory_lock`.

@@ -165,7 +165,7 @@ impl<'a> Executor<'a> {
     pub async fn describe(&mut self, prepared: &Prepared) -> Result<Vec<Column>, Error> {
         let (statement, modes) = (&prepared.statement, self.variables.modes());
         match (&prepared.command, self.values(statement, Vec::new())?) {
-            (Command::Sql, values) => {
+            (Command::Sql | Command::Definition, values) => {
                 selected(&mut self.database)?
                     .describe(&statement.text, modes, &values)
                     .await
@@ -196,10 +196,14 @@ impl<'a> Executor<'a> {
         // A query such as SELECT 1 should show whether the database answers.
         let is_probe =
             matches!(command, Command::Constants(_)) && statement.slots.is_empty() && self.database.is_some();
-        let reply = match *command == Command::Sql || is_probe {
+        let reply = match matches!(command, Command::Sql | Command::Definition) || is_probe {
             true => self.sql(statement, parameters).await,
             false => Box::pin(self.control(command, parameters)).await,
         };
+        if *command == Command::Definition && reply.as_ref().is_err_and(|it| it.state != state::SYNTAX_ERROR)
+        {
+            Box::pin(self.commit()).await?;
+        }
         self.row_count = match &reply {
             Ok(Reply::Done(done)) => {
                 self.last_insert_id = done.generated.unwrap_or(self.last_insert_id);
@@ -219,7 +223,7 @@ impl<'a> Executor<'a> {
                 Ok(translation) => match self.perform(&translation, &values).await {
                     Err(error) => {
                         let schema = selected(&mut self.database)?.belief.schema();
-                        error::in_mysql_words(error, &translation.plan, schema)
+                        error::in_mysql_words(error, &translation.plan, &values, schema)
                     }
                     done => return done,
                 },
@@ -234,7 +238,7 @@ impl<'a> Executor<'a> {
 
     async fn control(&mut self, command: &Command, parameters: Vec<Typed>) -> Result<Reply, Error> {
         match command {
-            Command::Empty | Command::Sql => {}
+            Command::Empty | Command::Sql | Command::Definition => {}
             Command::Constants(items) => {
                 let (mut columns, mut row) = (Vec::new(), Vec::new());
                 for (name, operand) in items {

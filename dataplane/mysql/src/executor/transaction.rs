@@ -20,11 +20,18 @@ use std::sync::Arc;
 /// SQLite heeds this only outside a transaction. It ends with the stream.
 const IGNORE_REFERENCES: &str = "PRAGMA foreign_keys = OFF";
 
+/// LIMIT: the savepoints of a transaction, and the name of each.
+const SAVEPOINTS_MAX: usize = 10_000;
+const NAME_BYTES_MAX: usize = 256;
+
 #[derive(Clone, Default)]
 pub(super) struct Transaction {
     sqlite: orion_dialect::Transaction,
     /// Whether SQLite's has begun without foreign keys.
     ignores_references: bool,
+    /// The names of the savepoints, each with its number. A name that is used again moves to the new one, which
+    /// it would not do in SQLite.
+    savepoints: Vec<(String, u64)>,
 }
 
 fn statements(plan: &Plan, values: &[Typed]) -> Vec<Statement> {
@@ -77,7 +84,7 @@ impl Executor<'_> {
                 ));
             }
             Some(it) if plan.effect > Effect::Reads => it.sqlite.begin("BEGIN IMMEDIATE"),
-            Some(it) if self.variables.needs_snapshot() => it.sqlite.begin("BEGIN"),
+            Some(it) if self.variables.needs_snapshot() && plan.reads_tables => it.sqlite.begin("BEGIN"),
             Some(_) => Vec::new(),
         };
         if !begin.is_empty() && ignores_references {
@@ -101,11 +108,12 @@ impl Executor<'_> {
         } else if !self.variables.autocommits() {
             self.transaction.get_or_insert_default();
         }
-        let (before, begin, mut statements) = (
-            self.transaction.clone(),
-            self.begin(plan)?,
-            statements(plan, values),
-        );
+        let before = self
+            .transaction
+            .as_ref()
+            .filter(|it| !it.sqlite.has_begun())
+            .cloned();
+        let (begin, mut statements) = (self.begin(plan)?, statements(plan, values));
         let is_alone = self.transaction.is_none();
         statements.extend((is_alone && plan.steps.len() > 1).then(|| Statement::new("COMMIT")));
         let options = Options {
@@ -190,12 +198,43 @@ impl Executor<'_> {
             self.transaction.get_or_insert_default();
         }
         // Outside a transaction a savepoint is forgotten at once.
-        let (mut none, stream) = (Transaction::default(), &mut selected(&mut self.database)?.stream);
         if self.transaction.is_none() && command == Savepoint::Create {
             return Ok(());
         }
-        let transaction = &mut self.transaction.as_mut().unwrap_or(&mut none).sqlite;
-        match transaction.savepoint(stream, command, name, "BEGIN", None).await {
+        let (mut none, stream) = (Transaction::default(), &mut selected(&mut self.database)?.stream);
+        let Transaction {
+            sqlite, savepoints, ..
+        } = self.transaction.as_mut().unwrap_or(&mut none);
+        let found = savepoints.iter().position(|it| it.0.eq_ignore_ascii_case(name));
+        let number = match (command, found) {
+            (Savepoint::Create, _) if savepoints.len() < SAVEPOINTS_MAX && name.len() <= NAME_BYTES_MAX => {
+                let number = savepoints.last().map_or(0, |it| it.1 + 1);
+                found.map(|at| savepoints.remove(at));
+                savepoints.push((name.to_owned(), number));
+                number
+            }
+            (Savepoint::Create, _) => {
+                return Err(Error::new(
+                    state::PROGRAM_LIMIT_EXCEEDED,
+                    "too many savepoints, or too long a name",
+                ));
+            }
+            (_, None) => {
+                return Err(Error::new(
+                    state::INVALID_SAVEPOINT_SPECIFICATION,
+                    format!("SAVEPOINT {name} does not exist"),
+                ));
+            }
+            (_, Some(at)) => {
+                let number = savepoints[at].1;
+                savepoints.truncate(at + usize::from(command == Savepoint::RollBack));
+                number
+            }
+        };
+        match sqlite
+            .savepoint(stream, command, &format!("s{number}"), "BEGIN", None)
+            .await
+        {
             Err(error) => Err(self.after_error(error).await),
             Ok(()) => Ok(()),
         }

@@ -5,7 +5,9 @@
 
 use icu_collator::options::{CollatorOptions, Strength};
 use icu_collator::{Collator, CollatorBorrowed};
+use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
 /// Its name in SQLite.
@@ -18,7 +20,20 @@ static COLLATOR: LazyLock<CollatorBorrowed<'static>> = LazyLock::new(|| {
 });
 
 pub(crate) fn compare(left: &str, right: &str) -> Ordering {
-    COLLATOR.compare(left, right)
+    COLLATOR.compare(&with_distinct_quotes(left), &with_distinct_quotes(right))
+}
+
+/// The library takes a curly quote for a straight one, and MySQL sorts it just after that. U+FFFF sorts last.
+fn with_distinct_quotes(text: &str) -> Cow<'_, str> {
+    const CURLY: RangeInclusive<char> = '‘'..='‟';
+    if text.is_ascii() || !text.contains(|it| CURLY.contains(&it)) {
+        return text.into();
+    }
+    let distinct = |letter: char| match CURLY.clone().position(|it| it == letter) {
+        Some(index) => format!("{}\u{ffff}{index}", if index < 4 { '\'' } else { '"' }),
+        None => letter.to_string(),
+    };
+    text.chars().map(distinct).collect()
 }
 
 pub(crate) fn is_same(left: char, right: char) -> bool {
@@ -38,7 +53,11 @@ mod tests {
         all.sort_by(|a, b| compare(a, b));
         let groups = all.chunk_by(|a, b| compare(a, b).is_eq());
         let text = Vec::from_iter(groups.map(<[String]>::concat)).join("\0");
-        assert_eq!(xxhash_rust::xxh3::xxh3_64(text.as_bytes()), 0);
+        assert_eq!(
+            xxhash_rust::xxh3::xxh3_64(text.as_bytes()),
+            1_589_290_364_618_128_537
+        );
         assert!(compare("Straße é", "STRASSE E").is_eq() && compare("a", "a ").is_lt());
+        assert!(["'", "'z", "‘", "’", "\"", "“"].is_sorted_by(|a, b| compare(a, b).is_lt()));
     }
 }

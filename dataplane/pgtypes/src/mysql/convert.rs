@@ -122,7 +122,8 @@ fn datetime(text: &str, strictness: Strictness) -> Option<Local> {
         _ => return None,
     };
     let (time, offset) = match time.find(['+', '-']).map(|at| time.split_at(at)) {
-        Some((time, offset)) if offset.len() == 6 => {
+        // Whether a query heeds an offset depends on its plan.
+        Some((time, offset)) if offset.len() == 6 && strictness == Strictness::Strict => {
             let east = clock(&offset[1..]).filter(|it| *it <= 14 * HOUR)?;
             (time, if offset.starts_with('-') { -east } else { east })
         }
@@ -195,8 +196,12 @@ pub fn convert(value: Raw<'_>, from: Type, to: Type, strictness: Strictness) -> 
                 };
                 time = Local((start + unit / 2).div_euclid(unit) * unit);
             }
-            match target == Class::Time && time.0 >= DAY {
-                true => Err(Error::unsupported("a time of 24 hours or more")),
+            let is_rounded_up = match target {
+                Class::Time => time.0 >= DAY,
+                _ => target == Class::Date && class == Class::Text && time.time_of_day() >= DAY - SECOND / 2,
+            };
+            match is_rounded_up {
+                true => Err(Error::unsupported("a time that MySQL rounds up to 24:00")),
                 false => time.to_value(to.base),
             }
         }

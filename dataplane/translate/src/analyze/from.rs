@@ -397,6 +397,7 @@ impl Analyzer<'_> {
 
     fn stored_table(&mut self, table: &Table, name: String) -> Result<Source> {
         let view = table.view.as_ref();
+        self.plan.reads_tables = true;
         if let Some((zone, source)) = view.and_then(|view| view.zone.as_ref().zip(view.source.as_ref())) {
             self.uses_zone = true;
             // The stored query is for the time zone of the connection that created it.

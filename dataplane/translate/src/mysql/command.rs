@@ -26,6 +26,8 @@ pub enum Command {
     Empty,
     /// It must be [translated](super::translate).
     Sql,
+    /// It must be translated too, and it commits the open transaction even if it fails.
+    Definition,
     /// A SELECT of only variables and constants, with the names of its columns. It can be translated too.
     Constants(Vec<(String, Operand)>),
     /// START TRANSACTION. Its options are assignments, as of SET TRANSACTION.
@@ -34,7 +36,7 @@ pub enum Command {
     Commit,
     /// ROLLBACK.
     Rollback,
-    /// SAVEPOINT, with the name in SQLite's dialect.
+    /// SAVEPOINT.
     Savepoint(String),
     /// RELEASE SAVEPOINT.
     Release(String),
@@ -85,9 +87,12 @@ impl Command {
         if is_among(first, "SELECT") && !words.any(|word| is_among(word, "FROM (")) {
             return Ok(reader::read_in(Dialect::Mysql, text, constants).unwrap_or(Command::Sql));
         }
-        if !is_among(first, FIRST_WORDS)
-            || (is_among(first, "CREATE") && !is_among(second, "DATABASE SCHEMA"))
+        if is_among(first, "CREATE ALTER DROP RENAME TRUNCATE")
+            && !is_among(second, "DATABASE SCHEMA TEMPORARY")
         {
+            return Ok(Command::Definition);
+        }
+        if !is_among(first, FIRST_WORDS) || is_among(second, "TEMPORARY") {
             return Ok(Command::Sql);
         }
         reader::read_in(Dialect::Mysql, text, command)
@@ -95,7 +100,6 @@ impl Command {
 }
 
 fn command(reader: &mut Reader) -> Result<Command> {
-    let savepoint = |reader: &mut Reader| Ok(crate::sql::quoted(&reader.name()?));
     #[rustfmt::skip]
     let phrases = [
         "BEGIN WORK", "BEGIN", "START TRANSACTION", "COMMIT WORK", "COMMIT", "ROLLBACK WORK TO", "ROLLBACK TO",
@@ -111,10 +115,10 @@ fn command(reader: &mut Reader) -> Result<Command> {
         ("ROLLBACK", "" | "WORK") => Command::Rollback,
         ("ROLLBACK", _) => {
             reader.take("SAVEPOINT");
-            Command::RollbackTo(savepoint(reader)?)
+            Command::RollbackTo(reader.name()?)
         }
-        ("SAVEPOINT", _) => Command::Savepoint(savepoint(reader)?),
-        ("RELEASE", _) => Command::Release(savepoint(reader)?),
+        ("SAVEPOINT", _) => Command::Savepoint(reader.name()?),
+        ("RELEASE", _) => Command::Release(reader.name()?),
         ("SET", _) => Command::Set(set(reader)?),
         ("USE", _) => Command::Use(reader.name()?),
         ("KILL", _) => Command::Cancel(reader.constant()?.parse().map_err(|_| reader.unexpected())?),

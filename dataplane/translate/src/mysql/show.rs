@@ -72,9 +72,10 @@ fn show(reader: &mut Reader, schema: &Schema) -> Result<String> {
         false => SHOWS.iter().find(|it| it.1 == "COLUMNS"),
     };
     let Some(mut kind) = found.copied() else {
+        let words = [reader.name()?, reader.name().unwrap_or_default()].join(" ");
         return Err(Error::unsupported(format_args!(
             "SHOW {}",
-            reader.name()?.to_ascii_uppercase()
+            words.trim_end().to_ascii_uppercase()
         )));
     };
     let (relation, mut path) = (kind.1, Vec::new());

@@ -7,7 +7,17 @@ use crate::{Error, Raw, Result, Value, state, text};
 use std::iter::{once, repeat_n};
 
 pub(in crate::functions) static FUNCTIONS: &[Function] = &[
-    strict("_my__like text text text -> bool", like),
+    // Each byte counts as a character.
+    strict("_my__like bytea bytea text -> bool", |call| {
+        let letters = |index| {
+            call.bytes(index)
+                .map(|bytes| String::from_iter(bytes.iter().copied().map(char::from)))
+        };
+        like(call, &letters(0)?, &letters(1)?)
+    }),
+    strict("_my__like text text text -> bool", |call| {
+        like(call, call.text(0)?, call.text(1)?)
+    }),
     strict("_my__regexp text text -> bool", regexp),
     strict("_my__locate text text int8 -> int8", locate),
     // The value, and the members of its `enum` as JSON.
@@ -103,8 +113,8 @@ fn padded(call: &Call<'_>) -> Result<Option<(String, String)>> {
     Ok(Some((text, padding.collect())))
 }
 
-fn like(call: &Call<'_>) -> Result<Value> {
-    let (text, pattern, escape) = (call.text(0)?, call.text(1)?, call.text(2)?);
+fn like(call: &Call<'_>, text: &str, pattern: &str) -> Result<Value> {
+    let escape = call.text(2)?;
     check_product(text.len(), pattern.len() * 8)?;
     if escape.chars().count() > 1 {
         return Err(Error::invalid_argument("Incorrect arguments to ESCAPE"));

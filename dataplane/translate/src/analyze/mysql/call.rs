@@ -117,6 +117,20 @@ impl Analyzer<'_> {
                     _ => Typed::new(format!("({sql} || '')"), common_text(types.iter())),
                 })
             }
+            ("week", 2) if let Some(Value::Integer(mode @ (0 | 3))) = arguments[1].value() => self
+                .mysql_call(
+                    if *mode == 0 { "week" } else { "weekofyear" },
+                    vec![arguments.remove(0)],
+                ),
+            ("regexp_like", 3)
+                if let Some(Value::Text(flag)) = arguments[2].value()
+                    && (flag == "c" || flag == "i") =>
+            {
+                let mut ty = Class::Text.ty();
+                (ty.traits.is_caseless, ty.traits.is_collated) = (flag == "i", true);
+                let text = self.mysql_convert(arguments.remove(0), ty)?;
+                self.mysql_call("_regexp", vec![text, arguments.remove(0)])
+            }
             ("round", 1) => self.round(name, arguments.remove(0), integer(0)),
             ("round" | "truncate", 2) => self.round(name, arguments.remove(0), arguments.remove(0)),
             (_, 0 | 1) if is_among(name, CLOCKS) => {
@@ -199,7 +213,13 @@ impl Analyzer<'_> {
                 },
             );
         }
-        let mut text = common_text(arguments.iter().map(|it| &it.ty));
+        // Most functions have the collation of their first argument.
+        let deciding = if is_among(shown, "like regexp concat_ws") {
+            arguments.len()
+        } else {
+            1
+        };
+        let mut text = common_text(arguments.iter().take(deciding).map(|it| &it.ty));
         text.traits.is_caseless &= !shown.starts_with("json_");
         let texts = arguments.iter_mut().map(|it| &mut it.ty).chain([&mut ty]);
         texts

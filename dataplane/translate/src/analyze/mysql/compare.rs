@@ -28,11 +28,6 @@ impl Analyzer<'_> {
         };
         let is_year = types.iter().any(|it| it.traits.name == Some(Name::Year))
             && (is_short(&left) || is_short(&right));
-        // Only beside a column does MySQL heed the offset of a time.
-        let has_offset = |it: &Typed| matches!(it.value(), Some(Value::Text(it)) if it.get(16..).is_some_and(|it| it.contains(['+', '-'])));
-        let is_unsure =
-            |it: &Typed, other: &Typed| has_offset(it) && other.ty.class().is_temporal() && !is_column(other);
-        let is_refused = is_year || is_unsure(&left, &right) || is_unsure(&right, &left);
         let both = |this: &mut Self, key: &dyn Fn(&mut Self, Typed) -> Result<String>| {
             Ok((key(this, left.clone())?, key(this, right.clone())?))
         };
@@ -46,7 +41,7 @@ impl Analyzer<'_> {
             Class::Other if types.iter().any(|it| it.is(Base::Dynamic)) => {
                 Err(crate::analyze::compare::untyped())
             }
-            _ if class == Class::Other || has(Class::Json) || is_refused => refusal(),
+            _ if class == Class::Other || has(Class::Json) || is_year => refusal(),
             Class::Null | Class::Integer => Ok((left.sql, right.sql)),
             Class::Decimal => {
                 let both = [self.as_class(left, class)?, self.as_class(right, class)?];

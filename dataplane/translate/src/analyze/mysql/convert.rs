@@ -2,10 +2,10 @@
 
 use super::aggregate::has_average;
 use super::{integer, text_of};
-use crate::Effect;
 use crate::analyze::{Analyzer, Destination, Typed};
 use crate::schema::Column;
 use crate::sql::{list, literal, string};
+use crate::{Assigned, Effect};
 use orion_pgtypes::mysql::{self, Class, Name, Strictness};
 use orion_pgtypes::{Base, Error, Result, Type, Value, raw, state};
 
@@ -258,6 +258,15 @@ impl Analyzer<'_> {
             || !(is_bits || from.converts_to(to.class()))
         {
             return Err(refusal(from, to));
+        }
+        let assigned = value.value().cloned().map(Assigned::Constant);
+        let assigned = assigned.or(super::parameter_of(&value).map(Assigned::Parameter));
+        match self.plan.assigned.iter_mut().find(|it| it.0 == column.name) {
+            Some(earlier) => earlier.1 = Assigned::Unknown,
+            None => self
+                .plan
+                .assigned
+                .push((column.name.clone(), assigned.unwrap_or(Assigned::Unknown))),
         }
         let name = text_of(&column.name);
         if !column.extras.members.is_empty() {

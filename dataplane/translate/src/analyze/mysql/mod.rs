@@ -39,6 +39,11 @@ fn is_random(sql: &str) -> bool {
         .any(|it| it.contains("random()") || it.contains("random_uuid()"))
 }
 
+/// The index of the parameter that a value is.
+fn parameter_of(value: &Typed) -> Option<usize> {
+    value.sql.strip_prefix('?')?.parse::<usize>().ok()?.checked_sub(1)
+}
+
 /// Whether a value is a column, and not an expression or a constant.
 fn is_column(value: &Typed) -> bool {
     value.value().is_none() && !value.sql.starts_with('?') && !value.sql.contains('(')
@@ -163,7 +168,13 @@ impl Analyzer<'_> {
                 let escape = escape_char
                     .as_ref()
                     .map_or(Ok(text_of("\\")), |it| self.expr(it))?;
-                let arguments = vec![self.expr(expr)?, self.expr(pattern)?, escape];
+                let mut arguments = vec![self.expr(expr)?, self.expr(pattern)?];
+                self.prefer_text(&mut arguments)?;
+                if arguments.iter().any(|it| it.ty.class() == Class::Binary) {
+                    let bytes = arguments.into_iter().map(|it| self.as_class(it, Class::Binary));
+                    arguments = bytes.collect::<Result<_>>()?;
+                }
+                arguments.push(escape);
                 Ok(not(self.mysql_call("_like", arguments)?, *negated))
             }
             Expr::RLike {

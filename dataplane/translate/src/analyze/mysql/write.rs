@@ -100,10 +100,7 @@ impl<'a> Analyzer<'a> {
 
     /// The SQL for an AUTO_INCREMENT column of a new row. NULL and zero ask for the next number.
     pub(in crate::analyze) fn mysql_number(&mut self, value: Typed, column: &Column) -> Result<String> {
-        let parameter = value
-            .sql
-            .strip_prefix('?')
-            .and_then(|it| it.parse::<usize>().ok());
+        let parameter = super::parameter_of(&value);
         let sql = self.assign(value, column)?;
         let (number, sql) = match parameter {
             _ if sql == "NULL" || (sql == "0" && !self.modes.keeps_zero) => {
@@ -111,7 +108,7 @@ impl<'a> Analyzer<'a> {
             }
             _ if self.modes.keeps_zero || sql.parse::<i64>().is_ok() => (Number::Given, sql),
             _ => (
-                parameter.map_or(Number::Given, |it| Number::Parameter(it - 1)),
+                parameter.map_or(Number::Given, Number::Parameter),
                 format!("nullif({sql}, 0)"),
             ),
         };
@@ -175,9 +172,9 @@ impl<'a> Analyzer<'a> {
                 (self.inserted_rows(table, &mut positions, rows, true)?, false)
             }
         };
-        let numbers = std::mem::take(&mut self.plan.numbers);
+        let is_uniform = self.plan.numbers.windows(2).all(|pair| pair[0] == pair[1]);
         let conflict = self.mysql_conflict(insert, table, &parts_of(name).pop().unwrap_or_default())?;
-        let is_uniform = numbers.windows(2).all(|pair| pair[0] == pair[1]);
+
         // Otherwise the last rowid tells the first generated number.
         let is_told =
             (is_uniform && conflict.is_empty()) || (is_single && self.plan.counting == Counting::Ignore);
@@ -186,7 +183,7 @@ impl<'a> Analyzer<'a> {
             .iter()
             .find(|it| it.numbering.is_some())
             .filter(|_| !is_told);
-        (self.plan.numbers, self.plan.sets_references) = (numbers, true);
+        self.plan.sets_references = true;
         Ok(format!(
             "INSERT INTO {} ({}) {source}{conflict}{}",
             quoted(&table.name),
@@ -267,7 +264,13 @@ impl<'a> Analyzer<'a> {
             let position = position_of(table, target)?;
             let column = &table.columns[position];
             check_settable(column, true)?;
+            let is_asked_for = format!("last_insert_id({})", column.name)
+                .eq_ignore_ascii_case(&assignment.value.to_string().replace('`', ""));
             let mut sql = match is_default(&assignment.value) && column.numbering.is_none() {
+                _ if is_asked_for && column.numbering.is_some() && self.plan.counting == Counting::Upsert => {
+                    self.plan.numbers.push(Number::Updated);
+                    format!("{prefix}{}", quoted(&column.name))
+                }
                 true => self.default(table, position)?,
                 false => {
                     let value = self.expr(&assignment.value)?;
