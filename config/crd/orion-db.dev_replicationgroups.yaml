@@ -1021,6 +1021,9 @@ spec:
                   grpc:
                     description: "Whether to serve gRPC on port 50051, and add `ORION_GRPC_TARGET` to the Secrets of Databases."
                     type: boolean
+                  mysql:
+                    description: "Whether to serve the MySQL protocol on port 3306, and add `MYSQL_URL` to the Secrets of Databases."
+                    type: boolean
                   postgres:
                     default: false
                     description: |-

@@ -51,12 +51,17 @@ def test_a_dump_loads_and_loads_again(node, mysql, name, dump, shell):
     text = run(dump, mysql, "--ssl" if shell == "mariadb" else "--ssl-mode=REQUIRED")
     for _ in range(2):
         run(shell, node.mysql, text=text)
-    # Orion's own dump must restore the same.
-    run(PROGRAMS / "mysql", mysql, text=run(PROGRAMS / "mysqldump", node.mysql, "--single-transaction", "--force"))
     tables = [row[0] for row in theirs.ask("SHOW TABLES").rows]
     assert len(tables) == 7
-    for table in tables:
-        assert ours.ask(f"SELECT * FROM {table} ORDER BY 1") == theirs.ask(f"SELECT * FROM {table} ORDER BY 1"), table
+
+    def rows(server):
+        return [server.ask(f"SELECT * FROM {table} ORDER BY 1") for table in tables]
+
+    assert rows(ours) == rows(theirs)
     for sql in ["INSERT INTO item () VALUES ()", "INSERT INTO toy VALUES (9, 99)", "INSERT INTO account (email) VALUES ('APPLE')"]:
         first, second = ours.ask(sql), theirs.ask(sql)
         assert first == second or first.error == second.error is not None
+    # The other way round, with a row that only Orion has.
+    assert ours.ask("INSERT INTO commits VALUES (1)").error is None
+    run(PROGRAMS / "mysql", mysql, text=run(PROGRAMS / "mysqldump", node.mysql, "--single-transaction"))
+    assert rows(ours) == rows(theirs)

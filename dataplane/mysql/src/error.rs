@@ -3,6 +3,7 @@
 use crate::variables::Typed;
 use orion_api::Value;
 use orion_dialect::{Error, state};
+use orion_translate::mysql::DEFINITION;
 use orion_translate::{Assigned, Plan, Schema};
 
 /// Messages can quote a whole statement. MySQL's own client library keeps this much.
@@ -115,6 +116,9 @@ pub(crate) fn in_mysql_words(
     values: &[Typed],
     schema: Option<&Schema>,
 ) -> Error {
+    if plan.tag == DEFINITION && error.state == state::STRING_DATA_RIGHT_TRUNCATION {
+        error.state = state::DATA_TRUNCATED;
+    }
     let subject = error
         .message
         .split_once(" constraint failed: ")
@@ -135,9 +139,7 @@ pub(crate) fn in_mysql_words(
         (state::CHECK_VIOLATION, _) if !subject.contains(';') => {
             format!("Check constraint '{subject}' is violated.")
         }
-        (state::FOREIGN_KEY_VIOLATION, _)
-            if plan.sets_references || plan.tag == orion_translate::mysql::DEFINITION =>
-        {
+        (state::FOREIGN_KEY_VIOLATION, _) if plan.sets_references || plan.tag == DEFINITION => {
             "Cannot add or update a child row: a foreign key constraint fails".to_owned()
         }
         (state::FOREIGN_KEY_VIOLATION, _) => {

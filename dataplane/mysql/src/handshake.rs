@@ -163,12 +163,14 @@ impl Handshake {
         };
         let is_empty = |scramble: &[u8]| matches!(scramble, [] | [0]);
         let switch = |plugin: &str, data: &[u8]| [&[0xfe], plugin.as_bytes(), &[0], data].concat();
+        // A client whose plugin the server does not have waits to be told another.
+        let is_native = hello.plugin == "mysql_native_password" && !self.has_tls;
+        let mut scramble = hello.scramble.clone();
+        if hello.plugin != SHA2 && !is_native && (self.has_tls || !server.gateway.needs_tokens()) {
+            wire.put(&switch(SHA2, &[&self.nonce[..], &[0]].concat()));
+            scramble = wire.receive().await?.0;
+        }
         if self.has_tls {
-            let mut scramble = hello.scramble.clone();
-            if hello.plugin != SHA2 {
-                wire.put(&switch(SHA2, &[&self.nonce[..], &[0]].concat()));
-                scramble = wire.receive().await?.0;
-            }
             if is_empty(&scramble) {
                 return Executor::open(wire, server, client(String::new()), &hello.database).await;
             }
@@ -178,7 +180,7 @@ impl Handshake {
                 match Executor::open(wire, server, client(String::new()), &hello.database).await {
                     // The database has keys of its own.
                     Err(error) if error.state == state::INVALID_PASSWORD => {}
-                    Ok(executor) if hello.plugin == SHA2 && !is_empty(&hello.scramble) => {
+                    Ok(executor) if !is_native && !is_empty(&scramble) => {
                         wire.put(&FAST_SUCCESS);
                         return Ok(executor);
                     }

@@ -359,3 +359,19 @@ fn a_long_or_deep_statement_is_refused_without_overflowing_the_stack() {
         assert_eq!(database.error(&sql).state, state::STATEMENT_TOO_COMPLEX);
     }
 }
+
+#[test]
+fn a_long_or_deep_statement_of_mysql_is_refused_too() {
+    let schema = Schema::new(&[]).for_mysql("app");
+    let translate = |sql: &str| crate::mysql::translate(sql, &schema, Default::default(), &[]);
+    for sql in [
+        format!("SELECT 1{}", "+1".repeat(50_000)),
+        format!("SELECT 1{}", " DIV 1".repeat(50_000)),
+        format!("SELECT {}1", "!-".repeat(5_000)),
+        format!("SELECT {}1{}", "nullif(".repeat(40), ", 2)".repeat(40)),
+    ] {
+        let state = translate(&sql).map(drop).map_err(|it| it.state);
+        assert_eq!(state, Err(state::STATEMENT_TOO_COMPLEX), "{}", &sql[..20]);
+    }
+    translate(&format!("SELECT 1 {} */", "/*! ".repeat(500_000))).expect("only a comment follows");
+}

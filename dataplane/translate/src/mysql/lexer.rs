@@ -125,7 +125,7 @@ impl<'a> Lexer<'a> {
             [byte, ..] if byte.is_ascii_whitespace() => Some(1),
             [b'#', ..] | [b'-', b'-'] | [b'-', b'-', ..=b' ', ..] => Some(run(rest, 0, |it| it != b'\n')),
             [b'*', b'/', ..] if std::mem::take(&mut self.is_in_comment) => Some(2),
-            [b'/', b'*', b'!', ..] => {
+            [b'/', b'*', b'!', ..] if !self.is_in_comment => {
                 let digits = run(rest, 3, |it| it.is_ascii_digit());
                 let version = String::from_utf8_lossy(&rest[3..digits]).parse::<u32>();
                 let length = end()?;

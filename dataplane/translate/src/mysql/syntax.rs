@@ -14,6 +14,9 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 /// The precedence of a prefix operator, which is above that of every infix one but `->`.
 const PREFIX: u8 = 60;
 
+/// LIMIT: the parser copies the left operand of each DIV and MOD.
+const DIVISIONS_MAX: usize = 1000;
+
 #[rustfmt::skip]
 const SYMBOLS: [(&str, Token); 27] = [
     ("(", Token::LParen), (")", Token::RParen), (",", Token::Comma), (".", Token::Period), (";", Token::SemiColon),
@@ -49,7 +52,7 @@ pub(crate) fn is_among(word: &str, words: &str) -> bool {
 
 /// The tokens of a statement. The column of a token's span is its offset, and the slots are `$1`, `$2` and so on.
 pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan>> {
-    let (mut tokens, mut slots) = (Vec::<TokenWithSpan>::new(), 0);
+    let (mut tokens, mut slots, mut divisions) = (Vec::<TokenWithSpan>::new(), 0, 0);
     for (kind, at) in Lexer::new(source.as_bytes()).take(count_max + 1) {
         let lexeme = &source[at.clone()];
         let invalid = || {
@@ -118,6 +121,10 @@ pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan
         ));
         if kind == Kind::Word {
             rewrite(&mut tokens, lexeme);
+            divisions += usize::from(is_among(lexeme, "DIV MOD"));
+        }
+        if divisions > DIVISIONS_MAX {
+            return Err(crate::reader::too_complex("has too many DIV and MOD operators"));
         }
     }
     Ok(tokens)

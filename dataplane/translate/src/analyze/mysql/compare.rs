@@ -64,6 +64,10 @@ impl Analyzer<'_> {
             }
             _ if has(Class::Date) => both(self, &|this, value| match value.ty.class() {
                 Class::Date => Ok(value.sql),
+                // MySQL may drop the time of such a string.
+                Class::Text if value.value().is_none() && super::parameter_of(&value).is_none() => Err(
+                    Error::unsupported("a comparison of a date with a computed string without a CAST"),
+                ),
                 _ => {
                     let time = this.as_class(value, Class::Datetime)?;
                     Ok(this.helper("_my__date_key", &[time], Class::Text.ty()).sql)
