@@ -237,7 +237,13 @@ impl Analyzer<'_> {
                 }
             }
             Expr::Extract { field, expr, .. } if syntax::is_among(&field.to_string(), call::UNITS) => {
-                self.mysql_call_with(&field.to_string().to_ascii_lowercase(), &[expr])
+                match self.expr(expr)? {
+                    // MySQL would round it to seconds first.
+                    text if text.ty.class() == Class::Text && text.value().is_none() => {
+                        Err(Error::unsupported("EXTRACT from a string without a CAST"))
+                    }
+                    time => self.mysql_call(&field.to_string().to_ascii_lowercase(), vec![time]),
+                }
             }
             Expr::Ceil { expr, field } if *field == WHOLE => self.mysql_call_with("ceiling", &[expr]),
             Expr::Floor { expr, field } if *field == WHOLE => self.mysql_call_with("floor", &[expr]),
