@@ -1,7 +1,7 @@
 //! What the PostgreSQL and MySQL front ends share: it runs the plans of `orion-translate` on a session.
 //!
-//! - A [`Stream`] runs statements as Hrana pipelines, so they are authorized, limited and forwarded like those of any
-//!   other client.
+//! - A [`Stream`] runs statements as Hrana pipelines, so they are authorized, limited and forwarded like
+//!   those of any other client.
 //! - A [`Belief`] is the schema that a connection translates for, with the node's [`Caches`].
 //! - A [`Transaction`] begins in SQLite only when a statement needs it.
 //! - [`Memory`] counts what a connection keeps, and an [`Error`] has the SQLSTATE of each cause.

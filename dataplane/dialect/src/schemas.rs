@@ -104,8 +104,8 @@ impl<C> Belief<C> {
         self.schema.as_deref()
     }
 
-    /// Returns the remembered translation, or that of `translate`. `settings` stands for all else that it depends on.
-    /// Without a schema, this fails as if it were outdated.
+    /// Returns the remembered translation, or that of `translate`. `settings` stands for all else that it
+    /// depends on. Without a schema, this fails as if it were outdated.
     pub fn translate(
         &self,
         text: &str,
@@ -154,8 +154,8 @@ impl<C> Belief<C> {
         Err(Error::outdated())
     }
 
-    /// Handles the error of a statement's `attempt`, which counts from 1. Succeeds if another attempt should follow,
-    /// because the statement has had no effect and the schema is another.
+    /// Handles the error of a statement's `attempt`, which counts from 1. Succeeds if another attempt should
+    /// follow, because the statement has had no effect and the schema is another.
     pub async fn recover(&mut self, stream: &mut Stream, error: Error, attempt: u32) -> Result<(), Error> {
         if !error.depends_on_schema || attempt > ATTEMPTS_MAX {
             return Err(error);

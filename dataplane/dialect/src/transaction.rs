@@ -1,5 +1,6 @@
-//! A transaction that begins in SQLite only with the first statement that needs it. Under READ COMMITTED that is the
-//! first write: each earlier read sees the newest state, and holds no snapshot that could conflict or expire.
+//! A transaction that begins in SQLite only with the first statement that needs it. Under READ COMMITTED that
+//! is the first write: each earlier read sees the newest state, and holds no snapshot that could conflict or
+//! expire.
 
 use crate::error::{Error, state};
 use crate::stream::{Options, Stream};
@@ -34,7 +35,8 @@ impl Transaction {
         self.has_begun
     }
 
-    /// Returns the statements that begin SQLite's transaction with `begin`, unless it has begun. The caller must run them.
+    /// Returns the statements that begin SQLite's transaction with `begin`, unless it has begun. The caller
+    /// must run them.
     pub fn begin(&mut self, begin: &str) -> Vec<String> {
         if std::mem::replace(&mut self.has_begun, true) {
             return Vec::new();

@@ -12,8 +12,8 @@ use orion_translate::mysql::{Command, Script};
 
 const BYTES_MAX: usize = 1 << 16;
 
-/// Reads each message as a login, as statements, and as the parameters of a statement. Panics if a parameter cannot
-/// be sent back.
+/// Reads each message as a login, as statements, and as the parameters of a statement. Panics if a parameter
+/// cannot be sent back.
 pub fn messages(bytes: &[u8]) {
     let (mut input, memory) = (
         BytesMut::from(bytes),

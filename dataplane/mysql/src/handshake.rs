@@ -1,8 +1,8 @@
 //! The start of a connection: the greeting, TLS and the login.
 //!
-//! The password is a token, which the server must see to verify it. So `caching_sha2_password` always asks for its
-//! full authentication, in which the client sends the password within TLS. A server without a certificate asks for
-//! `mysql_clear_password`, which most clients allow only if they are told to.
+//! The password is a token, which the server must see to verify it. So `caching_sha2_password` always asks
+//! for its full authentication, in which the client sends the password within TLS. A server without a
+//! certificate asks for `mysql_clear_password`, which most clients allow only if they are told to.
 
 use crate::Server;
 use crate::error::own;

@@ -1,9 +1,12 @@
 //! MySQL's wire protocol for Orion's databases. The SQL is in MySQL's dialect, which `orion-translate` types.
 //!
 //! - `wire` reads and writes packets, and `handshake` negotiates TLS and logs the client in.
-//! - `connection` handles the commands, and `prepared` holds prepared statements and decodes their parameters.
-//! - `executor` keeps the transaction state and the `variables`, and runs statements on a stream of `orion-dialect`.
-//! - `rows` encodes results, `counts` computes what an OK packet reports, and `error` has MySQL's error numbers.
+//! - `connection` handles the commands, and `prepared` holds prepared statements and decodes their
+//!   parameters.
+//! - `executor` keeps the transaction state and the `variables`, and runs statements on a stream of
+//!   `orion-dialect`.
+//! - `rows` encodes results, `counts` computes what an OK packet reports, and `error` has MySQL's error
+//!   numbers.
 //!
 //! The protocol is written here because the crates for it own the socket, and panic on malformed parameters.
 

@@ -79,7 +79,8 @@ impl Prepared {
         Ok(())
     }
 
-    /// Reads COM_STMT_EXECUTE after the statement's id. A request for a cursor gets all rows at once, as MySQL may.
+    /// Reads COM_STMT_EXECUTE after the statement's id. A request for a cursor gets all rows at once, as
+    /// MySQL may.
     pub fn bind(&mut self, mut message: Fields) -> Result<Vec<Typed>, Error> {
         let (mut long_data, count) = (
             std::mem::replace(&mut self.long_data, Ok(BTreeMap::new()))?,

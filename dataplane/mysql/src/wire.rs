@@ -22,7 +22,8 @@ pub(crate) struct Wire {
     sequence: u8,
 }
 
-/// Takes the next message if all of it has arrived, and returns it with the sequence number of its last packet.
+/// Takes the next message if all of it has arrived, and returns it with the sequence number of its last
+/// packet.
 pub(crate) fn take(input: &mut BytesMut, bytes_max: usize) -> Result<Option<(Bytes, u8)>, Error> {
     let mut end = 0;
     let sequence = loop {

@@ -35,14 +35,15 @@ pub struct Plan {
     pub copy: Option<Copy>,
     /// In MySQL's dialect, how the affected rows are counted.
     pub counting: Counting,
-    /// In MySQL's dialect, where each inserted row gets its AUTO_INCREMENT number. One entry may stand for all rows.
-    /// If the write returns rows, they are those numbers.
+    /// In MySQL's dialect, where each inserted row gets its AUTO_INCREMENT number. One entry may stand for
+    /// all rows. If the write returns rows, they are those numbers.
     pub numbers: Vec<Number>,
     /// Whether a violated foreign key is probably one of the changed table, and not one that refers to it.
     pub sets_references: bool,
     /// Whether it reads a table or a view of the database.
     pub reads_tables: bool,
-    /// In MySQL's dialect, each column that a write sets, with its value as far as that is known. An error quotes them.
+    /// In MySQL's dialect, each column that a write sets, with its value as far as that is known. An error
+    /// quotes them.
     pub assigned: Vec<(String, Assigned)>,
 }
 
@@ -57,8 +58,8 @@ pub enum Assigned {
     Unknown,
 }
 
-/// How MySQL counts the rows of a write. From `Update` on, the write is the second of three steps, and the last
-/// one returns its [`Tally`](orion_pgtypes::mysql::Tally).
+/// How MySQL counts the rows of a write. From `Update` on, the write is the second of three steps, and the
+/// last one returns its [`Tally`](orion_pgtypes::mysql::Tally).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Counting {
     /// It changes the schema, or nothing.

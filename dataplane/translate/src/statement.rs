@@ -145,8 +145,8 @@ fn rows(reader: &mut Reader, analyzer: &mut Analyzer<'_>, schema: &Schema) -> Re
     Ok(vec![sql])
 }
 
-/// Turns `WITH s AS (SELECT set_config(…)) SELECT … FROM s` into one SELECT that starts with that call. Kysely sets the
-/// timeout of its lock in this way.
+/// Turns `WITH s AS (SELECT set_config(…)) SELECT … FROM s` into one SELECT that starts with that call.
+/// Kysely sets the timeout of its lock in this way.
 fn inline_setting(query: &mut Query) -> Option<()> {
     let ([shared], SetExpr::Select(select)) = (&query.with.as_ref()?.cte_tables[..], &mut *query.body) else {
         return None;

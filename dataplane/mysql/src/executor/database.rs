@@ -68,7 +68,8 @@ impl Database {
             })
     }
 
-    /// Asks the database only if the statement is wrong for that schema. Each execution describes its result again.
+    /// Asks the database only if the statement is wrong for that schema. Each execution describes its result
+    /// again.
     pub async fn describe(
         &mut self,
         text: &str,

@@ -39,7 +39,7 @@ pub(crate) struct Executor<'a> {
     transaction: Option<Transaction>,
     pub memory: Memory,
     pub variables: Variables,
-    /// Whether the client believes that it has locked tables.
+    /// Whether LOCK TABLES has run, and UNLOCK TABLES has not.
     has_locked_tables: bool,
     last_insert_id: i64,
     row_count: i64,
@@ -47,7 +47,8 @@ pub(crate) struct Executor<'a> {
 }
 
 impl<'a> Executor<'a> {
-    /// Checks the token. Without a name, the database is the token's only one or the default one, if there is such.
+    /// Checks the token. Without a name, the database is the token's only one or the default one, if there is
+    /// such.
     pub async fn open(
         wire: &mut Wire,
         server: &'a Server,

@@ -2,8 +2,8 @@
 //!
 //! As in MySQL, an error undoes only its statement, and a change of the schema commits.
 //!
-//! INVARIANT: if a transaction is lost, the client gets error 1213, which is how MySQL says that it has rolled back
-//! a whole transaction. Tested by `a_lost_transaction_is_reported_as_a_deadlock`.
+//! INVARIANT: if a transaction is lost, the client gets error 1213, which is how MySQL says that it has
+//! rolled back a whole transaction. Tested by `a_lost_transaction_is_reported_as_a_deadlock`.
 
 use super::{Executor, selected};
 use crate::counts::Done;
@@ -29,8 +29,8 @@ pub(super) struct Transaction {
     sqlite: orion_dialect::Transaction,
     /// Whether SQLite's has begun without foreign keys.
     ignores_references: bool,
-    /// The names of the savepoints, each with its number. A name that is used again moves to the new one, which
-    /// it would not do in SQLite.
+    /// The names of the savepoints, each with its number. A name that is used again moves to the new one,
+    /// which it would not do in SQLite.
     savepoints: Vec<(String, u64)>,
 }
 

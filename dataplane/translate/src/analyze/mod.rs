@@ -53,8 +53,8 @@ pub(crate) struct Typed {
     pub sql: String,
     pub ty: Type,
     pub origin: Origin,
-    /// For a `numeric`, the same value as an integer or a float. Only this form can use an index. For an `enum`, the
-    /// number by which it sorts.
+    /// For a `numeric`, the same value as an integer or a float. Only this form can use an index. For an
+    /// `enum`, the number by which it sorts.
     pub stored: Option<String>,
     pub is_never_null: bool,
     /// The members of a record.

@@ -222,7 +222,8 @@ pub(super) fn choose(name: &str, types: &[Type]) -> Result<Choice> {
     }
 }
 
-/// The signatures that are not refused, each with whether it needs OVER. Those of table functions are left out.
+/// The signatures that are not refused, each with whether it needs OVER. Those of table functions are left
+/// out.
 #[cfg(test)]
 pub(crate) fn signatures() -> impl Iterator<Item = (&'static Signature, bool)> {
     let definitions = DEFINITIONS

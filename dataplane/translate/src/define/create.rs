@@ -11,7 +11,8 @@ use crate::sql::{list, quoted};
 use orion_pgtypes::{Base, Error, Result, state};
 use sqlparser::ast::Expr;
 
-/// Each is a B-tree, except a `gist` index on one geometry. The method and the operator class of an index change no result.
+/// Each is a B-tree, except a `gist` index on one geometry. The method and the operator class of an index
+/// change no result.
 const METHODS: [&str; 6] = ["btree", "hash", "gin", "gist", "spgist", "brin"];
 
 /// The extensions whose main functions are built in.

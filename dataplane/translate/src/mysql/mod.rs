@@ -1,8 +1,9 @@
 //! MySQL's dialect, as MySQL 8 and 9 speak it in their default SQL mode.
 //!
-//! `lexer` and `syntax` read the text, and `script` splits it into statements. `command` recognizes those that
-//! concern only the connection. All others are [translated](translate) by the same analyzer as PostgreSQL's, with the
-//! rules in `analyze::mysql` and `define::mysql`. `show` turns SHOW into a query of `catalog`.
+//! `lexer` and `syntax` read the text, and `script` splits it into statements. `command` recognizes those
+//! that concern only the connection. All others are [translated](translate) by the same analyzer as
+//! PostgreSQL's, with the rules in `analyze::mysql` and `define::mysql`. `show` turns SHOW into a query of
+//! `catalog`.
 
 pub(crate) mod catalog;
 mod command;
@@ -41,8 +42,8 @@ pub struct Modes {
     pub select_limit: Option<u64>,
 }
 
-/// Translates one [`Statement`] for a schema that is [for MySQL](Schema::for_mysql). `slots` has the type of the value
-/// in each of its slots.
+/// Translates one [`Statement`] for a schema that is [for MySQL](Schema::for_mysql). `slots` has the type of
+/// the value in each of its slots.
 pub fn translate(text: &str, schema: &Schema, modes: Modes, slots: &[Option<Type>]) -> Result<Plan> {
     let zone = Zone::default();
     let query = show::query(text, schema)?;

@@ -1,7 +1,8 @@
 //! Makes the `sqlparser` crate read MySQL's syntax.
 //!
-//! Its own tokenizer has other escapes and cannot hold binary strings, and its `MySqlDialect` binds several operators
-//! in another order than MySQL. So the tokens come from our lexer, and [`Syntax`] has the precedences.
+//! Its own tokenizer has other escapes and cannot hold binary strings, and its `MySqlDialect` binds several
+//! operators in another order than MySQL. So the tokens come from our lexer, and [`Syntax`] has the
+//! precedences.
 
 use super::lexer::{Kind, Lexer, unquoted};
 use orion_pgtypes::{Error, Result, state, text};
@@ -50,7 +51,8 @@ pub(crate) fn is_among(word: &str, words: &str) -> bool {
     words.split(' ').any(|it| it.eq_ignore_ascii_case(word))
 }
 
-/// The tokens of a statement. The column of a token's span is its offset, and the slots are `$1`, `$2` and so on.
+/// The tokens of a statement. The column of a token's span is its offset, and the slots are `$1`, `$2` and so
+/// on.
 pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan>> {
     let (mut tokens, mut slots, mut divisions) = (Vec::<TokenWithSpan>::new(), 0, 0);
     for (kind, at) in Lexer::new(source.as_bytes()).take(count_max + 1) {

@@ -1,4 +1,5 @@
-//! MySQL's functions. Most are in `functions.txt` or in `orion-pgtypes`. Those here have a type that depends on more.
+//! MySQL's functions. Most are in `functions.txt` or in `orion-pgtypes`. Those here have a type that depends
+//! on more.
 
 use super::aggregate::AGGREGATES;
 use super::convert::common_text;
@@ -159,7 +160,8 @@ impl Analyzer<'_> {
         }
     }
 
-    /// Of several definitions, the first whose parameters have the classes of the arguments counts, or else the last.
+    /// Of several definitions, the first whose parameters have the classes of the arguments counts, or else
+    /// the last.
     fn defined_call(&mut self, name: &str, arguments: Vec<Typed>) -> Result<Typed> {
         let (name, shown) = (format!("_my_{name}"), name.trim_start_matches('_'));
         let with_patterns =

@@ -18,8 +18,8 @@ fn terms<'e>(condition: &'e Expr, all: &mut Vec<&'e Expr>) {
 }
 
 impl Analyzer<'_> {
-    /// Adds to the groups of the current query the columns that have one value in each: those that equal a grouped
-    /// column or a constant, and those of a table with a grouped key.
+    /// Adds to the groups of the current query the columns that have one value in each: those that equal a
+    /// grouped column or a constant, and those of a table with a grouped key.
     pub(in crate::analyze) fn mysql_determine(&mut self, select: &Select) {
         // Each pair says that the second is determined if the first is.
         let mut pairs = Vec::new();

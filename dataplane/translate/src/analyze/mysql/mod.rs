@@ -1,7 +1,7 @@
 //! MySQL's rules for expressions and writes.
 //!
-//! MySQL converts nearly any value to any [`Class`]. A value that it would clamp, or replace with NULL and a warning,
-//! is an error here.
+//! MySQL converts nearly any value to any [`Class`]. A value that it would clamp, or replace with NULL and a
+//! warning, is an error here.
 
 mod aggregate;
 mod call;
@@ -279,7 +279,8 @@ impl Analyzer<'_> {
         }
     }
 
-    /// In HAVING an item of the result list comes before a column that is not grouped, and elsewhere after it.
+    /// In HAVING an item of the result list comes before a column that is not grouped, and elsewhere after
+    /// it.
     fn mysql_name(&mut self, name: &str) -> Result<Typed> {
         let scope = self.scope();
         let column = only(&scope.columns, name).ok().flatten();

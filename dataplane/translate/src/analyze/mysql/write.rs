@@ -247,7 +247,8 @@ impl<'a> Analyzer<'a> {
         Ok(format!(" ON CONFLICT DO UPDATE SET {}", changes.to_sql()))
     }
 
-    /// Analyzes the assignments to the relation `name`, whose columns have `prefix` in SQL. Each sees those before it.
+    /// Analyzes the assignments to the relation `name`, whose columns have `prefix` in SQL. Each sees those
+    /// before it.
     fn mysql_changes(
         &mut self,
         table: &Table,
@@ -410,8 +411,8 @@ impl<'a> Analyzer<'a> {
         ))
     }
 
-    /// Returns the table that `is_target` selects, its name in the statement, the prefix of its columns, and the
-    /// clauses of a query that finds each of its rows once.
+    /// Returns the table that `is_target` selects, its name in the statement, the prefix of its columns, and
+    /// the clauses of a query that finds each of its rows once.
     fn select_rows(
         &mut self,
         selection: &Selection<'_>,

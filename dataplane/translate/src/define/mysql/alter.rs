@@ -1,6 +1,7 @@
 //! ALTER TABLE and RENAME TABLE.
 //!
-//! The actions run one after the other, and the new names last. So an action knows a renamed column by its old name.
+//! The actions run one after the other, and the new names last. So an action knows a renamed column by its
+//! old name.
 
 use super::columns::Definition;
 use super::keys::{Key, cannot_drop};

@@ -17,7 +17,8 @@ use sqlparser::ast::Expr;
 /// These hold a part of Unicode, and a column holds all of it in their place.
 const CHARACTER_SETS: &str = "utf8mb4 utf8mb3 utf8 latin1 ascii";
 
-/// The ends of the collations that ignore case and follow no language. All of them stand for `utf8mb4_0900_ai_ci`.
+/// The ends of the collations that ignore case and follow no language. All of them stand for
+/// `utf8mb4_0900_ai_ci`.
 const CASELESS: &str = "0900_ai_ci general_ci unicode_ci unicode_520_ci uca1400_ai_ci";
 
 #[rustfmt::skip]

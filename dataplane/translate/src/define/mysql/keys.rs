@@ -1,7 +1,7 @@
 //! Keys, indexes and checks.
 //!
-//! The index `k` of the table `t` is SQLite's `t/k`. One that was only made for a foreign key is `t~/k`, and goes
-//! when another can serve that key.
+//! The index `k` of the table `t` is SQLite's `t/k`. One that was only made for a foreign key is `t~/k`, and
+//! goes when another can serve that key.
 
 use crate::define::constraints::{Constraint, Kind, add_reference, spelled};
 use crate::define::{Change, Draft};
@@ -191,7 +191,8 @@ fn starts_with(index: &Index, columns: &[String]) -> bool {
 }
 
 impl Change<'_> {
-    /// A name in SQLite for an index. A renamed table keeps the names of its indexes, so a prefix may be taken.
+    /// A name in SQLite for an index. A renamed table keeps the names of its indexes, so a prefix may be
+    /// taken.
     pub(super) fn stored_key_name(&self, draft: &Draft, mark: &str, name: &str) -> String {
         let table = draft.table.name.replace(['/', '~'], "_");
         let mut names = (0..).map(|count| format!("{table}{}{mark}/{name}", "'".repeat(count)));

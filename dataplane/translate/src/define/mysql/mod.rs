@@ -205,7 +205,7 @@ impl Change<'_> {
 
     fn mysql_create_view(&mut self, reader: &mut Reader, source: &str) -> Result<()> {
         let replaces = reader.take("OR REPLACE");
-        // A token gives access to the whole database, whoever has defined a view.
+        // The token decides what a client may read, so a view's definer is ignored.
         while let Some(words) = reader.take_any(&["ALGORITHM =", "DEFINER =", "SQL SECURITY"]) {
             reader.skip()?;
             if words == "DEFINER =" && !reader.sees("SQL") && !reader.sees("VIEW") {
