@@ -5,7 +5,7 @@ use crate::running::{Running, config, output_of};
 use orion::auth::{Claims, SigningKey};
 use orion::entry::FORMAT_LEVEL;
 use orion_api::Value;
-use orion_api::admin::{Database, DatabaseChecksum, DatabaseState};
+use orion_api::admin::{Database, DatabaseChecksum, DatabaseState, Durability};
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
 use std::collections::BTreeMap;
@@ -66,6 +66,30 @@ async fn data_of_format_level_5_opens_and_takes_writes() {
     let fixture = fixture.restart().await;
     fixture.check_contents().await;
     fixture.check_writes().await;
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_of_format_level_6_opens_and_its_standby_follows_again() {
+    let fixture = Fixture::open(6).await;
+    fixture.check_contents().await;
+    let count = fixture.value("preview", "SELECT count(*) FROM orders").await;
+    assert_eq!(count, Value::Integer(10));
+    let preview = fixture.database("preview").await;
+    assert_eq!(preview.durability, Some(Durability::Archive));
+    assert_eq!(preview.controls.labels["plan"], "free");
+
+    let standby = config(&fixture.dir.path().join("standby"), "group: dr\n");
+    let standby = Running::start(standby).await.expect("the standby starts");
+    let copied = standby.run("paris", "SELECT name FROM followed").await;
+    assert_eq!(copied.expect("read"), [[Value::Text("standby".into())]]);
+    let url = standby.url();
+    let target = ["--target-group", "dr", "--target-url", &url];
+    fixture.db(&[&["groups", "set-standby", "eu"], &target[..]].concat()).await;
+    fixture.check_writes().await;
+    let followed = standby.run("paris", "SELECT one FROM added").await;
+    assert_eq!(followed.expect("read"), [[Value::Integer(1)]]);
+    standby.stop().await;
     fixture.node.stop().await;
 }
 
