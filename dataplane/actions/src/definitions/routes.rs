@@ -65,7 +65,13 @@ async fn list(Extension(kind): Extension<Kind>, mut request: Request) -> Reply {
 async fn show(Extension(kind): Extension<Kind>, mut request: Request) -> Reply {
     let name = request.name.clone();
     let job = job("actions: show", Access::Read, move |transaction| {
-        describe(&Row::get(transaction, kind, &name)?, transaction)
+        let row = Row::get(transaction, kind, &name)?;
+        let mut shown = describe(&row, transaction)?;
+        // The count reads the whole table, so the other routes leave it out.
+        if kind == Kind::Ttl {
+            shown["kept_rows"] = json!(ttl::kept_rows(&row, transaction));
+        }
+        Ok(shown)
     });
     request.reply(job).await
 }

@@ -1,4 +1,8 @@
 //! A [`Ttl`] deletes the rows of a table some time after the time in one of their columns. Its name is the table's.
+//!
+//! INVARIANT: a row expires only if its value is a plausible time in the definition's format. A value in another
+//! unit or from another epoch would look decades old, and so would a placeholder for "never"
+//! (`only_rows_with_a_time_that_has_passed_expire`).
 
 use super::{Row, job};
 use crate::rows::{integer, select, text};
@@ -8,12 +12,24 @@ use orion_engine::database::{Access, Database};
 use orion_session::{Abort, Args, Error, Transaction};
 use orion_sqlite::sql::quoted;
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// LIMIT: the rows that one transaction deletes.
 const BATCH_ROWS: u32 = 1000;
 
 /// A look for the next row to expire covers this time, so that an index on the column bounds it.
 const HORIZON_MS: i64 = 24 * 3600 * 1000;
+
+/// The plausible numbers, as seconds: the years 2000 to 2286. Julian days, dates such as 20270104, seconds since
+/// 2001 and times in another unit all lie outside.
+const NUMBER_SECONDS: Range<i64> = 946_684_800..10_000_000_000;
+
+/// The start of 1981, which is the earliest plausible text. Programs write an unset time as the start of their
+/// calendar, in the year 1, 1601, 1753, 1899, 1900, 1970 or 1980.
+const TEXT_SECONDS_MIN: i64 = 347_155_200;
+
+/// LIMIT: the values that a new definition is checked against.
+const SAMPLE_ROWS: u32 = 1000;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -37,7 +53,7 @@ enum Format {
 struct Terms {
     table: String,
     column: String,
-    /// Whether the column has a time in its format. No other row expires.
+    /// Whether the column has a plausible time in its format. No other row expires.
     is_time: String,
     time_ms: String,
     /// Holds at least for the times up to the parameter, in a way that an index can use.
@@ -53,25 +69,31 @@ impl Terms {
             format,
         } = row.parsed()?;
         let it = format!("it.{}", quoted(&column));
-        // 1e11 is in 1973 as milliseconds and in the year 5138 as seconds, so a wrong unit deletes nothing.
-        // Applications often store 0 or -1 for "never".
-        let is_number = format!("typeof({it}) IN ('integer', 'real')");
+        let is_number = |per_second: i64| {
+            let first = NUMBER_SECONDS.start * per_second;
+            let end = NUMBER_SECONDS.end * per_second;
+            format!("typeof({it}) IN ('integer', 'real') AND +{it} >= {first} AND +{it} < {end}")
+        };
         let (is_time, time_ms, is_near) = match format {
-            Format::Seconds => (
-                format!("{is_number} AND +{it} > 0 AND {it} < 1e11"),
-                format!("{it} * 1000"),
-                format!("{it} <= ?1 / 1e3"),
-            ),
-            Format::Milliseconds => (
-                format!("{is_number} AND +{it} >= 1e11"),
-                it.clone(),
-                format!("{it} <= ?1"),
-            ),
-            Format::Text => (
-                format!("{it} GLOB '[0-9][0-9][0-9][0-9]-*' AND unixepoch({it}) NOT NULL"),
-                format!("unixepoch({it}, 'subsec') * 1000"),
-                format!("{it} < date(?1 / 1000, 'unixepoch', '+2 days')"),
-            ),
+            Format::Seconds => (is_number(1), format!("{it} * 1000"), format!("{it} <= ?1 / 1e3")),
+            Format::Milliseconds => (is_number(1000), it.clone(), format!("{it} <= ?1")),
+            Format::Text => {
+                // ISO 8601 and POSIX give the sign in `GMT-5` opposite meanings.
+                let is_clear = format!("{it} NOT GLOB '*[A-Za-z][-+][0-9]*'");
+                let day = |format: &str| format!("strftime('{format}', ?1 / 1000, 'unixepoch', '+2 days')");
+                (
+                    format!("ifnull(parse_time({it}), 0) >= {TEXT_SECONDS_MIN} AND {is_clear}"),
+                    format!("parse_time({it}) * 1000"),
+                    // The forms 2027/01/04 and 20270104 sort after the other dates of their year.
+                    // LIMIT: a date without leading zeros can sort late too, and then expires late.
+                    format!(
+                        "({it} < {} OR {it} BETWEEN {} AND {})",
+                        day("%F"),
+                        day("%Y/"),
+                        day("%Y:")
+                    ),
+                )
+            }
         };
         Ok(Terms {
             table: format!("main.{}", quoted(&row.name)),
@@ -110,7 +132,7 @@ impl Terms {
     }
 }
 
-/// Fails if the table or the column is missing, or if its first value has another format.
+/// Fails if the table or the column is missing, or if the column's first values all have another format.
 pub(super) fn check(row: &Row, transaction: &mut Transaction<'_>) -> Result<(), Abort> {
     let Terms {
         table,
@@ -118,16 +140,37 @@ pub(super) fn check(row: &Row, transaction: &mut Transaction<'_>) -> Result<(), 
         is_time,
         ..
     } = Terms::of(row)?;
-    let sql =
-        format!("SELECT {is_time}, quote({column}) FROM {table} it WHERE {column} NOT IN (0, -1) LIMIT 1");
+    // A placeholder for "never" says nothing about the format.
+    let is_placeholder =
+        format!("{column} IN (0, -1) OR ifnull(parse_time({column}) < {TEXT_SECONDS_MIN}, 0)");
+    let sql = format!(
+        "SELECT max(is_time), quote(value) FROM (SELECT {is_time} AS is_time, {column} AS value \
+         FROM {table} it WHERE NOT ({is_placeholder}) LIMIT {SAMPLE_ROWS})"
+    );
     match &transaction.run_for_client(&sql, Args::NONE)?.rows.concat()[..] {
         [Value::Integer(0), Value::Text(value)] => Err(Abort::new(
             Code::InvalidRequest,
             format!(
-                "the column has the value {value:.40}, which is no time in this format; the formats are text, seconds and milliseconds"
+                "the column has the value {value:.40}, which is not a plausible time in this format; the formats are text, seconds and milliseconds"
             ),
         )),
         _ => Ok(()),
+    }
+}
+
+/// Counts the rows that are kept because their value is not a plausible time. NULL, 0 and -1 mean "never", and do
+/// not count. Returns `None` if the table is missing, the token may not read it, or the count takes too long.
+pub(super) fn kept_rows(row: &Row, transaction: &mut Transaction<'_>) -> Option<i64> {
+    let Terms {
+        table,
+        column,
+        is_time,
+        ..
+    } = Terms::of(row).ok()?;
+    let sql = format!("SELECT count(*) FROM {table} it WHERE {column} NOT IN (0, -1) AND NOT ({is_time})");
+    match transaction.run_for_client(&sql, Args::NONE).ok()?.rows.concat()[..] {
+        [Value::Integer(count)] => Some(count),
+        _ => None,
     }
 }
 
@@ -177,15 +220,17 @@ async fn try_sweep(database: &Database, row: &Row) -> Result<Option<i64>, Error>
             ..
         } = Terms::of(&row)?;
         let key = key_of(transaction, &row.name)?;
+        // The outer test matters if a column is named `_rowid_`, since its values need not be unique.
+        let has_expired = format!("{is_time} AND +{time_ms} <= ?1");
         let sql = format!(
-            "DELETE FROM {table} WHERE ({key}) IN (SELECT {key} FROM {table} it \
-             WHERE {is_near} AND {is_time} AND {time_ms} <= ?1 LIMIT {BATCH_ROWS})"
+            "DELETE FROM {table} AS it WHERE {has_expired} AND ({key}) IN \
+             (SELECT {key} FROM {table} it WHERE {is_near} AND {has_expired} LIMIT {BATCH_ROWS})"
         );
         let args = Args::positional(vec![Value::Integer(now_ms() - lifetime_ms)]);
         Ok(transaction.run_for_client(&sql, args)?.affected_row_count)
     });
     // A full batch leaves more. Otherwise the deletion itself leads to the next look.
-    let is_full = run_metered(database, delete).await?.output == u64::from(BATCH_ROWS);
+    let is_full = run_metered(database, delete).await?.output >= u64::from(BATCH_ROWS);
     Ok(is_full.then(now_ms))
 }
 

@@ -11,10 +11,11 @@ use crate::{Body, Call, Frame, Function, Result};
 use moments::Moments;
 use ordered::{End, Percentile, Series};
 use orion_pgtypes::{Base, Local, Zone};
-use rusqlite::types::ValueRef;
+use rusqlite::types::{Value, ValueRef};
 
 pub(crate) static FUNCTIONS: &[Function] = &[
     Function::scalar("time_bucket", 2..=4, buckets::bucket),
+    Function::scalar("parse_time", 1..=1, parse_time),
     Function::aggregate("first", 2, || End::start(|new, old| new < old)),
     Function::aggregate("last", 2, || End::start(|new, old| new >= old)),
     Function::aggregate("variance var_samp", 1, || {
@@ -59,6 +60,12 @@ const SECOND: i64 = 1_000_000;
 
 /// A time in millionths: of a second since 1970, or of the unit of any other number.
 type Time = i128;
+
+/// `parse_time(text)` returns the seconds since 1970, or NULL for a value that is not the text of a time.
+fn parse_time(call: &Call<'_>) -> Result<Value> {
+    let time = call.timestamp(0, &Zone::default());
+    Ok(time.map_or(Value::Null, |time| Value::Real(time.0 as f64 / SECOND as f64)))
+}
 
 impl Call<'_> {
     /// A number, or a text in ISO 8601. A text without an offset is in UTC.

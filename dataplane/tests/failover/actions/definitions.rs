@@ -90,24 +90,31 @@ async fn only_rows_with_a_time_that_has_passed_expire() {
     let site = root.site("a").await;
     site.create("app", 0).await;
     let api = Api::at(site.url(), None);
-    for (format, old, soon, others) in [
+    // Each format has times that are past, a time that soon is, values that stay, and implausible values.
+    for (format, old, soon, others, implausible) in [
         (
             "text",
-            "strftime('%FT%T+02:00', 'now', '+1 hour')",
+            "strftime(json_array('%FT%T+02:00', '%FT%T+0200', '%F %T+02', '%Y/%m/%d %T+02', '%Y%m%dT%T+02') \
+             ->> (value % 5), 'now', '+1 hour')",
             "datetime('now', '-58 seconds')",
-            "(datetime('now')), (strftime('%FT%T-02:00', 'now', '-1 hour')), (5), ('soon')",
+            "(datetime('now')), (strftime('%FT%T-02', 'now', '-1 hour')), ('9999-12-31')",
+            "(5), ('soon'), (''), ('0001-01-01T00:00:00Z'), ('1970-01-01 01:00:00'), ('0000-00-00'), ('epoch'), \
+             ('2020-02-31'), ('10:00'), (20200104), ('1600000000'), (julianday()), (CAST('2020-01-01' AS BLOB)), \
+             (strftime('%F %T GMT-5', 'now', '-5 hours'))",
         ),
         (
             "seconds",
-            "1000",
+            "1e9",
             "unixepoch() - 58",
-            "(unixepoch()), (0), (1e12), ('2001-01-01')",
+            "(unixepoch()), (0), (-1)",
+            "(1e12), ('2001-01-01'), (julianday()), (20270104), (1), (-62135596800), ('1600000000'), (820000000)",
         ),
         (
             "milliseconds",
             "1e12",
             "unixepoch() * 1000 - 58000",
-            "(unixepoch() * 1000), (unixepoch())",
+            "(unixepoch() * 1000), (0)",
+            "(unixepoch()), (202701041030), (julianday())",
         ),
     ] {
         let run = async |sql: String| site.sql("app", &sql).await.expect("run");
@@ -118,6 +125,7 @@ async fn only_rows_with_a_time_that_has_passed_expire() {
         .await;
         run(format!("INSERT INTO {format} VALUES ({soon})")).await;
         run(format!("INSERT INTO {format} VALUES (NULL), {others}")).await;
+        run(format!("INSERT INTO {format} VALUES {implausible}")).await;
         let kept = run(format!("SELECT count(*) - 1501 FROM {format}")).await;
         let ttl = json!({"column": "at", "seconds": 60, "format": format});
         api.ok(&format!("PUT /app/ttl/{format}"), ttl).await;
@@ -131,6 +139,12 @@ async fn only_rows_with_a_time_that_has_passed_expire() {
         assert_eq!(
             run(format!("SELECT count(*) FROM {format}")).await,
             kept,
+            "{format}"
+        );
+        let shown = api.ok(&format!("GET /app/ttl/{format}"), "").await;
+        assert_eq!(
+            Value::Integer(shown["kept_rows"].as_i64().expect("a count")),
+            run(format!("SELECT count(*) FROM (VALUES {implausible})")).await,
             "{format}"
         );
     }
