@@ -44,16 +44,20 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Returns the number of pages that it got, or the body of a refusal.
+    /// Returns the number of pages that it got, or the body of a refusal, or why no reply came.
     async fn send(&mut self, url: &str, database: &str, pull: Pull) -> Result<usize, String> {
         let relay = Relay::<Full<Bytes>>::new(url, &Trust::default()).expect("a URL");
         let request = Request::post(format!("/{database}/pull-updates")).body(pull.encode_to_vec().into());
         let (head, body) = relay
             .send(request.expect("a request"))
             .await
-            .expect("a reply")
+            .map_err(|error| error.to_string())?
             .into_parts();
-        let mut body = body.collect().await.expect("a body").to_bytes();
+        let mut body = body
+            .collect()
+            .await
+            .map_err(|error| error.to_string())?
+            .to_bytes();
         if !head.status.is_success() {
             return Err(String::from_utf8_lossy(&body).into_owned());
         }

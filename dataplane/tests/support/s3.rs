@@ -68,6 +68,7 @@ enum Fate {
     LostReply,
     NoBucket,
     Foreign,
+    WrongListing,
 }
 
 /// The server; it ends when this is dropped.
@@ -123,6 +124,7 @@ impl S3Server {
             directory,
             faults: Arc::new(Mutex::new((FaultRates::default(), StdRng::seed_from_u64(seed)))),
             failing: Arc::default(),
+            falsified: Arc::default(),
             requests: Arc::default(),
             conditional,
         };
@@ -142,6 +144,12 @@ impl S3Server {
     /// From now on requests fail that have this text in their method, path and query.
     pub fn fail_those_with(&self, text: Option<&str>) {
         *self.front.failing.lock().expect("nobody panics with it") = text.map(str::to_owned);
+    }
+
+    /// From now on, `share` of 1,000 listings with this text in their query omit some or all of their
+    /// entries.
+    pub fn falsify_listings(&self, text: &str, share: u32) {
+        *self.front.falsified.lock().expect("nobody panics with it") = (text.to_owned(), share);
     }
 
     /// Method, path, query and any server-side encryption of all requests since the last call, as they came.
@@ -244,6 +252,8 @@ struct Front {
     directory: Arc<Path>,
     faults: Arc<Mutex<(FaultRates, StdRng)>>,
     failing: Arc<Mutex<Option<String>>>,
+    /// The text that selects listings, and how many of 1,000 of them are wrong.
+    falsified: Arc<Mutex<(String, u32)>>,
     requests: Arc<Mutex<Vec<String>>>,
     conditional: Arc<tokio::sync::Mutex<()>>,
 }
@@ -284,6 +294,7 @@ impl Front {
                 Err(io::ErrorKind::ConnectionReset.into())
             }
             Fate::Garbage => Ok(self.garble(self.serve(request).await?)),
+            Fate::WrongListing => Ok(self.omit_entries(self.serve(request).await?)),
             Fate::Normal => self.serve(request).await,
         }
     }
@@ -330,6 +341,14 @@ impl Front {
         }
         let mut guard = self.faults.lock().expect("nobody panics with it");
         let (faults, random) = &mut *guard;
+        let (text, share) = self.falsified.lock().expect("nobody panics with it").clone();
+        if share > 0
+            && line.contains("list-type=")
+            && line.contains(&text)
+            && random.random_ratio(share, 1000)
+        {
+            return Fate::WrongListing;
+        }
         let mut dice = random.random_range(0..1000u32);
         for (share, fate) in [
             (faults.throttled, Fate::Throttled),
@@ -348,6 +367,28 @@ impl Front {
             dice -= share;
         }
         Fate::Normal
+    }
+
+    /// Removes all entries from a listing, or each with a chance of one half.
+    fn omit_entries(&self, answer: Response<Bytes>) -> Response<Bytes> {
+        let random = &mut self.faults.lock().expect("nobody panics with it").1;
+        let (mut parts, body) = answer.into_parts();
+        let mut listing = String::from_utf8_lossy(&body).into_owned();
+        let omits_all = random.random_bool(0.5);
+        for tag in ["Contents", "CommonPrefixes"] {
+            let (open, close) = (format!("<{tag}>"), format!("</{tag}>"));
+            let entries = listing.match_indices(&open).zip(listing.match_indices(&close));
+            let entries = Vec::from_iter(entries.map(|((start, _), (end, _))| start..end + close.len()));
+            for entry in entries
+                .into_iter()
+                .rev()
+                .filter(|_| omits_all || random.random_bool(0.5))
+            {
+                listing.replace_range(entry, "");
+            }
+        }
+        parts.headers.remove(header::CONTENT_LENGTH);
+        Response::from_parts(parts, listing.into())
     }
 
     /// Flips a byte in each 512 or so of the body.

@@ -1,9 +1,12 @@
-//! The [`Ledger`] of one database: each row that a client has tried to insert, and what the client was told.
+//! The [`Ledger`] of one database: each row that a client has tried to insert, what the client was told, and
+//! whether a reader has seen the row.
 
+use super::readers::Reader;
 use orion_core::clock::now_ms;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use std::path::Path;
 
 /// Creates the table that every database has. Row numbers have no constraint, so a repeated write shows.
 pub const CREATE: &str = "CREATE TABLE ledger (n INTEGER, filler BLOB)";
@@ -26,6 +29,15 @@ pub const MISINDEXED: &str = "SELECT count(*) FROM (SELECT id FROM (SELECT rowid
 /// Reads the rows that [`Ledger::check`] takes.
 pub const ROWS: &str = "SELECT n FROM ledger";
 
+/// Checks an SQLite file, and returns its rows.
+pub fn rows_in(file: &Path) -> rusqlite::Result<Vec<i64>> {
+    let connection = orion_sqlite::sql::open_file(file).expect("it opens");
+    let checked: String = connection.query_row("PRAGMA integrity_check", [], |row| row.get(0))?;
+    assert_eq!(checked, "ok", "{}", file.display());
+    let mut rows = connection.prepare(ROWS)?;
+    rows.query_map([], |row| row.get(0))?.collect()
+}
+
 #[derive(Default)]
 pub struct Ledger(Mutex<BTreeMap<i64, Write>>);
 
@@ -33,6 +45,19 @@ pub struct Ledger(Mutex<BTreeMap<i64, Write>>);
 struct Write {
     began_ms: u64,
     fate: Fate,
+    /// The first reader that saw the row, and when.
+    shown: Option<(Reader, u64)>,
+}
+
+impl Write {
+    fn is_acknowledged_before(&self, time_ms: u64) -> bool {
+        matches!(self.fate, Fate::Acknowledged { at_ms } if at_ms < time_ms)
+    }
+
+    /// Whether the database must have the row from this time on.
+    fn is_due(&self, time_ms: u64) -> bool {
+        self.is_acknowledged_before(time_ms) || self.shown.is_some_and(|(_, at_ms)| at_ms < time_ms)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +77,7 @@ impl Ledger {
         let write = Write {
             began_ms: 0,
             fate: Fate::Acknowledged { at_ms: 0 },
+            shown: None,
         };
         Ledger(Mutex::new(rows.iter().map(|row| (*row, write)).collect()))
     }
@@ -61,6 +87,7 @@ impl Ledger {
         self.0.lock().entry(row).or_insert(Write {
             began_ms: now_ms(),
             fate: Fate::Unknown,
+            shown: None,
         });
     }
 
@@ -72,6 +99,18 @@ impl Ledger {
         self.decide(row, Fate::Absent);
     }
 
+    /// Records that a reader has seen a row, which binds the database as an acknowledgement does.
+    pub fn show(&self, row: i64, reader: Reader) {
+        let mut writes = self.0.lock();
+        // A row that nobody has written is due and forbidden at once, so the next check fails.
+        let write = writes.entry(row).or_insert(Write {
+            began_ms: 0,
+            fate: Fate::Absent,
+            shown: None,
+        });
+        write.shown.get_or_insert((reader, now_ms()));
+    }
+
     fn decide(&self, row: i64, fate: Fate) {
         let mut writes = self.0.lock();
         let write = writes.get_mut(&row).expect("the write has begun");
@@ -80,12 +119,15 @@ impl Ledger {
         }
     }
 
-    /// Accepts the loss of the writes that were acknowledged from `since_ms` on and are not among `rows`.
+    /// Accepts the loss of the writes that are not among `rows`, unless they were acknowledged before
+    /// `since_ms`.
     pub fn accept_loss(&self, since_ms: u64, rows: &[i64]) {
         for (row, write) in self.0.lock().iter_mut() {
-            if matches!(write.fate, Fate::Acknowledged { at_ms } if at_ms >= since_ms) && !rows.contains(row)
-            {
-                write.fate = Fate::Absent;
+            if !write.is_acknowledged_before(since_ms) && !rows.contains(row) {
+                write.shown = None;
+                if let Fate::Acknowledged { .. } = write.fate {
+                    write.fate = Fate::Absent;
+                }
             }
         }
     }
@@ -102,15 +144,13 @@ impl Ledger {
                 "{what} must not have row {row} in {period:?}: {write:?}"
             );
         }
-        let is_due =
-            |write: &Write| matches!(write.fate, Fate::Acknowledged { at_ms } if at_ms < *period.start());
         let lost = writes
             .iter()
-            .filter(|(row, write)| is_due(write) && !found.contains(*row));
+            .filter(|(row, write)| write.is_due(*period.start()) && !found.contains(*row));
         let lost = Vec::from_iter(lost);
         assert!(
             lost.is_empty(),
-            "{what} lacks {} acknowledged writes in {period:?}, the first of them {:?}",
+            "{what} lacks {} acknowledged or shown writes in {period:?}, the first of them {:?}",
             lost.len(),
             lost[0]
         );

@@ -1,8 +1,9 @@
 //! Mixes all operations on databases and groups under writers, and compares the servers with a model.
 //!
-//! A round has two servers on one root. One has two groups. The other has one, so that databases can move to
-//! another server and a lost server has a successor. The round performs the [operations](operations::ALL) in
-//! an order that its seed decides. Meanwhile `writers` record each write in the `ledger` of its database, and
+//! There are two kinds of round. `clouds` describes the one that loses groups and roots. The other kind has
+//! two servers on one root. One has two groups. The other has one, so that databases can move to another
+//! server and a lost server has a successor. The round performs the [operations](operations::ALL) in an order
+//! that its seed decides. Meanwhile `writers` record each write in the `ledger` of its database, and
 //! `listings` are read again and again. After each operation, `world` compares every database and every
 //! listing with the `model`.
 //!
@@ -13,11 +14,14 @@
 //!
 //! The seed decides the operations and their arguments, but not their timing. A race may need several runs.
 
+mod clouds;
+mod deck;
 pub mod ledger;
 mod listings;
 mod model;
 mod operations;
 mod protocols;
+mod readers;
 mod remote;
 mod world;
 pub mod writers;
@@ -42,9 +46,32 @@ const LARGE_MARKER: &str = "Mv2qD8xPa4Zj";
 /// How many databases a round starts with.
 const FIRST_DATABASES: usize = 4;
 
+fn is_encrypted(seed: u64) -> bool {
+    !seed.is_multiple_of(3)
+}
+
+/// Prints what a round does, so that the lines of rounds that run side by side can be told apart.
+struct Journal {
+    round: String,
+    began: Instant,
+}
+
+impl Journal {
+    fn new(kind: &str, seed: u64) -> Journal {
+        Journal {
+            round: format!("{kind} seed {seed}"),
+            began: Instant::now(),
+        }
+    }
+
+    fn note(&self, what: std::fmt::Arguments<'_>) {
+        println!("{} at {:.2?}: {what}", self.round, self.began.elapsed());
+    }
+}
+
 async fn round(seed: u64) {
     let mut world = World::start(seed).await;
-    let mut deck = operations::deck();
+    let mut deck = deck::of(operations::ALL);
     deck.shuffle(&mut world.rng);
     for _ in 0..FIRST_DATABASES {
         world.perform(operations::named("create")).await;
@@ -55,23 +82,30 @@ async fn round(seed: u64) {
     world.finish().await;
 }
 
-/// Returns a line that describes the failure, if the round fails.
-async fn failure_of(seed: u64) -> Option<String> {
-    let began = Instant::now();
-    let panic = AssertUnwindSafe(round(seed)).catch_unwind().await.err();
-    let failure = panic.map(|panic| {
-        let why = panic.downcast_ref::<String>().map_or("", String::as_str);
-        format!("ORION_SEED={seed}: {why}")
-    });
-    let outcome = if failure.is_some() { "failed" } else { "passed" };
-    println!("seed {seed}: {outcome} after {:.1?}", began.elapsed());
-    failure
+/// Runs a round for each seed, and fails with a line for each round that has failed.
+async fn run(kind: &str, rounds: u64, round: impl AsyncFn(u64)) {
+    let failure_of = async |seed| {
+        let journal = Journal::new(kind, seed);
+        let panic = AssertUnwindSafe(round(seed)).catch_unwind().await.err();
+        journal.note(format_args!(
+            "{}",
+            if panic.is_some() { "failed" } else { "passed" }
+        ));
+        let why = panic?.downcast::<String>().unwrap_or_default();
+        Some(format!("ORION_SEED={seed}: {why}"))
+    };
+    let rounds = stream::iter(seed::of_rounds(rounds)).map(failure_of);
+    let failures = rounds.buffer_unordered(ROUNDS_AT_ONCE).filter_map(async |it| it);
+    let failures: Vec<String> = failures.collect().await;
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mixed_operations_match_the_model() {
-    let rounds = stream::iter(seed::of_rounds(tier::pick(2, 9))).map(failure_of);
-    let failures = rounds.buffer_unordered(ROUNDS_AT_ONCE).filter_map(async |it| it);
-    let failures: Vec<String> = failures.collect().await;
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    run("root", tier::pick(2, 9), round).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_survive_each_loss_that_their_level_covers() {
+    run("clouds", tier::pick(1, 8), clouds::round).await;
 }

@@ -1,7 +1,9 @@
 //! The [`Model`]: the databases that the servers must have.
 
 use super::ledger::Ledger;
+use orion_api::admin::{self, Durability};
 use orion_api::{DatabaseId, DatabaseName, GroupName};
+use orion_core::clock::now_ms;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -22,6 +24,8 @@ pub struct Database {
     pub restorable_from_ms: u64,
     pub ledger: Arc<Ledger>,
     pub labels: BTreeMap<String, String>,
+    /// Its own level, which overrides that of its group.
+    pub durability: Option<Durability>,
 }
 
 /// A group, and the index of the server that runs it.
@@ -39,6 +43,35 @@ pub enum State {
 }
 
 impl Model {
+    /// Adds a new database, and returns it.
+    pub fn add(&mut self, created: admin::Database, place: Place, ledger: Ledger) -> Database {
+        assert_eq!(created.group, place.group, "the group of {}", created.name);
+        let database = Database {
+            id: created.id,
+            name: created.name,
+            place,
+            state: State::Live,
+            restorable_from_ms: (created.created_at_ms + 1)
+                .next_multiple_of(1000)
+                .max(now_ms() + 1),
+            ledger: Arc::new(ledger),
+            labels: created.controls.labels,
+            durability: created.durability,
+        };
+        self.databases.push(database.clone());
+        database
+    }
+
+    /// Records the reply to a drop.
+    pub fn drop(&mut self, id: DatabaseId, tombstone: admin::Database) {
+        let database = self.get_mut(id);
+        assert_eq!(tombstone.id, id, "the drop of {database}");
+        database.place.group = tombstone.group;
+        database.state = State::Dropped {
+            at_ms: tombstone.deleted_at_ms.expect("the time of the drop"),
+        };
+    }
+
     pub fn get_mut(&mut self, id: DatabaseId) -> &mut Database {
         let found = self.databases.iter_mut().find(|it| it.id == id);
         found.expect("the model has the database")

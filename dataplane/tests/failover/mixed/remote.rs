@@ -1,9 +1,10 @@
 //! The standby of one group in another root, which must have exactly the live databases of that group.
 
-use super::model::Place;
+use super::model::{Model, Place};
 use super::world::{Server, World};
 use crate::pairs::{caught_up, follow};
-use crate::site::{Root, name};
+use crate::site::{Root, name, until};
+use orion_api::admin::StandbyList;
 use orion_core::clock::now_ms;
 use rand::RngExt;
 use std::collections::BTreeSet;
@@ -11,7 +12,7 @@ use std::collections::BTreeSet;
 pub struct Remote {
     server: Server,
     pub root: Root,
-    source: Place,
+    pub source: Place,
 }
 
 impl Remote {
@@ -20,30 +21,29 @@ impl Remote {
     }
 
     pub async fn compare(&self, world: &World) {
-        if !self.has_source(world) {
-            return;
+        if self.has_source(world) {
+            compare_copies(&self.server, &world.model, &self.source).await;
         }
-        let began_ms = now_ms();
-        caught_up(&self.server.site).await;
-        let expected = || world.model.live().filter(|it| it.place == self.source);
-        for database in expected() {
-            let rows = self.server.rows(&database.name).await;
-            database
-                .ledger
-                .check(&format!("the copy of {database}"), &rows, began_ms..=now_ms());
-        }
-        let copies = self
-            .server
-            .client
-            .all_standbys()
-            .await
-            .expect("a listing")
-            .standbys;
-        assert_eq!(
-            BTreeSet::from_iter(copies.iter().map(|it| it.database_id)),
-            BTreeSet::from_iter(expected().map(|it| it.id))
-        );
     }
+}
+
+/// Waits until a standby has caught up, and compares its copies with the live databases of its source.
+pub async fn compare_copies(standby: &Server, model: &Model, source: &Place) {
+    let began_ms = now_ms();
+    caught_up(&standby.site).await;
+    let expected = || model.live().filter(|it| it.place == *source);
+    for database in expected() {
+        let rows = standby.rows(&database.name).await;
+        database
+            .ledger
+            .check(&format!("the copy of {database}"), &rows, began_ms..=now_ms());
+    }
+    // The copy of a database that has moved may stay until its new standby has one.
+    let ids = BTreeSet::from_iter(expected().map(|it| it.id));
+    let is_exact =
+        |list: &StandbyList| BTreeSet::from_iter(list.standbys.iter().map(|it| it.database_id)) == ids;
+    let list = async || standby.client.all_standbys().await;
+    until(&format!("the standby has exactly {ids:?}"), list, is_exact).await;
 }
 
 /// Makes the standby follow the home group of a server, in place of any earlier source.

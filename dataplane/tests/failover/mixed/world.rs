@@ -1,16 +1,17 @@
 //! The [`World`] of one round: its servers, its writers and its model, and the comparison between them.
 
-use super::ledger::{self, Ledger};
+use super::Journal;
+use super::ledger;
 use super::listings::{Listing, Way};
 use super::model::{Database, Model, Place, State};
 use super::operations::{self, Operation};
 use super::protocols::{self, Ports};
 use super::writers::{Target, Writers};
 use crate::s3::FaultRates;
-use crate::site::{Root, Site, name, until, value};
+use crate::site::{Root, Site, eventually, name, until, value};
 use futures::future::join_all;
 use orion_api::admin::{self, CreateGroup, DatabaseState};
-use orion_api::client::{Client, SqlOptions};
+use orion_api::client::{Client, Error, SqlOptions};
 use orion_api::hrana::Statement;
 use orion_api::{DatabaseId, DatabaseName, GroupName, Value};
 use orion_core::clock::now_ms;
@@ -18,8 +19,7 @@ use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -61,8 +61,7 @@ pub struct World {
     moving: watch::Sender<Option<DatabaseId>>,
     wrong_listings: BTreeSet<String>,
     groups_named: usize,
-    seed: u64,
-    began: Instant,
+    journal: Journal,
 }
 
 pub struct Server {
@@ -121,26 +120,32 @@ impl Server {
         self.rows_of(database.as_str()).await
     }
 
+    /// The same for a database whose level may be out of reach for a moment, so that a strong read fails.
+    pub async fn durable_rows(&self, database: &DatabaseName) -> Vec<i64> {
+        eventually("the database is read", async || {
+            self.try_rows(database.as_str()).await
+        })
+        .await
+    }
+
     /// The same for a name that may select a view of the past.
     pub async fn rows_of(&self, database: &str) -> Vec<i64> {
-        let client = self.client.with_database(database);
-        let result = client
-            .execute(Statement::new(ledger::ROWS), &SqlOptions::default())
-            .await;
-        let result = result.unwrap_or_else(|error| panic!("{database} cannot be read: {error}"));
-        let count = async |sql| value(&client, sql, &SqlOptions::default()).await.expect(sql);
-        if count(ledger::IS_INDEXED).await == Value::Integer(1) {
-            assert_eq!(
-                count(ledger::MISINDEXED).await,
-                Value::Integer(0),
-                "the indexes of {database}"
-            );
+        let rows = self.try_rows(database).await;
+        rows.unwrap_or_else(|error| panic!("{database} cannot be read: {error}"))
+    }
+
+    pub async fn try_rows(&self, database: &str) -> Result<Vec<i64>, Error> {
+        let (client, options) = (self.client.with_database(database), SqlOptions::default());
+        let result = client.execute(Statement::new(ledger::ROWS), &options).await?;
+        if value(&client, ledger::IS_INDEXED, &options).await? == Value::Integer(1) {
+            let misindexed = value(&client, ledger::MISINDEXED, &options).await?;
+            assert_eq!(misindexed, Value::Integer(0), "the indexes of {database}");
         }
         let integer = |value| match value {
             Value::Integer(row) => row,
             other => panic!("{other:?} is no row number"),
         };
-        result.rows.into_iter().flatten().map(integer).collect()
+        Ok(result.rows.into_iter().flatten().map(integer).collect())
     }
 }
 
@@ -149,7 +154,7 @@ impl World {
         let (root, mut rng) = (Root::new().await, SmallRng::seed_from_u64(seed));
         let groups = [vec![name("g1"), name("g2")], vec![name("g3")]];
         let is_fleet = seed % 2 == 1;
-        let is_encrypted = !seed.is_multiple_of(3);
+        let is_encrypted = super::is_encrypted(seed);
         let mut features = String::from(if is_fleet { FLEET } else { "" });
         features.extend(is_encrypted.then(|| root.set_root_keys("A")));
         let world = World {
@@ -168,10 +173,9 @@ impl World {
             moving: watch::Sender::new(None),
             wrong_listings: BTreeSet::new(),
             groups_named: 3,
-            began: Instant::now(),
+            journal: Journal::new("root", seed),
             root,
             rng,
-            seed,
         };
         world.await_fleet().await;
         world
@@ -204,7 +208,7 @@ impl World {
     }
 
     pub fn note(&self, what: std::fmt::Arguments<'_>) {
-        println!("seed {} at {:.2?}: {what}", self.seed, self.began.elapsed());
+        self.journal.note(what);
     }
 
     /// Performs an operation while the servers are listed, and then compares everything with the model.
@@ -227,7 +231,7 @@ impl World {
     fn check_listings(&mut self, listings: &[Listing], before: &Model) {
         for problem in listings.iter().flat_map(|it| it.problems(before, &self.model)) {
             if self.wrong_listings.insert(problem.clone()) {
-                println!("seed {}: {problem}", self.seed);
+                self.note(format_args!("{problem}"));
             }
         }
     }
@@ -239,12 +243,9 @@ impl World {
 
     /// Makes the writers write to the live databases that are `wanted`.
     pub async fn aim_writers(&self, wanted: impl Fn(&Database) -> bool) {
-        let target = |database: &Database| Target {
-            id: database.id,
-            client: self.servers[database.place.server ^ usize::from(self.is_fleet)]
-                .client
-                .with_database(database.name.as_str()),
-            ledger: Arc::clone(&database.ledger),
+        let target = |database: &Database| {
+            let entrance = &self.servers[database.place.server ^ usize::from(self.is_fleet)];
+            Target::at(&entrance.client, database)
         };
         let targets = self.model.live().filter(|it| wanted(it)).map(target).collect();
         self.writers.aim(targets).await;
@@ -335,24 +336,18 @@ impl World {
         assert!(self.wrong_listings.is_empty(), "{:?}", self.wrong_listings);
     }
 
-    /// Adds a new database to the model.
-    pub fn add(&mut self, created: admin::Database, place: Place, ledger: Ledger) {
-        assert_eq!(created.group, place.group, "the group of {}", created.name);
-        self.model.databases.push(Database {
-            id: created.id,
-            name: created.name,
-            place,
-            state: State::Live,
-            restorable_from_ms: (created.created_at_ms + 1)
-                .next_multiple_of(1000)
-                .max(now_ms() + 1),
-            ledger: Arc::new(ledger),
-            labels: created.controls.labels,
-        });
-    }
-
     pub fn server_of(&self, database: &Database) -> &Server {
         &self.servers[database.place.server]
+    }
+
+    /// The same for a database that may have moved since it was picked.
+    pub fn present_server_of(&self, database: &Database) -> &Server {
+        self.server_of(
+            self.model
+                .live()
+                .find(|it| it.id == database.id)
+                .expect("it is live"),
+        )
     }
 
     /// The database that is moving, if it is `wanted`. Otherwise any database that is.

@@ -2,6 +2,7 @@
 
 use super::HRANA_MARKER;
 use super::ledger::Ledger;
+use super::model::Database;
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
 use orion_api::{Code, DatabaseId, Kind};
@@ -31,6 +32,17 @@ pub struct Target {
     pub id: DatabaseId,
     pub client: Client,
     pub ledger: Arc<Ledger>,
+}
+
+impl Target {
+    /// A database that is written through this server.
+    pub fn at(server: &Client, database: &Database) -> Target {
+        Target {
+            id: database.id,
+            client: server.with_database(database.name.as_str()),
+            ledger: Arc::clone(&database.ledger),
+        }
+    }
 }
 
 #[derive(Default)]
@@ -64,6 +76,11 @@ impl Writers {
         *self.shared.busy.lock() = database;
     }
 
+    /// A row number for a write by another client.
+    pub fn next_row(&self) -> i64 {
+        self.shared.next_row()
+    }
+
     /// The error with which a server has called this database missing, if one has.
     pub fn called_missing(&self, database: DatabaseId) -> Option<String> {
         self.shared.missing.lock().get(&database).cloned()
@@ -71,6 +88,10 @@ impl Writers {
 }
 
 impl Shared {
+    fn next_row(&self) -> i64 {
+        self.last_row.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
     async fn run(self: Arc<Shared>, mut rng: SmallRng) {
         loop {
             let targets = self.targets.read().await;
@@ -89,7 +110,7 @@ impl Shared {
 
     /// Returns whether the write was acknowledged.
     async fn write(&self, target: &Target, bytes: u32) -> bool {
-        let row = self.last_row.fetch_add(1, Ordering::Relaxed) + 1;
+        let row = self.next_row();
         let filler = format!("CAST('{HRANA_MARKER}' || randomblob({bytes}) AS BLOB)");
         let insert = Statement::new(format!("INSERT INTO ledger VALUES ({row}, {filler})"));
         target.ledger.begin(row);

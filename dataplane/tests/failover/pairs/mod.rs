@@ -54,7 +54,7 @@ pub async fn follow(source: &Site, standby: &Site, more: &str) {
     caught_up(standby).await;
 }
 
-async fn fail_over(source: &Site, standby: &Site) {
+pub async fn fail_over(source: &Site, standby: &Site) {
     let set = format!(
         "groups set-failover {} --automatic --promote-after-ms {PROMOTE_AFTER_MS}",
         source.group

@@ -24,15 +24,18 @@ pub async fn create(world: &mut World) {
 }
 
 pub async fn create_in(world: &mut World, place: Place) -> Database {
-    let request = creation(world.model.free_name(), &place);
+    create_named(world, world.model.free_name(), place).await
+}
+
+pub async fn create_named(world: &mut World, name: DatabaseName, place: Place) -> Database {
+    let request = creation(name, &place);
     world.note(format_args!("create {} in {}", request.name, place.group));
     let server = &world.servers[place.server];
     let created = server.client.create_database(&request).await.expect("a create");
     server.value(&request.name, ledger::CREATE).await;
-    let id = created.id;
-    world.add(created, place, Ledger::default());
+    let database = world.model.add(created, place, Ledger::default());
     world.aim_writers(|_| true).await;
-    world.model.get_mut(id).clone()
+    database
 }
 
 /// Creates a database without naming a group, and finds it through the other server if there is a fleet.
@@ -63,7 +66,7 @@ pub async fn place(world: &mut World) {
             (Some(admin::PlacementCause::Placed), false)
         );
     }
-    world.add(created, place, Ledger::default());
+    world.model.add(created, place, Ledger::default());
 }
 
 fn creation(name: DatabaseName, place: &Place) -> CreateDatabase {
@@ -76,11 +79,14 @@ fn creation(name: DatabaseName, place: &Place) -> CreateDatabase {
 
 /// Commits transactions that go to the object store, while the database's writers go on.
 pub async fn commit_large(world: &mut World) {
-    let Some(database) = world.pick(Database::is_live) else {
-        return;
-    };
+    if let Some(database) = world.pick(Database::is_live) {
+        commit_large_to(world, &database).await;
+    }
+}
+
+pub async fn commit_large_to(world: &World, database: &Database) {
     world.note(format_args!("commit large transactions to {database}"));
-    let (server, name) = (world.server_of(&database), &database.name);
+    let (server, name) = (world.server_of(database), &database.name);
     let fill = format!(
         "CREATE TABLE ballast AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 300) \
                 SELECT i, CAST('{LARGE_MARKER}' || randomblob(1000) AS BLOB) AS filler FROM n"
@@ -129,18 +135,13 @@ pub async fn drop(world: &mut World) {
     drop_this(world, &database).await;
 }
 
-async fn drop_this(world: &mut World, database: &Database) {
+pub async fn drop_this(world: &mut World, database: &Database) {
     world.note(format_args!("drop {database}"));
     world.writers.set_busy(Some(database.id));
     let client = &world.server_of(database).client;
     let dropped = client.drop_database(&database.name).await.expect("a drop");
     world.writers.set_busy(None);
-    assert_eq!(dropped.id, database.id, "the drop of {database}");
-    let modelled = world.model.get_mut(database.id);
-    modelled.place.group = dropped.group;
-    modelled.state = State::Dropped {
-        at_ms: dropped.deleted_at_ms.expect("the time of the drop"),
-    };
+    world.model.drop(database.id, dropped);
 }
 
 pub async fn undrop(world: &mut World) {
@@ -149,7 +150,8 @@ pub async fn undrop(world: &mut World) {
     }
 }
 
-pub async fn undrop_this(world: &mut World, database: &Database) {
+/// Returns the new database.
+pub async fn undrop_this(world: &mut World, database: &Database) -> Database {
     world.note(format_args!("undrop {database}"));
     let mut all = world.model.databases.iter();
     let last = all.rfind(|it| it.name == database.name && !it.is_live());
@@ -158,14 +160,18 @@ pub async fn undrop_this(world: &mut World, database: &Database) {
         true => RestoreSource::Dropped(database.name.clone()),
         false => RestoreSource::Id(database.id),
     };
-    copy(world, database, source, None).await;
+    copy(world, database, source, None).await
 }
 
 pub async fn branch(world: &mut World) {
     if let Some(database) = world.pick(Database::is_live) {
-        world.note(format_args!("branch {database}"));
-        copy(world, &database, RestoreSource::Name(database.name.clone()), None).await;
+        branch_of(world, &database).await;
     }
+}
+
+pub async fn branch_of(world: &mut World, database: &Database) -> Database {
+    world.note(format_args!("branch {database}"));
+    copy(world, database, RestoreSource::Name(database.name.clone()), None).await
 }
 
 /// Creates a database from a template, which in a fleet may be on the other server.
@@ -195,7 +201,7 @@ pub async fn from_template(world: &mut World) {
         .ledger
         .check(request.name.as_str(), &rows, began_ms..=now_ms());
     assert_eq!(created.controls.labels, template.labels);
-    world.add(created, place, Ledger::with_rows(&rows));
+    world.model.add(created, place, Ledger::with_rows(&rows));
 }
 
 /// Makes the writes of a database wait for the archive, or no longer.
@@ -215,6 +221,7 @@ pub async fn set_durability(world: &mut World) {
         .await
         .expect("a policy");
     assert_eq!(changed.durability, durability);
+    world.model.get_mut(database.id).durability = durability;
 }
 
 /// Labels a database, reads its usage, and has a drop refused.
@@ -307,7 +314,12 @@ pub async fn rewind(world: &mut World) {
 }
 
 /// Copies a database as it was at a time, or its newest state, and checks the copy against its ledger.
-async fn copy(world: &mut World, database: &Database, source: RestoreSource, time_ms: Option<u64>) {
+async fn copy(
+    world: &mut World,
+    database: &Database,
+    source: RestoreSource,
+    time_ms: Option<u64>,
+) -> Database {
     let place = world.pick_place(|it| it.server == database.place.server);
     let name = match world.model.is_free(&database.name) {
         true => database.name.clone(),
@@ -330,11 +342,11 @@ async fn copy(world: &mut World, database: &Database, source: RestoreSource, tim
     let period = time_ms.map_or(began_ms..=now_ms(), |at_ms| at_ms..=at_ms);
     database.ledger.check(&what, &rows, period);
     let created = server.client.get_database(&name).await.expect("the copy");
-    world.add(created, place, Ledger::with_rows(&rows));
+    world.model.add(created, place, Ledger::with_rows(&rows))
 }
 
 /// Polls a restore to its end, and starts it again if it has met a move.
-async fn run_restore(client: &Client, request: &StartRestore) -> Result<(), ErrorBody> {
+pub async fn run_restore(client: &Client, request: &StartRestore) -> Result<(), ErrorBody> {
     run_job(async || client.restore(request).await).await
 }
 
@@ -360,24 +372,34 @@ pub async fn cleanup(world: &mut World) {
     let Some(database) = world.pick(Database::is_live) else {
         return;
     };
-    let client = world.server_of(&database).client.clone();
+    let has_branches = has_branches(world, &database);
+    drop_for_good(world, &database).await;
+    // A leader purges when it starts, and then only once a minute.
+    super::groups::restart(world, database.place.server).await;
+    purged(world, &database).await;
+    check_purged(world, &database, has_branches).await;
+}
+
+/// Drops a database without retention.
+pub async fn drop_for_good(world: &mut World, database: &Database) {
     let change = ChangeDatabase {
         dropped_retention_ms: Some(Some(1)),
         ..ChangeDatabase::default()
     };
+    let client = &world.server_of(database).client;
     client
         .change_database(&database.name, &change)
         .await
         .expect("a policy");
-    let has_branches = has_branches(world, &database);
-    drop_this(world, &database).await;
+    drop_this(world, database).await;
     sleep(Duration::from_millis(2)).await;
-    // A leader purges when it starts, and then only once a minute.
-    super::groups::restart(world, database.place.server).await;
+}
+
+/// Waits until a database is purged.
+pub async fn purged(world: &World, database: &Database) {
     let is_purged = |it: &admin::Database| it.id == database.id && it.purged_at_ms.is_some();
-    let list = async || client.all_databases(true).await;
+    let list = async || world.server_of(database).client.all_databases(true).await;
     until("the purge", list, |all| all.iter().any(is_purged)).await;
-    check_purged(world, &database, has_branches).await;
 }
 
 fn has_branches(world: &World, database: &Database) -> bool {
@@ -392,14 +414,15 @@ pub async fn erase(world: &mut World) {
     let Some(database) = world.pick(|it| it.state != State::Purged) else {
         return;
     };
+    let client = world.server_of(&database).client.clone();
+    erase_through(world, &client, &database).await;
+}
+
+pub async fn erase_through(world: &mut World, client: &Client, database: &Database) {
     world.note(format_args!("erase {database} ({:?})", database.state));
-    let had_branches = has_branches(world, &database);
+    let had_branches = has_branches(world, database);
     world.writers.set_busy(Some(database.id));
-    let erased = world
-        .server_of(&database)
-        .client
-        .erase_database(&database.name, database.id)
-        .await;
+    let erased = client.erase_database(&database.name, database.id).await;
     world.writers.set_busy(None);
     match erased {
         Ok(erasure) => assert_eq!(erasure.key_destroyed, world.is_encrypted, "{database}"),
@@ -410,7 +433,7 @@ pub async fn erase(world: &mut World) {
             );
         }
     }
-    check_purged(world, &database, false).await;
+    check_purged(world, database, false).await;
 }
 
 async fn check_purged(world: &mut World, database: &Database, has_branches: bool) {

@@ -7,7 +7,6 @@ use orion_core::clock::now_ms;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::record::RowAccessor;
 use std::collections::BTreeSet;
-use std::path::Path;
 
 /// Adds a migration, and applies all of them. Migration `n` inserts the row `-n`, which the ledger tracks.
 pub async fn migrate(world: &mut World) {
@@ -44,19 +43,11 @@ pub async fn export(world: &mut World) {
     let expected = BTreeSet::from_iter(world.covered_by(server).map(|it| file_of(&it.name)));
     assert_eq!(files, expected, "the files of the export");
     for database in world.covered_by(server) {
-        let rows = rows_in(&file_of(&database.name)).expect("an SQLite file");
+        let rows = ledger::rows_in(&file_of(&database.name)).expect("an SQLite file");
         database
             .ledger
             .check(&format!("the export of {database}"), &rows, period.clone());
     }
-}
-
-fn rows_in(file: &Path) -> rusqlite::Result<Vec<i64>> {
-    let connection = orion_sqlite::sql::open_file(file).expect("it opens");
-    let checked: String = connection.query_row("PRAGMA integrity_check", [], |row| row.get(0))?;
-    assert_eq!(checked, "ok", "{}", file.display());
-    let mut rows = connection.prepare(ledger::ROWS)?;
-    rows.query_map([], |row| row.get(0))?.collect()
 }
 
 pub async fn query(world: &mut World) {

@@ -90,6 +90,13 @@ pub async fn move_to_other_server(world: &mut World) {
     finish_move(world, &database, target, &started).await;
 }
 
+/// Moves a database, and makes its writers follow.
+pub async fn move_to(world: &mut World, database: &Database, target: Place) {
+    let started = start_move(world, database, &target).await;
+    finish_move(world, database, target, &started).await;
+    world.aim_writers(|_| true).await;
+}
+
 async fn start_move(world: &World, database: &Database, target: &Place) -> admin::Operation {
     world.note(format_args!("move {database} to {}", target.group));
     world.set_moving(Some(database.id));
@@ -199,7 +206,12 @@ pub async fn takeover(world: &mut World) {
     let takeovers = join_all(promoted.iter().map(|it| promote(world, it, &taker))).await;
     for (Database { place, .. }, takeover) in promoted.iter().zip(takeovers) {
         let since_ms = takeover.complete_until_ms.unwrap_or(0).max(safe_until_ms);
-        for database in world.model.live().filter(|it| it.place == *place) {
+        // A database at the level `archive` may lose nothing.
+        for database in world
+            .model
+            .live()
+            .filter(|it| it.place == *place && it.durability.is_none())
+        {
             let rows = world.servers[taker.server].rows(&database.name).await;
             database.ledger.accept_loss(since_ms, &rows);
         }

@@ -6,40 +6,18 @@
 
 mod actions;
 mod databases;
+mod faults;
 mod fleet;
 mod groups;
+mod names;
 
+use super::deck::{self, Overlap, is_enabled, operation};
 use super::world::World;
-use futures::future::LocalBoxFuture;
 use rand::seq::IndexedRandom;
 
 pub use databases::undrop_this;
 
-pub struct Operation {
-    name: &'static str,
-    /// How often a round performs it on its own.
-    times: usize,
-    overlap: Overlap,
-    pub run: for<'a> fn(&'a mut World) -> LocalBoxFuture<'a, ()>,
-}
-
-/// Whether an operation is also performed while a server moves databases between its groups.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Overlap {
-    Never,
-    WithMoves,
-}
-
-macro_rules! operation {
-    ($name:literal, $times:literal, $overlap:ident, $run:path) => {
-        Operation {
-            name: $name,
-            times: $times,
-            overlap: Overlap::$overlap,
-            run: |world| Box::pin($run(world)),
-        }
-    };
-}
+pub type Operation = deck::Operation<World>;
 
 pub static ALL: &[Operation] = &[
     operation!("create", 2, Never, databases::create),
@@ -63,6 +41,11 @@ pub static ALL: &[Operation] = &[
     operation!("query", 1, WithMoves, fleet::query),
     operation!("parquet", 2, WithMoves, fleet::parquet),
     operation!("act", 3, WithMoves, actions::act),
+    operation!("saga", 1, Never, actions::move_during_saga),
+    operation!("drop-in-transaction", 1, Never, actions::drop_during_transactions),
+    operation!("reuse", 1, Never, names::reuse),
+    operation!("wrong-listings", 1, Never, faults::wrong_listings),
+    operation!("clock", 1, Never, faults::jump_clock),
     operation!("list", 1, WithMoves, fleet::list),
     operation!("move", 1, Never, groups::move_within_server),
     operation!("move-and-drop", 2, Never, groups::move_and_drop),
@@ -78,22 +61,15 @@ pub fn named(name: &str) -> &'static Operation {
     found.unwrap_or_else(|| panic!("there is no operation {name:?}"))
 }
 
-/// All operations but those that `ORION_WITHOUT` names, separated by commas.
-fn enabled() -> impl Iterator<Item = &'static Operation> {
-    let without = std::env::var("ORION_WITHOUT").unwrap_or_default();
-    let without = Vec::from_iter(without.split_terminator(',').map(|name| named(name).name));
-    ALL.iter().filter(move |it| !without.contains(&it.name))
-}
-
-/// The operations of one round, not shuffled yet.
-pub fn deck() -> Vec<&'static Operation> {
-    enabled()
-        .flat_map(|it| std::iter::repeat_n(it, it.times))
-        .collect()
+pub fn names() -> impl Iterator<Item = &'static str> {
+    ALL.iter().map(|operation| operation.name)
 }
 
 /// An operation to perform while databases move.
 fn overlapping(world: &mut World) -> Option<&'static Operation> {
-    let all = Vec::from_iter(enabled().filter(|it| it.overlap == Overlap::WithMoves));
+    let all = Vec::from_iter(
+        ALL.iter()
+            .filter(|it| it.overlap == Overlap::WithMoves && is_enabled(it.name)),
+    );
     all.choose(&mut world.rng).copied()
 }
