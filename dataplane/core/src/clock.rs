@@ -1,7 +1,8 @@
 //! The wall clock, the clock for leases, and CPU time.
 //!
 //! The wall clock is used for display and for expiry times that are sent to other nodes, never to order
-//! events. [`Boottime`] measures guarantees between nodes, such as a lease or the staleness of a replica.
+//! events. It decides a deletion only through a [`CheckedClock`](crate::checked_clock::CheckedClock).
+//! [`Boottime`] measures guarantees between nodes, such as a lease or the staleness of a replica.
 //! Plain timeouts use `Instant`, which stops while the machine is suspended.
 //!
 //! With the feature `testing`, a test can shift the wall clock and `Boottime` (`failpoints::clocks`). A

@@ -7,6 +7,7 @@ pub mod backend;
 pub mod background_io;
 pub mod backoff;
 pub mod certificates;
+pub mod checked_clock;
 pub mod clock;
 pub mod contention;
 pub mod cores;

@@ -258,13 +258,13 @@ impl Config {
     }
 }
 
-pub(super) fn open(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
+pub(super) fn open(config: &Config, checking: Checking) -> Result<Arc<dyn ObjectStore>, ConfigError> {
     let objects = match config.url.scheme() {
         "file" => return open_directory(config),
         "memory" => Arc::new(InMemory::new()),
-        "s3" => open_s3(config)?,
-        "gs" => open_google(config)?,
-        "az" => open_azure(config)?,
+        "s3" => open_s3(config, checking)?,
+        "gs" => open_google(config, checking)?,
+        "az" => open_azure(config, checking)?,
         _ => {
             let url = config.url.clone();
             return Err(ConfigError::Scheme { url });
@@ -284,14 +284,14 @@ fn open_directory(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> 
     Ok(Arc::new(Directory::new(path)?))
 }
 
-fn open_s3(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
+fn open_s3(config: &Config, checking: Checking) -> Result<Arc<dyn ObjectStore>, ConfigError> {
     let given = match config.credentials {
         Credentials::Environment => AmazonS3Builder::from_env(),
         _ => AmazonS3Builder::new().with_region(region_beside(&config.credentials, |name| {
             std::env::var(name).ok()
         })?),
     };
-    open_s3_over(given, config)
+    open_s3_over(given, config, checking)
 }
 
 /// The region for credentials that do not come from the environment: a file beside them, or a `variable`.
@@ -318,6 +318,7 @@ pub(super) fn region_beside(
 pub(super) fn open_s3_over(
     given: AmazonS3Builder,
     config: &Config,
+    checking: Checking,
 ) -> Result<Arc<dyn ObjectStore>, ConfigError> {
     let client = config.client(|key| given.get_config_value(&AmazonS3ConfigKey::Client(key)))?;
     let mut builder = given
@@ -376,7 +377,7 @@ pub(super) fn open_s3_over(
         Credentials::Directory(directory) => builder.with_credentials(credentials::s3(directory)?),
         Credentials::Keys { id, secret } => builder.with_access_key_id(id).with_secret_access_key(&secret.0),
     };
-    Ok(Arc::new(builder.with_http_connector(Checking).build()?))
+    Ok(Arc::new(builder.with_http_connector(checking).build()?))
 }
 
 /// Returns the server's URL with the bucket in the host name, or `None` if the host is an IP address.
@@ -391,7 +392,7 @@ pub(super) fn virtual_host(server: &str, bucket: &str) -> Option<String> {
     Some(url.as_str().trim_end_matches('/').to_owned())
 }
 
-fn open_google(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
+fn open_google(config: &Config, checking: Checking) -> Result<Arc<dyn ObjectStore>, ConfigError> {
     let given = match config.credentials {
         Credentials::Environment => GoogleCloudStorageBuilder::from_env(),
         _ => GoogleCloudStorageBuilder::new(),
@@ -415,10 +416,10 @@ fn open_google(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
         Credentials::Directory(directory) => builder.with_credentials(credentials::google(directory)?),
         Credentials::Keys { .. } => return Err(config.incomplete("a service account key file")),
     };
-    Ok(Arc::new(builder.with_http_connector(Checking).build()?))
+    Ok(Arc::new(builder.with_http_connector(checking).build()?))
 }
 
-fn open_azure(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
+fn open_azure(config: &Config, checking: Checking) -> Result<Arc<dyn ObjectStore>, ConfigError> {
     let given = match config.credentials {
         Credentials::Environment => MicrosoftAzureBuilder::from_env(),
         _ => MicrosoftAzureBuilder::new(),
@@ -452,7 +453,7 @@ fn open_azure(config: &Config) -> Result<Arc<dyn ObjectStore>, ConfigError> {
         }
         Credentials::Keys { id, secret } => builder.with_account(id).with_access_key(&secret.0),
     };
-    Ok(Arc::new(builder.with_http_connector(Checking).build()?))
+    Ok(Arc::new(builder.with_http_connector(checking).build()?))
 }
 
 fn below_prefix(objects: Arc<dyn ObjectStore>, url: &Url) -> Result<Arc<dyn ObjectStore>, ConfigError> {

@@ -27,6 +27,7 @@ use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
+use orion_core::checked_clock::CheckedClock;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,6 +41,7 @@ pub use put_if_absent::PutOutcome;
 
 use listing::Listing;
 use metered::Metered;
+use response_check::Checking;
 use uploads::Uploads;
 
 /// A handle to one root in one object store. Cheap to clone.
@@ -49,6 +51,7 @@ pub struct Store {
     throttled: Arc<dyn ObjectStore>,
     metrics: Arc<Metrics>,
     timeout: Duration,
+    clock: CheckedClock,
 }
 
 impl Store {
@@ -59,9 +62,13 @@ impl Store {
             true => Uploads::remote(),
             false => Uploads::local(),
         };
-        let mut store = Store::over(config::open(config)?, uploads);
-        store.timeout = config.retry.total;
-        Ok(store)
+        let clock = CheckedClock::default();
+        let objects = config::open(config, Checking(clock.clone()))?;
+        Ok(Store {
+            timeout: config.retry.total,
+            clock,
+            ..Store::over(objects, uploads)
+        })
     }
 
     /// A new, empty store in memory: for tests and for servers whose data may vanish.
@@ -85,6 +92,7 @@ impl Store {
             objects: Arc::new(Metered::new(objects, metrics.clone(), uploads)),
             metrics,
             timeout: Retry::default().total,
+            clock: CheckedClock::default(),
         }
     }
 
@@ -113,6 +121,11 @@ impl Store {
     /// Bound on one operation with all its attempts.
     pub fn timeout(&self) -> Duration {
         self.timeout
+    }
+
+    /// The wall clock, checked against this store's time.
+    pub fn clock(&self) -> &CheckedClock {
+        &self.clock
     }
 
     /// The request metrics of this store.

@@ -1,6 +1,7 @@
 //! Checks that HTTP responses really come from the object store. The `object_store` crate relies on the
 //! status alone. It treats any 404 as a missing object, and any 200 as a list, which is empty if the body is
-//! not a list. [`Checking`] creates HTTP clients that turn such responses into errors ([`Doubt`]).
+//! not a list. [`Checking`] creates HTTP clients that turn such responses into errors ([`Doubt`]). The clients
+//! also pass the `Date` of each response to the node's second clock, which therefore costs no request.
 //!
 //! INVARIANT: only the store itself can report that an object is missing, or what a prefix contains. A
 //! briefly missing bucket or a proxy's own page counts as an outage. Trusting them could stop nodes, leave
@@ -14,13 +15,15 @@
 //! <https://learn.microsoft.com/rest/api/storageservices/blob-service-error-codes>.
 
 use async_trait::async_trait;
-use http::header::CONTENT_TYPE;
+use chrono::DateTime;
+use http::header::{CONTENT_TYPE, DATE};
 use http::{HeaderMap, Method, StatusCode, Uri};
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
     ReqwestConnector,
 };
+use orion_core::checked_clock::CheckedClock;
 
 /// Why a response is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -52,25 +55,32 @@ impl From<Doubt> for HttpError {
 }
 
 /// Creates clients that check their responses. Not for credential requests, which go to other servers.
-#[derive(Debug)]
-pub(super) struct Checking;
+#[derive(Debug, Default)]
+pub(super) struct Checking(pub(super) CheckedClock);
 
 impl HttpConnector for Checking {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Checked(
-            ReqwestConnector::default().connect(options)?,
-        )))
+        Ok(HttpClient::new(Checked {
+            client: ReqwestConnector::default().connect(options)?,
+            clock: self.0.clone(),
+        }))
     }
 }
 
 #[derive(Debug)]
-struct Checked(HttpClient);
+struct Checked {
+    client: HttpClient,
+    clock: CheckedClock,
+}
 
 #[async_trait]
 impl HttpService for Checked {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let asked = Asked::by(request.method(), request.uri());
-        let (head, body) = self.0.execute(request).await?.into_parts();
+        let (head, body) = self.client.execute(request).await?.into_parts();
+        if let Some(time_ms) = date_ms(&head.headers) {
+            self.clock.follow_store(time_ms);
+        }
         let is_document = match head.status {
             StatusCode::NOT_FOUND | StatusCode::CONFLICT => true,
             status => status.is_success() && matches!(asked, Asked::Document(_) | Asked::Change),
@@ -142,6 +152,12 @@ impl Asked {
             _ => Ok(()),
         }
     }
+}
+
+/// The time of a response, in Unix milliseconds.
+fn date_ms(headers: &HeaderMap) -> Option<u64> {
+    let date = DateTime::parse_from_rfc2822(headers.get(DATE)?.to_str().ok()?).ok()?;
+    date.timestamp_millis().try_into().ok()
 }
 
 /// Extracts the error code of a response.

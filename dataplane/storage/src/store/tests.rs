@@ -277,7 +277,7 @@ fn a_bucket_with_a_dot_is_named_in_the_path() {
         (Some("https://own.test"), "https://own.test/backups.example"),
     ] {
         config.endpoint = endpoint.map(str::to_owned);
-        let opened = config::open_s3_over(Default::default(), &config).expect("it opens");
+        let opened = config::open_s3_over(Default::default(), &config, Default::default()).expect("it opens");
         assert!(format!("{opened:?}").contains(expected), "{opened:?}");
     }
 }
@@ -304,7 +304,10 @@ fn an_endpoint_of_the_environment_gets_the_bucket_and_yields_to_the_configured_o
         for (configured, host) in [(None, "given.test"), (Some("https://own.test"), "own.test")] {
             config.endpoint = configured.map(str::to_owned);
             let given = AmazonS3Builder::new().with_config(key, "https://given.test");
-            let opened = format!("{:?}", config::open_s3_over(given, &config).expect("it opens"));
+            let opened = format!(
+                "{:?}",
+                config::open_s3_over(given, &config, Default::default()).expect("it opens")
+            );
             assert!(
                 opened.contains(&format!("\"https://bucket.{host}\"")),
                 "{key:?}: {opened}"
@@ -327,7 +330,7 @@ async fn the_environment_may_name_a_proxy_and_allow_http() {
         .with_config(AmazonS3ConfigKey::Client(AllowHttp), "true")
         .with_config(AmazonS3ConfigKey::Client(ProxyUrl), address);
     let config = with_keys("s3://bucket");
-    let store = Store::wrap(config::open_s3_over(given, &config).expect("it opens"));
+    let store = Store::wrap(config::open_s3_over(given, &config, Default::default()).expect("it opens"));
     assert_eq!(
         first_line_of_a_get(&store, &proxy).await.as_deref(),
         Some("GET http://127.0.0.1:1/bucket/object HTTP/1.1")

@@ -1,0 +1,279 @@
+//! [`CheckedClock`] is the gate for everything that is deleted because time has passed. It compares the wall
+//! clock with a *second clock*, and gives no time for deletions while the two disagree.
+//!
+//! The second clock runs with [`Boottime`], which cannot be set, so a jump of the wall clock shows at once.
+//! Each response of the object store sets it to the store's time. Without a store that tells its time, it
+//! continues from the time that the node has [saved](Saved). A jump of the wall clock then looks the same as
+//! the time for which the machine was off. So the second clock adopts the wall clock after a wait, in which
+//! an operator or NTP can correct a wrong one.
+//!
+//! INVARIANT: no deletion gets a time that is more than [`TOLERANCE`] ahead of the second clock. Tested by
+//! `a_jump_closes_the_gate_at_once_and_its_correction_opens_it`.
+//! LIMIT: without the store's time, a wall clock that stays wrong for the whole wait is believed.
+
+use crate::clock::{Boottime, now_ms};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+use std::time::Duration;
+
+/// Clocks that differ by at most this much agree. It is far below the age at which garbage is collected.
+pub const TOLERANCE: Duration = Duration::from_secs(120);
+
+/// The wait is this fraction of the gap: half an hour after a night.
+const GAP_PER_WAIT: u32 = 24;
+
+/// LIMIT: the wait after a gap of any length.
+const WAIT_MAX: Duration = Duration::from_secs(24 * 3600);
+
+/// The wall clock of a node, with its second clock. Cheap to clone and to read.
+#[derive(Clone, Debug)]
+pub struct CheckedClock(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    /// The second clock's Unix time minus the boot time, in milliseconds.
+    origin_ms: AtomicI64,
+    follows_store: AtomicBool,
+    wait: Mutex<Wait>,
+}
+
+/// The progress of the wait after a gap.
+#[derive(Debug, Default)]
+struct Wait {
+    waited_ms: u64,
+    /// The boot time of the last tick, if the clocks disagreed then.
+    ticked_ms: Option<i64>,
+}
+
+/// What a node keeps of its second clock across restarts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Saved {
+    /// The second clock's time, in Unix milliseconds.
+    pub time_ms: u64,
+    /// How long the node has waited since the clocks last agreed.
+    pub waited_ms: u64,
+}
+
+/// How the wall clock differs from the second clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Disagreement {
+    /// How far the wall clock is ahead. Negative if it is behind.
+    pub ahead_ms: i64,
+    /// The rest of the wait. `None` if the second clock is the store's, which never adopts the wall clock.
+    pub wait: Option<Duration>,
+}
+
+/// The machine's clocks at one moment.
+#[derive(Clone, Copy)]
+struct Reading {
+    wall_ms: i64,
+    boot_ms: i64,
+}
+
+impl Reading {
+    fn now() -> Reading {
+        Reading {
+            wall_ms: now_ms().cast_signed(),
+            boot_ms: (Boottime::now().0 / 1_000_000).cast_signed(),
+        }
+    }
+}
+
+/// A clock whose second clock starts at the wall clock.
+impl Default for CheckedClock {
+    fn default() -> CheckedClock {
+        CheckedClock::starting_at(Reading::now())
+    }
+}
+
+impl CheckedClock {
+    fn starting_at(now: Reading) -> CheckedClock {
+        CheckedClock(Arc::new(Inner {
+            origin_ms: AtomicI64::new(now.wall_ms - now.boot_ms),
+            follows_store: AtomicBool::new(false),
+            wait: Mutex::default(),
+        }))
+    }
+
+    /// The Unix time by which deletions are decided, or `None` while nothing may be deleted.
+    pub fn agreed_ms(&self) -> Option<u64> {
+        let now = Reading::now();
+        self.gap_ms(now).is_none().then_some(now.wall_ms.cast_unsigned())
+    }
+
+    /// Whether both clocks have reached a time.
+    pub fn has_passed(&self, at_ms: u64) -> bool {
+        self.agreed_ms().is_some_and(|now_ms| at_ms <= now_ms)
+    }
+
+    /// The time for a stamp from which a retention counts: that of the later clock, if they disagree. A stamp
+    /// from a clock that is behind would look expired once that clock is corrected.
+    pub fn latest_ms(&self) -> u64 {
+        let now = Reading::now();
+        (now.wall_ms - self.gap_ms(now).unwrap_or(0).min(0)).cast_unsigned()
+    }
+
+    /// The time of the earlier clock, if they disagree. It is for decisions that cannot wait.
+    pub fn earliest_ms(&self) -> u64 {
+        let now = Reading::now();
+        (now.wall_ms - self.gap_ms(now).unwrap_or(0).max(0)).cast_unsigned()
+    }
+
+    /// How the clocks disagree, if they do.
+    pub fn disagreement(&self) -> Option<Disagreement> {
+        self.disagreement_at(Reading::now())
+    }
+
+    /// Sets the second clock to the time of a response that has just arrived from the object store.
+    pub fn follow_store(&self, time_ms: u64) {
+        // The lock keeps a tick from overwriting this time.
+        let mut wait = self.0.wait.lock();
+        *wait = Wait::default();
+        self.0.follows_store.store(true, Relaxed);
+        self.set(time_ms.cast_signed(), Reading::now());
+    }
+
+    /// Continues from what an earlier process has saved, unless the store has told its time.
+    pub fn resume(&self, saved: Saved) {
+        self.resume_at(saved, Reading::now());
+    }
+
+    /// Advances the wait after a gap, and returns what to save. The node calls this every few seconds.
+    pub fn tick(&self) -> Saved {
+        self.tick_at(Reading::now())
+    }
+
+    fn resume_at(&self, saved: Saved, now: Reading) {
+        let mut wait = self.0.wait.lock();
+        if !self.0.follows_store.load(Relaxed) {
+            wait.waited_ms = saved.waited_ms;
+            self.set(i64::try_from(saved.time_ms).unwrap_or(0), now);
+        }
+    }
+
+    fn tick_at(&self, now: Reading) -> Saved {
+        let mut wait = self.0.wait.lock();
+        if !self.0.follows_store.load(Relaxed) {
+            let ticked_ms = wait.ticked_ms.replace(now.boot_ms).unwrap_or(now.boot_ms);
+            wait.waited_ms = wait.waited_ms.saturating_add(now.boot_ms.abs_diff(ticked_ms));
+            if self.gap_ms(now).is_none_or(|gap_ms| wait.rest(gap_ms).is_zero()) {
+                *wait = Wait::default();
+                self.set(now.wall_ms, now);
+            }
+        }
+        Saved {
+            time_ms: self.second_ms(now).cast_unsigned(),
+            waited_ms: wait.waited_ms,
+        }
+    }
+
+    fn disagreement_at(&self, now: Reading) -> Option<Disagreement> {
+        let ahead_ms = self.gap_ms(now)?;
+        let waits = !self.0.follows_store.load(Relaxed);
+        let wait = waits.then(|| self.0.wait.lock().rest(ahead_ms));
+        Some(Disagreement { ahead_ms, wait })
+    }
+
+    /// How far the wall clock is ahead of the second clock, if that is beyond the tolerance.
+    fn gap_ms(&self, now: Reading) -> Option<i64> {
+        let gap_ms = now.wall_ms - self.second_ms(now);
+        (Duration::from_millis(gap_ms.unsigned_abs()) > TOLERANCE).then_some(gap_ms)
+    }
+
+    fn second_ms(&self, now: Reading) -> i64 {
+        self.0.origin_ms.load(Relaxed).saturating_add(now.boot_ms)
+    }
+
+    fn set(&self, time_ms: i64, now: Reading) {
+        self.0.origin_ms.store(time_ms - now.boot_ms, Relaxed);
+    }
+}
+
+impl Wait {
+    fn rest(&self, gap_ms: i64) -> Duration {
+        let whole = (Duration::from_millis(gap_ms.unsigned_abs()) / GAP_PER_WAIT).min(WAIT_MAX);
+        whole.saturating_sub(Duration::from_millis(self.waited_ms))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MINUTE: i64 = 60_000;
+    const HOUR: i64 = 60 * MINUTE;
+    const DAY: i64 = 24 * HOUR;
+    const START: i64 = 20_000 * DAY;
+
+    /// The clocks at `boot_ms` after the start, if the wall clock is `ahead_ms` off.
+    fn at(boot_ms: i64, ahead_ms: i64) -> Reading {
+        let wall_ms = START + boot_ms + ahead_ms;
+        Reading { wall_ms, boot_ms }
+    }
+
+    /// Ticks each minute from `from_ms` on, and returns how long the clocks disagree.
+    fn wait_of(clock: &CheckedClock, from_ms: i64, ahead_ms: i64) -> i64 {
+        let agrees = |waited_ms: &i64| {
+            let now = at(from_ms + waited_ms, ahead_ms);
+            clock.tick_at(now);
+            clock.gap_ms(now).is_none()
+        };
+        let mut waits = (0..2 * DAY).step_by(MINUTE as usize);
+        waits.find(agrees).expect("the wait ends")
+    }
+
+    #[test]
+    fn a_jump_closes_the_gate_at_once_and_its_correction_opens_it() {
+        for jump_ms in [30 * DAY, -30 * DAY, 3 * MINUTE] {
+            let clock = CheckedClock::starting_at(at(0, 0));
+            assert_eq!(clock.gap_ms(at(DAY, MINUTE)), None);
+            assert_eq!(clock.gap_ms(at(DAY, jump_ms)), Some(jump_ms));
+            // The day before the jump does not count as waiting.
+            clock.tick_at(at(DAY, jump_ms));
+            assert_eq!(clock.gap_ms(at(DAY, jump_ms)), Some(jump_ms));
+            assert_eq!(clock.gap_ms(at(DAY + MINUTE, 0)), None);
+        }
+    }
+
+    #[test]
+    fn the_wait_grows_with_the_gap_up_to_a_day() {
+        for (gap_ms, wait_ms) in [(MINUTE, 0), (12 * HOUR, HOUR / 2), (-DAY, HOUR), (900 * DAY, DAY)] {
+            let clock = CheckedClock::starting_at(at(0, 0));
+            assert_eq!(wait_of(&clock, 0, gap_ms), wait_ms, "after {gap_ms} ms");
+        }
+    }
+
+    #[test]
+    fn a_restart_neither_ends_the_wait_nor_begins_it_again() {
+        let first = CheckedClock::starting_at(at(0, 0));
+        first.tick_at(at(0, DAY));
+        let saved = first.tick_at(at(20 * MINUTE, DAY));
+        let second = CheckedClock::starting_at(at(20 * MINUTE, DAY));
+        second.resume_at(saved, at(20 * MINUTE, DAY));
+        assert_eq!(wait_of(&second, 20 * MINUTE, DAY), 40 * MINUTE);
+    }
+
+    #[test]
+    fn no_wait_overrules_the_store_and_stamps_take_the_later_clock() {
+        for ahead_ms in [30 * DAY, -30 * DAY] {
+            let (clock, wall_ms) = (CheckedClock::default(), now_ms());
+            let store_ms = wall_ms.saturating_add_signed(-ahead_ms);
+            clock.follow_store(store_ms);
+            let now = Reading::now();
+            let later = Reading {
+                wall_ms: now.wall_ms + 2 * DAY,
+                boot_ms: now.boot_ms + 2 * DAY,
+            };
+            clock.tick_at(now);
+            clock.tick_at(later);
+            assert_eq!(clock.disagreement_at(later).map(|it| it.wait), Some(None));
+            assert!(clock.agreed_ms().is_none() && !clock.has_passed(0));
+            assert!(clock.latest_ms().abs_diff(wall_ms.max(store_ms)) < 60_000);
+            assert!(clock.earliest_ms().abs_diff(wall_ms.min(store_ms)) < 60_000);
+            clock.follow_store(wall_ms);
+            assert!(clock.has_passed(wall_ms));
+        }
+    }
+}
