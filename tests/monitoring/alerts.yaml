@@ -110,6 +110,15 @@ tests:
 
 - interval: 1m
   input_series:
+  - {series: 'orion_clock_disagrees{job="bad"}', values: 1+0x40}
+  - {series: 'orion_clock_disagrees{job="good"}', values: 0+0x27 1 1 1 0+0x9}
+  promql_expr_test:
+  - expr: *firing
+    eval_time: 30m
+    exp_samples: [{labels: '{alertname="OrionClockDisagrees", job="bad"}', value: 1}]
+
+- interval: 1m
+  input_series:
   - {series: 'orion_disk_cache_errors_total{job="bad"}', values: 0+1x40}
   - {series: 'orion_disk_cache_errors_total{job="good"}', values: 0+0x19 1+0x20}
   promql_expr_test:

@@ -88,6 +88,14 @@ groups:
       summary: A write to the log of {{ $labels.instance }} does not finish.
       runbook_url: docs/operate/alert-runbook.md#oriondiskhangs
 
+  - alert: OrionClockDisagrees
+    expr: orion_clock_disagrees > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The clock of {{ $labels.instance }} may be wrong, so the node deletes nothing that has expired.
+      runbook_url: docs/operate/alert-runbook.md#orionclockdisagrees
+
   - alert: OrionDiskCacheErrors
     expr: increase(orion_disk_cache_errors_total[15m]) > 0
     for: 20m

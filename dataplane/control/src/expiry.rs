@@ -1,6 +1,5 @@
 //! Drops the databases whose time to live has ended.
 
-use orion_core::clock::now_ms;
 use orion_engine::node::Node;
 use orion_http::http::admin::Admin;
 use std::sync::Arc;
@@ -24,7 +23,7 @@ pub(super) async fn keep_dropping(node: Arc<Node>, admin: Arc<dyn Admin>) {
                 || database
                     .policy()
                     .expires_at_ms()
-                    .is_none_or(|at_ms| at_ms > now_ms())
+                    .is_none_or(|at_ms| !node.store().clock().has_passed(at_ms))
             {
                 continue;
             }

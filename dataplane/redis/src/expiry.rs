@@ -138,7 +138,11 @@ impl Procedure for Sweep {
     }
 
     fn run(&self, transaction: &mut Transaction<'_>) -> Result<Option<Duration>, Abort> {
+        let Some(now_ms) = transaction.clock().agreed_ms() else {
+            return Ok(Some(RETRY_AFTER));
+        };
         let mut store = Store::new(transaction, self.access);
+        store.now = now_ms.cast_signed();
         // A user's trigger may ignore the deletes, which must not become a busy loop.
         if self.access == Access::Write && delete_expired(&mut store, self.rows)? == 0 {
             return Ok(Some(RETRY_AFTER));

@@ -6,6 +6,7 @@
 use crate::hrana::pool_exhausted;
 use bytes::Bytes;
 use orion_api::{Code, DatabaseId, Value, Version};
+use orion_core::checked_clock::CheckedClock;
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::{
     Access, Database, Error, Position, Progress, Recorded, RequestOptions, Rights, Work,
@@ -99,6 +100,18 @@ pub struct Transaction<'a> {
 }
 
 impl Transaction<'_> {
+    /// The clock that decides what has expired.
+    pub fn clock(&self) -> &CheckedClock {
+        &self.connection.options().clock
+    }
+
+    /// The time before which a row has been kept for `kept_ms`, and may be deleted. While the clocks disagree,
+    /// it precedes all rows.
+    pub fn expired_before_ms(&self, kept_ms: i64) -> i64 {
+        let agreed_ms = self.clock().agreed_ms();
+        agreed_ms.map_or(i64::MIN, |now_ms| now_ms.cast_signed() - kept_ms)
+    }
+
     /// Runs a statement, and returns its rows.
     pub fn query(&mut self, sql: &str, args: impl Into<Vec<Value>>) -> Result<Vec<Vec<Value>>, Abort> {
         Ok(self.run(sql, args.into())?.rows)

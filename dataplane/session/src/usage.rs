@@ -8,7 +8,6 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use orion_api::DatabaseId;
 use orion_api::admin::TENANT_FORMAT;
-use orion_core::clock::now_ms;
 use orion_core::contention;
 use orion_core::entry::{AddUsage, Kind, Report};
 use orion_engine::node::Node;
@@ -78,7 +77,8 @@ async fn log(group: &Group, reports: Vec<Report>) -> Result<(), group::Error> {
     for reports in reports.chunks(REPORTS_MAX).map(<[_]>::to_vec) {
         group
             .write(Kind::AddUsage(AddUsage {
-                at_ms: now_ms(),
+                // A time that is too late would remove the older periods, and end the month.
+                at_ms: group.pages.bases.clock().earliest_ms(),
                 reports,
             }))
             .await?;

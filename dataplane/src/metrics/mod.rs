@@ -383,6 +383,13 @@ impl Numbers {
     }
 
     fn object_store(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        gauge(
+            encoder,
+            "orion_clock_disagrees",
+            "1 while the node deletes nothing that has expired, because its clock disagrees with the object \
+             store's or has jumped",
+            self.node.store().clock().disagreement().is_some().into(),
+        )?;
         let metrics = self.node.store().metrics();
         type Read = fn(orion_storage::store::Count) -> u64;
         let kinds: [(&str, &str, Read); 3] = [

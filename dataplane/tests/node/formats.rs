@@ -85,7 +85,9 @@ async fn data_of_format_level_6_opens_and_its_standby_follows_again() {
     assert_eq!(copied.expect("read"), [[Value::Text("standby".into())]]);
     let url = standby.url();
     let target = ["--target-group", "dr", "--target-url", &url];
-    fixture.db(&[&["groups", "set-standby", "eu"], &target[..]].concat()).await;
+    fixture
+        .db(&[&["groups", "set-standby", "eu"], &target[..]].concat())
+        .await;
     fixture.check_writes().await;
     let followed = standby.run("paris", "SELECT one FROM added").await;
     assert_eq!(followed.expect("read"), [[Value::Integer(1)]]);

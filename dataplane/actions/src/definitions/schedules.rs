@@ -146,12 +146,13 @@ fn advance(
     (row.last_ms, row.error) = (Some(due_ms), error);
     if row.due_ms.is_none() {
         // The index then finds it when it is to be deleted.
-        (row.state, row.due_ms) = (State::Done, Some(now_ms() + DONE_KEPT_MS));
+        (row.state, row.due_ms) = (
+            State::Done,
+            Some(transaction.clock().latest_ms().cast_signed() + DONE_KEPT_MS),
+        );
         let old = "DELETE FROM _orion_actions WHERE kind = 'schedule' AND state = 'done' AND database_id = ? AND due_ms < ?";
-        transaction.execute(
-            old,
-            [crate::rows::text(row.database_id), Value::Integer(now_ms())],
-        )?;
+        let expired = Value::Integer(transaction.expired_before_ms(0));
+        transaction.execute(old, [crate::rows::text(row.database_id), expired])?;
     }
     row.store(transaction)?;
     Ok(Some(due_ms))

@@ -226,7 +226,7 @@ async fn try_sweep(database: &Database, row: &Row) -> Result<Option<i64>, Error>
             "DELETE FROM {table} AS it WHERE {has_expired} AND ({key}) IN \
              (SELECT {key} FROM {table} it WHERE {is_near} AND {has_expired} LIMIT {BATCH_ROWS})"
         );
-        let args = Args::positional(vec![Value::Integer(now_ms() - lifetime_ms)]);
+        let args = Args::positional(vec![Value::Integer(transaction.expired_before_ms(lifetime_ms))]);
         Ok(transaction.run_for_client(&sql, args)?.affected_row_count)
     });
     // A full batch leaves more. Otherwise the deletion itself leads to the next look.

@@ -27,6 +27,9 @@ const QUIET: Duration = Duration::from_secs(10);
 /// The longest sleep, after which a change of the wall clock is noticed.
 const SLEEP_MAX: Duration = Duration::from_secs(600);
 
+/// The time between two visits of a database whose expired rows stay because the clocks disagree.
+const CLOCK_RETRY: Duration = Duration::from_secs(10);
+
 /// LIMIT: the firings of one visit, and the schedules that it reads.
 const FIRINGS_MAX: i64 = 16;
 
@@ -57,6 +60,8 @@ struct Sweep {
 struct Known {
     version: u64,
     due_ms: Option<i64>,
+    /// Whether times to live were left out, because the clocks disagree. `due_ms` then lacks them.
+    awaits_clock: bool,
 }
 
 /// What acts in a database.
@@ -89,6 +94,7 @@ impl Keeper {
             Some(Known {
                 version: it.version?,
                 due_ms,
+                awaits_clock: false,
             })
         });
         let (mut known, mut backoff) = (stored, new_backoff());
@@ -98,8 +104,9 @@ impl Keeper {
                 return;
             };
             let (version, now) = (entry.published.load().version.0, now_ms());
-            let Some(Known { due_ms, .. }) =
-                known.filter(|it| it.version == version && it.due_ms.is_none_or(|due| due > now))
+            let Some(Known {
+                due_ms, awaits_clock, ..
+            }) = known.filter(|it| it.version == version && it.due_ms.is_none_or(|due| due > now))
             else {
                 match Box::pin(self.visit(alarm)).await {
                     Ok(seen) => (known, backoff) = (Some(seen), new_backoff()),
@@ -124,7 +131,8 @@ impl Keeper {
                 () = changed => {}
                 () = sleep(left) => {}
                 Some(_) = self.tasks.join_next() => known = None,
-                () = sleep(QUIET), if wanted != alarm && self.running.is_empty() => {
+                () = sleep(CLOCK_RETRY), if awaits_clock => known = None,
+                () = sleep(QUIET), if wanted != alarm && !awaits_clock && self.running.is_empty() => {
                     // The alarm only saves a visit, and the next round tries again.
                     drop(change_alarm(&self.server, &self.group, &entry, |_| Some(wanted)).await);
                 }
@@ -158,10 +166,14 @@ impl Keeper {
             schedules::fire(&database, row).await?;
         }
         let next = look.schedules.first().map(due_of).into_iter();
-        let due_ms = next
-            .chain(self.sweep(&database, &look.ttls, version).await?)
-            .min();
-        Ok(Known { version, due_ms })
+        let awaits_clock = !look.ttls.is_empty() && self.group.pages.bases.clock().agreed_ms().is_none();
+        let ttls = if awaits_clock { &[] } else { &look.ttls[..] };
+        let due_ms = next.chain(self.sweep(&database, ttls, version).await?).min();
+        Ok(Known {
+            version,
+            due_ms,
+            awaits_clock,
+        })
     }
 
     /// Starts a task for each webhook that has a backlog and for each saga, and ends those that are no longer wanted.

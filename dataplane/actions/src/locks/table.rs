@@ -135,7 +135,7 @@ pub(super) fn grant(
             token: above.unwrap_or_default().max(floor.cast_signed()),
             expires_ms: ttl.map(|ttl| now_ms() + ttl.as_millis() as i64),
         };
-        let expired = Value::Integer(now_ms() - EXPIRED_KEPT_MS);
+        let expired = Value::Integer(transaction.expired_before_ms(EXPIRED_KEPT_MS));
         transaction.execute("DELETE FROM _orion_locks WHERE expires_ms < ?", [expired])?;
         let is_full = |it: &mut Transaction<'_>| {
             Ok::<_, Abort>(integer(it, "SELECT count(*) FROM _orion_locks", [])? >= Some(LEASES_MAX))

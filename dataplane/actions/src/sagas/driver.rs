@@ -9,7 +9,7 @@
 use super::{Definition, KEPT_MS, Saga, State, Step, job};
 use crate::calls::Call;
 use crate::rows::{decode, encode, text};
-use crate::{Backoff, Server, now_ms, run};
+use crate::{Backoff, Server, run};
 use orion_api::Code;
 use orion_engine::database::{Access, Database};
 use orion_session::Error;
@@ -55,10 +55,13 @@ async fn advance(server: &Server, home: &Database, id: &str) -> Result<(), Error
 }
 
 async fn step(server: &Server, home: &Database, saga: &mut Saga) -> Result<(), Error> {
-    let Some(authority) = saga
-        .open(home)
-        .filter(|_| now_ms() - saga.started_ms < AGE_MAX_MS)
-    else {
+    let clock = home.group().pages.bases.clock();
+    let is_old = clock.latest_ms().cast_signed() - saga.started_ms >= AGE_MAX_MS;
+    if is_old && clock.agreed_ms().is_none() {
+        let message = "its age is unknown while this node's clock disagrees with its second clock";
+        return Err(Error::new(orion_api::Code::Unavailable, message));
+    }
+    let Some(authority) = saga.open(home).filter(|_| !is_old) else {
         let cause = "it has not ended within 29 days, or its row was edited".to_owned();
         (saga.state, saga.cause) = (State::Abandoned, Some(cause));
         return Ok(());

@@ -269,7 +269,7 @@ fn store(
     }
     let old = "DELETE FROM _orion_sagas WHERE rowid IN (SELECT rowid FROM _orion_sagas \
         WHERE state IN ('completed', 'compensated') AND started_ms < ? LIMIT 100)";
-    transaction.execute(old, [Value::Integer(now_ms() - KEPT_MS)])?;
+    transaction.execute(old, [Value::Integer(transaction.expired_before_ms(KEPT_MS))])?;
     new.seal(home, authority);
     let args = [
         text(new.id),

@@ -4,10 +4,10 @@
 //! outcome is stored under their key in the same transaction, and is archived before it is reported.
 
 use super::KEPT_MS;
+use crate::is_transient;
 use crate::request::check_writes;
 use crate::rows::{abort, encode, select, text};
 use crate::statements::{self, Named, Statement};
-use crate::{is_transient, now_ms};
 use orion_api::Value;
 use orion_engine::database::Access;
 use orion_session::{Abort, Authorized, Error, Job, Transaction};
@@ -87,7 +87,8 @@ fn apply(key: String, attempt: Result<Vec<Statement>, String>) -> Job<Option<Str
             statements::run_all(transaction, statements, &Named::new())?;
         }
         let old = "DELETE FROM _orion_saga_steps WHERE key IN (SELECT key FROM _orion_saga_steps WHERE key < ? LIMIT 100)";
-        transaction.execute(old, [text(format!("{:015}", now_ms() - KEPT_MS))])?;
+        let expired_ms = transaction.expired_before_ms(KEPT_MS).max(0);
+        transaction.execute(old, [text(format!("{expired_ms:015}"))])?;
         let failure = attempt.as_ref().err().cloned();
         let args = [text(&key), failure.as_ref().map_or(Value::Null, text)];
         transaction.execute("INSERT INTO _orion_saga_steps VALUES (?1, ?2 IS NULL, ?2)", args)?;

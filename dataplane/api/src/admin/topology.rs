@@ -131,6 +131,8 @@ pub enum ProblemKind {
     TakenOver,
     /// The group's standby in another root has taken over. The group forwards its clients there.
     Replaced,
+    /// The node's clock disagrees with a second clock, so the node deletes nothing that has expired.
+    ClockDisagrees,
     /// A problem added in a newer release.
     #[serde(other)]
     Other,

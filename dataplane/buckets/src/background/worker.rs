@@ -3,7 +3,6 @@
 
 use super::{Background, call, sender};
 use crate::job::{self, Job};
-use crate::now_ms;
 use crate::store::keys;
 use crate::store::peers::{self, Peer};
 use orion_api::Version;
@@ -78,6 +77,11 @@ impl Worker {
         }
     }
 
+    fn has_passed(&self, at_ms: i64) -> bool {
+        let clock = self.group.pages.bases.clock();
+        clock.has_passed(at_ms.try_into().unwrap_or(0))
+    }
+
     fn version(&self) -> Version {
         self.entry.published.load().version
     }
@@ -85,7 +89,7 @@ impl Worker {
     async fn wait(&self, version: Version, next_expiry: Option<i64>) {
         sleep(PAUSE).await;
         // A database that is busy with other tables costs only one pass in each interval.
-        while self.entry.is_owned() && next_expiry.is_none_or(|at| now_ms() < at) {
+        while self.entry.is_owned() && next_expiry.is_none_or(|at| !self.has_passed(at)) {
             let _ = timeout(POLL_INTERVAL, self.wake.notified()).await;
             if self.version() != version {
                 return;
@@ -111,7 +115,7 @@ impl Worker {
         let Some((at, bucket)) = next_expiry else {
             return Ok(None);
         };
-        if at <= now_ms() {
+        if self.has_passed(at) {
             let expire = job::new("buckets: expire", Access::Write, move |transaction| {
                 keys::expire(transaction, &bucket)
             });

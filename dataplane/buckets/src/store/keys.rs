@@ -99,7 +99,7 @@ impl Row {
             Some(_) => None,
             // Hidden data ages from its expiry, so that it becomes purgeable on all sides at once.
             None if state.value().is_some() => state.expires_at_ms,
-            None => Some(now_ms()),
+            None => Some(transaction.clock().latest_ms().cast_signed()),
         };
         let sql = "INSERT INTO orion_bucket_keys VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8) ON CONFLICT DO \
                    UPDATE SET sequence = ?3, expires_at_ms = ?5, deleted_at_ms = ?6, value = ?7, state = ?8";
@@ -152,7 +152,7 @@ pub(crate) fn change(
     let mut state = row.decode()?;
     let writer = Writer {
         actor: actor(transaction, position, row.nonce),
-        now_ms: now_ms(),
+        now_ms: transaction.clock().latest_ms().cast_signed(),
         ttl_seconds: bucket.ttl_seconds,
     };
     state
@@ -179,7 +179,10 @@ pub(crate) fn merge(
     key: &str,
     theirs: State,
 ) -> Result<(), Abort> {
-    let (mut row, now_ms) = (Row::find_or_new(transaction, bucket, key)?, now_ms());
+    let (mut row, now_ms) = (
+        Row::find_or_new(transaction, bucket, key)?,
+        transaction.clock().earliest_ms().cast_signed(),
+    );
     let mut state = row.decode()?;
     // The sender may have purged the key and created it again. That must not revive hidden data which is
     // only waiting for this side's next purge.
@@ -255,7 +258,7 @@ pub(crate) fn next_expiry(transaction: &mut Transaction<'_>) -> Result<Option<(i
 
 /// Deletes one batch of a bucket's expired keys, or turns them into tombstones if the bucket is shared.
 pub(crate) fn expire(transaction: &mut Transaction<'_>, name: &str) -> Result<(), Abort> {
-    let (mut bucket, now_ms) = (Bucket::get(transaction, name)?, now_ms());
+    let (mut bucket, now_ms) = (Bucket::get(transaction, name)?, transaction.expired_before_ms(0));
     let sql = "SELECT key FROM orion_bucket_keys WHERE bucket = ? AND expires_at_ms <= ? LIMIT ?";
     let keys = select(
         transaction,
@@ -284,9 +287,8 @@ pub(crate) fn expire(transaction: &mut Transaction<'_>, name: &str) -> Result<()
 /// Returns whether there is a tombstone that is old enough for [`purge`].
 pub(crate) fn has_old_tombstones(transaction: &mut Transaction<'_>) -> Result<bool, Abort> {
     let sql = "SELECT 1 FROM orion_bucket_keys WHERE deleted_at_ms < ? LIMIT 1";
-    Ok(!transaction
-        .query(sql, [integer(now_ms() - TOMBSTONE_MS)])?
-        .is_empty())
+    let args = [integer(transaction.expired_before_ms(TOMBSTONE_MS))];
+    Ok(!transaction.query(sql, args)?.is_empty())
 }
 
 /// Deletes one batch of old tombstones that all peers have acknowledged. Returns whether more may remain.
@@ -295,14 +297,21 @@ pub(crate) fn purge(transaction: &mut Transaction<'_>) -> Result<bool, Abort> {
         "DELETE FROM orion_bucket_keys WHERE rowid IN \
          (SELECT rowid FROM orion_bucket_keys AS k WHERE {PURGEABLE} LIMIT ?2)"
     );
-    let args = [integer(now_ms() - TOMBSTONE_MS), integer(BATCH_KEYS_MAX as i64)];
+    let args = [
+        integer(transaction.expired_before_ms(TOMBSTONE_MS)),
+        integer(BATCH_KEYS_MAX as i64),
+    ];
     Ok(transaction.execute(sql, args)? == BATCH_KEYS_MAX as u64)
 }
 
 /// Deletes one key if [`purge`] would. Returns whether it did.
 fn purge_key(transaction: &mut Transaction<'_>, bucket: &Bucket, key: &str) -> Result<bool, Abort> {
     let sql = &format!("DELETE FROM orion_bucket_keys AS k WHERE {PURGEABLE} AND bucket = ?2 AND key = ?3");
-    let args = [integer(now_ms() - TOMBSTONE_MS), text(&bucket.name), text(key)];
+    let args = [
+        integer(transaction.expired_before_ms(TOMBSTONE_MS)),
+        text(&bucket.name),
+        text(key),
+    ];
     Ok(transaction.execute(sql, args)? > 0)
 }
 

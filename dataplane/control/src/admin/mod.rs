@@ -511,7 +511,9 @@ impl Admin for NodeAdmin {
                 None => policy,
             };
             let policy = match change.ttl_ms {
-                Some(ttl_ms) => policy.with_expiry(ttl_ms.map(|ttl_ms| now_ms().saturating_add(ttl_ms))),
+                Some(ttl_ms) => policy.with_expiry(
+                    ttl_ms.map(|ttl_ms| self.node.store().clock().latest_ms().saturating_add(ttl_ms)),
+                ),
                 None => policy,
             };
             let policy = match change.statement_time_max_ms {

@@ -10,7 +10,6 @@ use crate::jobs::Running;
 use crate::limits;
 use orion_api::admin::{Controls, IDEMPOTENCY_KEY_BYTES_MAX, Job, JobPhase, RestoreSource, StartRestore};
 use orion_api::{Code, DatabaseId, Version};
-use orion_core::clock::now_ms;
 use orion_core::entry::{Alarm, BRANCH_FORMAT};
 use orion_engine::database::Databases;
 use orion_engine::node::{DatabaseInfo, Hosted, NewDatabase};
@@ -189,7 +188,8 @@ impl Histories {
                 ..Alarm::default()
             });
             let own = own.with_alarm(alarm).with_prepared(None);
-            let own = own.with_expiry(request.ttl_ms.map(|ttl_ms| now_ms().saturating_add(ttl_ms)));
+            let now_ms = self.node.store().clock().latest_ms();
+            let own = own.with_expiry(request.ttl_ms.map(|ttl_ms| now_ms.saturating_add(ttl_ms)));
             policy = Some(undropped.map_or(own.with_parent(source.id), |_| own));
         }
         if request.database.group.is_some() {

@@ -149,6 +149,7 @@ impl ConnectionBackend {
     /// Opens the connection. This must run on an SQL thread, because reading the schema can take long.
     pub(super) fn open(self: &Arc<Self>, mut options: sql::Options) -> Result<Connection, Error> {
         options.observer = Some(self.queue.observer());
+        options.clock = self.queue.group.pages.bases.clock().clone();
         options.insights = self
             .queue
             .options

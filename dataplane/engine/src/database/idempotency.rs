@@ -3,7 +3,7 @@
 use super::{Error, IdempotencyKey, Recorded};
 use bytes::Bytes;
 use orion_api::Code;
-use orion_core::clock::now_ms;
+use orion_core::checked_clock::CheckedClock;
 use orion_core::encryption::{Key, open_record};
 use orion_core::entry::Record;
 use prost::Message;
@@ -39,6 +39,7 @@ pub(super) fn remember(
     reply: Option<Bytes>,
     kept_for: Duration,
     cipher: Option<&Key>,
+    clock: &CheckedClock,
 ) -> (Record, Recorded) {
     let reply = reply.filter(|reply| reply.len() <= REPLY_BYTES_MAX);
     let recorded = if reply.is_some() {
@@ -47,7 +48,7 @@ pub(super) fn remember(
         Recorded::StoredWithoutReply
     };
     let kept_ms = kept_for.as_millis() as u64;
-    let expires_at_ms = (now_ms() + kept_ms).next_multiple_of((kept_ms / ENDS).max(1));
+    let expires_at_ms = (clock.latest_ms() + kept_ms).next_multiple_of((kept_ms / ENDS).max(1));
     let stored = Stored {
         request_hash: Bytes::copy_from_slice(&key.request_hash),
         reply,
@@ -69,6 +70,7 @@ pub(super) fn recall(
     key: &IdempotencyKey,
     value: &Bytes,
     cipher: Option<&Key>,
+    clock: &CheckedClock,
 ) -> Result<Option<Recorded>, Error> {
     let sealed = || Error::new(Code::Corrupt, "cannot decrypt the record of the idempotency key");
     let value = open_record(cipher, &record_key(key), value).ok_or_else(sealed)?;
@@ -78,7 +80,7 @@ pub(super) fn recall(
             format!("cannot decode the record of the idempotency key: {error}"),
         )
     })?;
-    if stored.expires_at_ms <= now_ms() {
+    if stored.expires_at_ms <= clock.earliest_ms() {
         return Ok(None);
     }
     if stored.request_hash != key.request_hash[..] {

@@ -174,6 +174,7 @@ impl Options {
             heap: Some(Arc::clone(&quotas.heap)),
             observer: None,
             insights: None,
+            clock: Default::default(),
         }
     }
 

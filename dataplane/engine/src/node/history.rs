@@ -3,7 +3,6 @@
 
 use super::Hosted;
 use super::lifecycle::LifecycleError;
-use orion_core::clock::now_ms;
 use orion_core::entry::{Inherit, Kind, TOMBSTONE_FORMAT, TokenKeys};
 use orion_core::error_chain;
 use orion_group::archive::retained;
@@ -71,7 +70,8 @@ impl Hosted {
     pub fn history_ends_at_ms(&self) -> u64 {
         let restorable = self.group.pages.bases.retention().map(|it| it.longest());
         let kept = restorable.unwrap_or(self.drop_retention).as_millis();
-        now_ms().saturating_add(u64::try_from(kept).unwrap_or(u64::MAX))
+        let now_ms = self.store.clock().latest_ms();
+        now_ms.saturating_add(u64::try_from(kept).unwrap_or(u64::MAX))
     }
 
     /// Fails unless the archive has the whole log. The archiver stops when the group ends.
@@ -95,7 +95,7 @@ pub(super) async fn sweep(bases: &Bases) {
             "cannot delete the tables that former branches have used; retrying later"
         );
     }
-    if let Err(error) = retained::sweep(bases.store(), now_ms()).await {
+    if let Err(error) = retained::sweep(bases.store()).await {
         let error = error_chain::text(&error);
         tracing::warn!(
             error,

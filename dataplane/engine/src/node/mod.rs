@@ -4,6 +4,7 @@
 //! Startup: lock the directory and open the log → object store → groups (install the local snapshot, replay
 //! the log) → leadership → tasks. Shutdown runs in reverse, after requests in flight have their replies.
 
+mod clock;
 mod cluster;
 mod copies;
 mod created;
@@ -119,6 +120,7 @@ impl Node {
                 must_exist: !is_new,
                 ..options.log.clone()
             };
+            let saved_time = clock::load(&options);
             let disk = Disk::open(&dir.join("log"), log)?;
             check_groups(&disk, &options)?;
             // Alone, another id would never lead what the log has.
@@ -138,6 +140,7 @@ impl Node {
                 return Err(Error::StoreMissing(folder));
             }
             let store = Store::open(&options.store)?;
+            clock::resume(&options, store.clock(), saved_time);
             let witness = options.witness.as_ref().map(Store::open).transpose()?;
             let base = base::Options {
                 retention: options.archive.as_ref().map(|it| base::Retention(it.retention)),
@@ -220,6 +223,8 @@ impl Node {
                 .tasks
                 .spawn(Arc::clone(&databases).close_idle(shared.stop.clone()));
             let watches = shared.stop.clone().run_until_cancelled_owned(shared.disk.watch());
+            shared.tasks.spawn(watches);
+            let watches = clock::watch(&shared.options, shared.store.clone(), shared.stop.clone());
             shared.tasks.spawn(watches);
             let node = Arc::new(Node {
                 home,

@@ -1,7 +1,7 @@
 //! Reports the problems of a node to its operators. Reports use only state that the node already has, so they
 //! never wait for the network.
 
-use super::{Hosted, Node};
+use super::{Hosted, Node, clock};
 use orion_api::admin::{Problem, ProblemKind};
 use orion_group::group;
 use orion_storage::store::{Kind, Probe};
@@ -116,11 +116,14 @@ impl Node {
         let of_lease = (group.serves() && !group.has_lease())
             .then(|| problem(ProblemKind::LeaseExpired, &group::Error::NoLease.to_string()));
         let of_group = retired.or_else(|| hosted.unsettled.problem(Instant::now()));
+        let disagreement = self.store().clock().disagreement();
+        let of_clock = disagreement.map(|it| problem(ProblemKind::ClockDisagrees, &clock::describe(it)));
         of_store
             .into_iter()
             .chain(of_disk)
             .chain(of_group)
             .chain(of_lease)
+            .chain(of_clock)
             .collect()
     }
 }

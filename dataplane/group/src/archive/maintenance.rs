@@ -28,7 +28,6 @@ use super::snapshots::{self, Stored};
 use super::{Counters, Error, bundle};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use orion_core::clock::now_ms;
 use orion_core::error_chain;
 use orion_storage::base::Retention;
 use orion_storage::owner::Incarnation;
@@ -82,8 +81,9 @@ impl Maintenance {
             let all = snapshots::list(&self.chain.store, &self.of(incarnation).archive_id).await?;
             marks.extend(all.into_iter().map(mark));
         }
-        let now_ms = now_ms();
-        if let Some(cut) = retention::cut(&marks, now_ms, Retention(self.retention).archive_age(now_ms)) {
+        if let Some(now_ms) = self.chain.store.clock().agreed_ms()
+            && let Some(cut) = retention::cut(&marks, now_ms, Retention(self.retention).archive_age(now_ms))
+        {
             for number in 1..cut.incarnation.0 {
                 self.forget(Incarnation(number), u64::MAX).await?;
             }

@@ -71,11 +71,11 @@ pub(super) fn folder_of(all: &[Retained], owner: &Owner) -> Option<Path> {
     copies.min().map(|(_, folder)| folder)
 }
 
-/// Deletes the retained archives that have expired at `now_ms`, and those whose databases are all gone.
-pub async fn sweep(store: &Store, now_ms: u64) -> Result<(), Error> {
+/// Deletes the retained archives that have expired, and those whose databases are all gone.
+pub async fn sweep(store: &Store) -> Result<(), Error> {
     let chains = Chains::new(store.clone());
     for retained in chains.retained(None).await? {
-        if retained.delete_at_ms > now_ms && is_needed(&chains, &retained).await? {
+        if !store.clock().has_passed(retained.delete_at_ms) && is_needed(&chains, &retained).await? {
             continue;
         }
         if let Location::InPlace(taking) = &retained.location
@@ -163,7 +163,7 @@ mod tests {
                 delete_at_ms: 0,
             };
             keep(&store, &retained).await.expect("kept");
-            sweep(&store, 1).await.expect("swept");
+            sweep(&store).await.expect("swept");
             assert_eq!(chains.retained(None).await.expect("listed"), []);
             assert_eq!(store.get(&snapshot).await.expect("read").is_some(), is_left);
         }

@@ -13,7 +13,6 @@
 use super::chain::Chain;
 use super::{Counters, Error, snapshots};
 use crate::group::{self, Group};
-use orion_core::clock::now_ms;
 use orion_core::error_chain;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -80,7 +79,7 @@ impl Snapshotter {
     pub async fn once(&self) -> Result<(), Error> {
         // If this node is no longer the leader, the new leader requests its own snapshot.
         if self.group.serves() {
-            let taken_at_ms = now_ms();
+            let taken_at_ms = self.chain.store.clock().latest_ms();
             // INVARIANT: the snapshot has every write acknowledged before `taken_at_ms`. A partitioned leader
             // cannot guarantee that. Tested by
             // `an_unconfirmed_leader_opens_no_base_and_archives_no_snapshot`.
@@ -97,7 +96,7 @@ impl Snapshotter {
     /// LIMIT: this does not check for a quorum, because nothing after a gap can be archived without the
     /// snapshot. Its timestamp may therefore be later than writes that a successor has acknowledged.
     pub(super) async fn make(&self) -> Result<u64, Error> {
-        self.make_as_of(now_ms()).await
+        self.make_as_of(self.chain.store.clock().latest_ms()).await
     }
 
     async fn make_as_of(&self, taken_at_ms: u64) -> Result<u64, Error> {

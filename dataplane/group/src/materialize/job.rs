@@ -6,7 +6,6 @@ use crate::archive::history::thin_earlier_bases;
 use crate::group::{self, Group};
 use bytes::Bytes;
 use orion_api::{DatabaseId, Epoch, Version};
-use orion_core::clock::now_ms;
 use orion_core::entry::{self, Kind};
 use orion_core::page::{Image, PageNo, PageSize};
 use orion_storage::base::{self, Bases, Checkpoint, Header, Tables, Writer};
@@ -127,7 +126,8 @@ async fn attempt(
     if group.retired().is_some() {
         return Err(group::Error::NotLeader.into());
     }
-    let now_ms = now_ms();
+    // No record has expired at the time 0.
+    let now_ms = group.pages.bases.clock().agreed_ms().unwrap_or(0);
     let checkpoint = store(&group.pages, &snapshot, &mut base.writer, now_ms).await?;
     fail::fail_point!("materialize::before_propose");
     let replaced = snapshot.checkpoint.as_ref().filter(|_| is_unchanged);
@@ -341,7 +341,8 @@ pub(super) async fn copy_records(
     snapshot: &Snapshot,
     writer: &mut Writer,
 ) -> Result<(), Error> {
-    let mut after = snapshot.expiries.earliest().map(|_| (now_ms(), Bytes::new()));
+    let now_ms = bases.clock().earliest_ms();
+    let mut after = snapshot.expiries.earliest().map(|_| (now_ms, Bytes::new()));
     while let (Some(checkpoint), Some((at_ms, key))) = (&snapshot.checkpoint, &after) {
         let some = bases.records(checkpoint, (*at_ms, key), RECORDS_AT_ONCE).await?;
         after = some.last().map(|last| (last.expires_at_ms, last.key.clone()));
@@ -419,6 +420,9 @@ async fn tidy_base(group: &Arc<Group>, database: &Arc<group::Database>) -> Resul
     let Some(current) = snapshot.checkpoint.as_deref().copied() else {
         return Ok(Left::Little);
     };
+    let Some(now_ms) = bases.clock().agreed_ms() else {
+        return Ok(Left::More);
+    };
     let mut survey = bases.survey(current).await?;
     let has_outdated = survey.outdated().iter().any(|at| !group.pages.walked.has(at));
     if has_outdated {
@@ -433,7 +437,7 @@ async fn tidy_base(group: &Arc<Group>, database: &Arc<group::Database>) -> Resul
     if group.catalog.format_level() >= entry::REPLACE_CHECKPOINT_FORMAT && database.is_active() {
         let has_records = snapshot.expiries.earliest().is_some();
         // A new checkpoint also deletes the expired records, which a merge would otherwise keep.
-        if remedies.checkpoint || (remedies.merge && has_records && snapshot.expiries.live(now_ms()) == 0) {
+        if remedies.checkpoint || (remedies.merge && has_records && snapshot.expiries.live(now_ms) == 0) {
             replace_checkpoint(group, database).await?;
         }
         // The size of records is unknown, so they may be all that makes the base larger than its database.

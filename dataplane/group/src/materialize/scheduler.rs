@@ -259,10 +259,12 @@ impl Scheduler {
     }
 
     /// Starts a cleanup while few other tasks are running, because it may read all manifests of its base.
+    /// Cleanups stay due while the clocks disagree.
     fn begin_to_tidy(&mut self) -> Option<()> {
         if self.tasks.len() >= self.options.large_at_once {
             return None;
         }
+        self.group.pages.bases.clock().agreed_ms()?;
         let is_in_use = |id| {
             self.open.contains_key(&id) || self.merges.has(id) || self.busy.values().any(|busy| *busy == id)
         };

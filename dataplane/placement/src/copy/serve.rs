@@ -578,7 +578,13 @@ pub(crate) async fn note_departure(hosted: &Hosted, database: &Database) -> Resu
         name: database.name.clone(),
         epoch: database.epoch,
         bases,
-        delete_at_ms: now_ms().saturating_add(retention_ms),
+        delete_at_ms: hosted
+            .group
+            .pages
+            .bases
+            .clock()
+            .latest_ms()
+            .saturating_add(retention_ms),
     };
     Ok(hosted
         .group

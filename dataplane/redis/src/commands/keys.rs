@@ -105,7 +105,7 @@ fn expire(store: &mut Store, args: &[Bytes], time: Time) -> Outcome {
         "NX cannot be combined with XX, GT or LT",
     )?;
     ensure(!(gt && lt), "GT cannot be combined with LT")?;
-    let new = time.parse(&args[1], store.now)?;
+    let new = time.parse(&args[1], store.lifetime_start())?;
     let is_skipped = store.find(&args[0])?.is_none_or(|entry| match entry.expires_at {
         None => xx || gt,
         Some(old) => nx || (gt && new <= old) || (lt && new >= old),

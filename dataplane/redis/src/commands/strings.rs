@@ -83,7 +83,7 @@ fn set(store: &mut Store, args: &[Bytes]) -> Outcome {
         "KEEPTTL cannot be combined with an expiry time",
     )?;
     let mut expires_at = expiry
-        .map(|(time, word)| time.parse_positive(word, store.now))
+        .map(|(time, word)| time.parse_positive(word, store.lifetime_start()))
         .transpose()?;
     let old = if gets { store.string(key)?.0 } else { None };
     if must_exist.is_some() || keeps_ttl {
@@ -103,7 +103,7 @@ fn setex(store: &mut Store, args: &[Bytes], time: Time) -> Outcome {
     store.set(
         &args[0],
         &args[2],
-        Some(time.parse_positive(&args[1], store.now)?),
+        Some(time.parse_positive(&args[1], store.lifetime_start())?),
     )?;
     Ok(Reply::OK)
 }
@@ -153,7 +153,7 @@ fn getex(store: &mut Store, args: &[Bytes]) -> Outcome {
         return Ok(Reply::Null);
     };
     if let Some((time, word)) = expiry {
-        store.set_expiry(&args[0], Some(time.parse_positive(word, store.now)?))?;
+        store.set_expiry(&args[0], Some(time.parse_positive(word, store.lifetime_start())?))?;
     } else if persists && expires_at.is_some() {
         store.set_expiry(&args[0], None)?;
     }

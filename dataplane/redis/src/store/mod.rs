@@ -87,6 +87,14 @@ impl<'a, 'c> Store<'a, 'c> {
         Ok(self.transaction.execute(sql, args)? as i64)
     }
 
+    /// The time from which a new time to live counts. It is later than `now` while the wall clock is behind.
+    pub(crate) fn lifetime_start(&self) -> i64 {
+        match self.transaction.clock().agreed_ms() {
+            Some(_) => self.now,
+            None => self.transaction.clock().latest_ms().cast_signed(),
+        }
+    }
+
     /// Counts bytes toward the result limit before they are allocated.
     pub(crate) fn charge(&mut self, bytes: usize) -> Result<(), Abort> {
         self.transaction.charge(bytes as u64)

@@ -3,6 +3,7 @@
 use super::{Insights, Observer};
 use crate::vfs::{Quota, TempSpace};
 use orion_api::DatabaseId;
+use orion_core::checked_clock::CheckedClock;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,6 +47,8 @@ pub struct Options {
     pub observer: Option<Observer>,
     /// Where its statements are recorded for query insights, and under which database.
     pub insights: Option<(Arc<Insights>, DatabaseId)>,
+    /// Decides which of the rows that Orion keeps have expired.
+    pub clock: CheckedClock,
 }
 
 impl Options {
@@ -65,6 +68,7 @@ impl Options {
             heap: None,
             observer: None,
             insights: None,
+            clock: CheckedClock::default(),
         }
     }
 }

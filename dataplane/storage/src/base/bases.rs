@@ -1,6 +1,7 @@
 //! [`Bases`] is the entry point to all bases of one object store. It reads at checkpoints, opens writers, and
 //! starts merges and garbage collection. It runs no background task, so an idle database costs no request.
 
+use super::clock::Wall;
 use super::merge::Merging;
 use super::prefetch::Prefetcher;
 use super::reader::Reader;
@@ -11,6 +12,7 @@ use bytes::Bytes;
 use object_store::ObjectStore;
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
+use orion_core::checked_clock::CheckedClock;
 use orion_core::entry::Record;
 use orion_core::page::PageNo;
 use parking_lot::Mutex;
@@ -60,8 +62,6 @@ pub struct Options {
     /// This must exceed the longest pause after which one of them can still continue.
     pub garbage_age: Duration,
     /// How long a checkpoint is kept after a newer one exists. This must exceed the longest read transaction.
-    /// It is measured by the clocks of the nodes that created the checkpoints, so a clock that jumps ahead by
-    /// this much can make a read transaction fail.
     ///
     /// LIMIT: each manifest lists all checkpoints, and a collection reads the manifest of each. Two
     /// materializations a second of one database (16 MB/s of changes) mean 1,800 checkpoints, 240 MB of
@@ -109,8 +109,8 @@ pub(super) struct Inner {
     readers: Mutex<HashMap<Checkpoint, Slot>>,
     pub(super) merging: Merging,
     pub(super) prefetcher: Prefetcher,
-    /// Milliseconds since 1970.
-    pub(super) wall: fn() -> u64,
+    /// The time with which checkpoints and tables are stamped.
+    pub(super) wall: Wall,
 }
 
 /// A checkpoint that is open, or that its first reader is opening.
@@ -122,20 +122,27 @@ struct Slot {
 impl Bases {
     /// Opens nothing and sends nothing.
     pub fn new(store: Store, options: Options) -> Bases {
-        Bases::with_wall(store, options, orion_core::clock::now_ms)
+        Bases::with_keys(store.clone(), options, Keys::new(store, Vec::new()))
     }
 
     /// Like [`Bases::new`], for a node that may have a root key. The base of a database that has a key is
     /// written encrypted.
     pub fn with_keys(store: Store, options: Options, keys: Keys) -> Bases {
-        Bases::of(store, options, keys, orion_core::clock::now_ms)
+        let clock = store.clock().clone();
+        Bases::of(store, options, keys, Arc::new(move || clock.latest_ms()))
     }
 
+    #[cfg(test)]
     pub(super) fn with_wall(store: Store, options: Options, wall: fn() -> u64) -> Bases {
-        Bases::of(store.clone(), options, Keys::new(store, Vec::new()), wall)
+        Bases::of(
+            store.clone(),
+            options,
+            Keys::new(store, Vec::new()),
+            Arc::new(wall),
+        )
     }
 
-    fn of(store: Store, mut options: Options, keys: Keys, wall: fn() -> u64) -> Bases {
+    fn of(store: Store, mut options: Options, keys: Keys, wall: Wall) -> Bases {
         // A longer timeout that is configured for a slow store applies to writes too.
         options.write_timeout = options.write_timeout.max(2 * store.timeout());
         let cache = MokaCache::new_with_opts(MokaCacheOptions {
@@ -161,7 +168,7 @@ impl Bases {
             self.0.store.clone(),
             self.0.options.clone(),
             self.0.keys.clone(),
-            self.0.wall,
+            self.0.wall.clone(),
         )
     }
 
@@ -173,6 +180,11 @@ impl Bases {
     /// The object store that holds the bases.
     pub fn store(&self) -> &Store {
         &self.0.store
+    }
+
+    /// The clock that decides what has expired.
+    pub fn clock(&self) -> &CheckedClock {
+        self.0.store.clock()
     }
 
     /// Returns page `no` as of `at`, or `None` if it is not stored. Such a page is either beyond the end or
@@ -299,7 +311,7 @@ impl Bases {
     }
 
     /// Deletes objects older than [`Options::garbage_age`] that neither a checkpoint nor the latest manifest
-    /// uses.
+    /// uses. Does nothing while the [clocks](Bases::clock) disagree.
     pub async fn collect_garbage(&self, database: DatabaseId, epoch: Epoch) -> Result<(), Error> {
         super::garbage::collect(self, database, epoch).await
     }

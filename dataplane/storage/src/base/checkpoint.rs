@@ -1,11 +1,10 @@
 //! A [`Checkpoint`] identifies one version of a database whose pages stay readable in the base.
 
-use super::Retention;
+use super::Bases;
 use orion_api::{DatabaseId, Epoch, Version};
-use orion_core::clock::now_ms;
 use serde::{Deserialize, Serialize};
 use slatedb::VersionedManifest;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 /// Identifies the pages of `database` as of (`epoch`, `version`). A SlateDB checkpoint without expiry holds
@@ -35,7 +34,7 @@ pub(super) struct Kept {
     pub(super) made_ms: u64,
     /// When the log replaced it with a newer checkpoint, as far as this writer knows. This can be much later
     /// than the creation of the next checkpoint, which may be an orphan.
-    pub(super) replaced_ms: u64,
+    pub(super) replaced: Option<Instant>,
 }
 
 /// The checkpoints in a manifest that [`name`] named, oldest first. A closed base has none.
@@ -54,7 +53,7 @@ pub(super) fn all_in(manifest: &VersionedManifest, database: DatabaseId, epoch: 
         Some(Kept {
             checkpoint,
             made_ms,
-            replaced_ms: 0,
+            replaced: None,
         })
     });
     ours.collect()
@@ -62,15 +61,21 @@ pub(super) fn all_in(manifest: &VersionedManifest, database: DatabaseId, epoch: 
 
 /// Returns the checkpoints that have had a successor for `age` and are no restore points. With an age of
 /// zero, a successor counts even if the clock of its creator was ahead.
-pub(super) fn replaced_for(all: &[Kept], age: Duration, retention: Option<Retention>) -> Vec<Checkpoint> {
-    let now_ms = now_ms();
+///
+/// While the clocks disagree, only a replacement that this writer has timed itself counts, and the restore
+/// points are those of the earlier clock. Each manifest lists all checkpoints, so a busy database could not
+/// keep all of them for long.
+pub(super) fn replaced_for(all: &[Kept], age: Duration, bases: &Bases) -> Vec<Checkpoint> {
+    let agreed_ms = bases.clock().agreed_ms();
+    let now_ms = agreed_ms.unwrap_or_else(|| bases.clock().earliest_ms());
     let made_ms = Vec::from_iter(all.iter().map(|kept| kept.made_ms));
-    let points = retention.map(|it| it.restore_points(&made_ms, now_ms));
+    let points = bases.retention().map(|it| it.restore_points(&made_ms, now_ms));
     let is_point = |index: usize| points.as_ref().is_some_and(|points| points[index]);
     let and_next = all.iter().zip(all.iter().skip(1));
     let replaced = (and_next.enumerate()).filter(|(index, (kept, next))| {
-        let replaced_ms = next.made_ms.max(kept.replaced_ms);
-        Duration::from_millis(now_ms.saturating_sub(replaced_ms)) >= age && !is_point(*index)
+        let by_stamp = agreed_ms.map(|now_ms| Duration::from_millis(now_ms.saturating_sub(next.made_ms)));
+        let timed = kept.replaced.map(|at| at.elapsed());
+        timed.into_iter().chain(by_stamp).min().unwrap_or_default() >= age && !is_point(*index)
     });
     replaced.map(|(_, (kept, _))| kept.checkpoint).collect()
 }

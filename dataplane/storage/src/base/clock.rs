@@ -8,7 +8,7 @@
 //! While it is ahead of the wall clock, it runs at half speed. Tested by
 //! `a_base_is_written_and_merged_after_a_clock_was_ahead`.
 //!
-//! LIMIT: garbage collection uses the wall clock, so a base whose clock is ahead keeps its garbage longer.
+//! LIMIT: garbage collection does not follow the base, so a base whose clock is ahead keeps its garbage longer.
 
 use chrono::{DateTime, Utc};
 use futures::future::BoxFuture;
@@ -16,20 +16,22 @@ use parking_lot::Mutex;
 use slatedb::compactor::Compaction;
 use slatedb::{VersionedCompactions, VersionedManifest};
 use slatedb_common::clock::{SystemClock, SystemClockTicker};
+use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The clock of one writer or one merge.
-#[derive(Debug)]
+/// Returns milliseconds since 1970.
+pub(super) type Wall = Arc<dyn Fn() -> u64 + Send + Sync>;
+
+/// The clock of one writer, one merge or one collection.
 pub(super) struct Clock {
-    /// Milliseconds since 1970.
-    wall: fn() -> u64,
+    wall: Wall,
     /// The last reading as time since 1970, and when it was taken.
     shown: Mutex<(Duration, Instant)>,
 }
 
 impl Clock {
-    pub(super) fn new(wall: fn() -> u64) -> Arc<Clock> {
+    pub(super) fn new(wall: Wall) -> Arc<Clock> {
         let shown = Mutex::new((Duration::from_millis(wall()), Instant::now()));
         Arc::new(Clock { wall, shown })
     }
@@ -61,6 +63,12 @@ impl Clock {
     }
 }
 
+impl fmt::Debug for Clock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Clock")
+    }
+}
+
 impl SystemClock for Clock {
     fn now(&self) -> DateTime<Utc> {
         let (shown, at) = &mut *self.shown.lock();
@@ -87,7 +95,7 @@ mod tests {
     #[test]
     fn the_clock_follows_the_wall_clock_forward_and_not_back() {
         static WALL: AtomicU64 = AtomicU64::new(0);
-        let (clock, hour) = (Clock::new(|| WALL.load(Relaxed)), 3_600_000);
+        let (clock, hour) = (Clock::new(Arc::new(|| WALL.load(Relaxed))), 3_600_000);
         for (wall, shown) in [(2, 2), (1, 2), (3, 3)] {
             WALL.store(wall * hour, Relaxed);
             assert_eq!(clock.now().timestamp_millis() as u64 / hour, shown);

@@ -81,7 +81,7 @@ pub(super) async fn compact(
         let manifest = super::garbage::newest_manifest(bases, database, epoch).await?;
         blocks.load_keys(manifest.as_ref()).await?;
     }
-    let clock = Clock::new(bases.0.wall);
+    let clock = Clock::new(bases.0.wall.clone());
     clock.follow_merges(super::garbage::merges(bases, database, epoch).await?.as_ref());
     let compactor = CompactorBuilder::new(Bases::path(database, epoch), bases.0.objects.clone())
         .with_options(options(&bases.0.options))

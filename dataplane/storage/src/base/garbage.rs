@@ -1,6 +1,7 @@
 //! Deletes checkpoints, and collects the objects that no checkpoint needs any more.
 
 use super::bases::{Bases, bounded};
+use super::clock::Clock;
 use super::{Checkpoint, Error, checkpoint};
 use orion_api::{DatabaseId, Epoch};
 use slatedb::admin::{Admin, AdminBuilder};
@@ -8,6 +9,7 @@ use slatedb::config::{
     GarbageCollectorDirectoryOptions, GarbageCollectorOptions, GarbageCollectorScheduleOptions,
 };
 use slatedb::{VersionedCompactions, VersionedManifest};
+use std::sync::Arc;
 use uuid::Uuid;
 
 pub(super) async fn delete_checkpoint(bases: &Bases, at: &Checkpoint) -> Result<(), Error> {
@@ -91,6 +93,12 @@ pub(super) async fn release(bases: &Bases, base: (DatabaseId, Epoch), pin: Uuid)
 
 /// CRASH: deletions are independent of each other; the next collection does the rest.
 pub(super) async fn collect(bases: &Bases, database: DatabaseId, epoch: Epoch) -> Result<(), Error> {
+    let clock = bases.clock().clone();
+    if clock.agreed_ms().is_none() {
+        return Ok(());
+    }
+    // The wall clock may also jump while the collection runs.
+    let clock = Clock::new(Arc::new(move || clock.earliest_ms()));
     let directory = Some(GarbageCollectorDirectoryOptions {
         interval: None,
         min_age: bases.0.options.garbage_age,
@@ -109,7 +117,8 @@ pub(super) async fn collect(bases: &Bases, database: DatabaseId, epoch: Epoch) -
         boundary_files_enabled: true,
         ..GarbageCollectorOptions::default()
     };
-    let admin = admin(bases, database, epoch);
+    let admin = AdminBuilder::new(Bases::path(database, epoch), bases.0.objects.clone());
+    let admin = admin.with_system_clock(clock).build();
     let timeout = bases.0.options.compaction_timeout;
     bounded(
         (database, epoch),

@@ -18,7 +18,6 @@
 use super::checkpoint::{self, Kept};
 use super::{Bases, Checkpoint, Error, garbage};
 use object_store::path::Path;
-use orion_core::clock::now_ms;
 use slatedb::VersionedManifest;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -105,7 +104,7 @@ impl Survey {
     }
 
     fn replaced_for(&self, age: Duration) -> Vec<Checkpoint> {
-        let mut all = checkpoint::replaced_for(&self.checkpoints, age, self.bases.retention());
+        let mut all = checkpoint::replaced_for(&self.checkpoints, age, &self.bases);
         all.retain(|at| *at != self.current);
         all
     }
@@ -113,7 +112,8 @@ impl Survey {
     /// How long it takes until a restore point has expired, if there is one.
     pub fn next_expiry(&self) -> Option<Duration> {
         let made_ms = Vec::from_iter(self.checkpoints.iter().map(|kept| kept.made_ms));
-        self.bases.retention()?.next_expiry(&made_ms, now_ms())
+        let now_ms = self.bases.clock().earliest_ms();
+        self.bases.retention()?.next_expiry(&made_ms, now_ms)
     }
 
     /// Decides what to do for a database of `live_bytes`. This reads the manifest of each restore point.

@@ -20,7 +20,6 @@ use super::{Error, Tables, compaction};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::{DatabaseId, Epoch, Version};
-use orion_core::clock::now_ms;
 use orion_core::page::{Image, PageNo};
 use slatedb::config::{
     CheckpointOptions, CheckpointScope, CloseOptions, CompressionCodec, ScanOptions, Settings, SstBlockSize,
@@ -28,7 +27,7 @@ use slatedb::config::{
 use slatedb::{Db, WriteBatch};
 use std::ops::Bound;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// SlateDB's limit on unmerged tables, at which it blocks without an error. This module stays far below it.
 const TABLES_LIMIT: usize = 4096;
@@ -75,7 +74,7 @@ pub struct Writer {
 impl Writer {
     pub(super) async fn open(bases: Bases, database: DatabaseId, epoch: Epoch) -> Result<Writer, Error> {
         let inner = &bases.0;
-        let clock = Clock::new(inner.wall);
+        let clock = Clock::new(inner.wall.clone());
         let objects = Sealed::new(inner.store.objects());
         let blocks = Blocks::new(&inner.keys, database);
         let open = Db::builder(Bases::path(database, epoch), objects.clone())
@@ -300,8 +299,8 @@ impl Writer {
         };
         self.checkpoints.push(Kept {
             checkpoint: made,
-            made_ms: now_ms(),
-            replaced_ms: 0,
+            made_ms: self.bases.clock().latest_ms(),
+            replaced: None,
         });
         Ok(made)
     }
@@ -335,18 +334,14 @@ impl Writer {
     /// Records that the log has replaced `at` with another checkpoint.
     pub fn replaced(&mut self, at: &Checkpoint) {
         for kept in self.checkpoints.iter_mut().filter(|kept| kept.checkpoint == *at) {
-            kept.replaced_ms = now_ms();
+            kept.replaced = Some(Instant::now());
         }
     }
 
     /// Returns the checkpoints that have had a successor for [`Options::outdated_for`](super::Options) and are
     /// no restore points, whichever node created them.
     pub fn outdated(&self) -> Vec<Checkpoint> {
-        checkpoint::replaced_for(
-            &self.checkpoints,
-            self.bases.outdated_for(),
-            self.bases.retention(),
-        )
+        checkpoint::replaced_for(&self.checkpoints, self.bases.outdated_for(), &self.bases)
     }
 
     /// Deletes a checkpoint of this base; see [`Bases::delete_checkpoint`].

@@ -153,7 +153,8 @@ impl Database {
         };
         let reply = Bytes::copy_from_slice(&present.version.0.to_be_bytes());
         let cipher = self.group.sealing_key(self.entry.id);
-        let (record, _) = idempotency::remember(key, Some(reply), KEY_KEPT_FOR, cipher.as_deref());
+        let clock = self.group.pages.bases.clock();
+        let (record, _) = idempotency::remember(key, Some(reply), KEY_KEPT_FOR, cipher.as_deref(), clock);
         let commit = large_commit::LargeCommit {
             group: &self.group,
             database: &self.entry,

@@ -7,6 +7,7 @@ use crate::database::request::Erased;
 use crate::database::{Error, IdempotencyKey, Recorded};
 use bytes::Bytes;
 use orion_api::Code;
+use orion_core::checked_clock::CheckedClock;
 use orion_core::clock::now_ms;
 use orion_core::memory_pool::GRAIN;
 use orion_sqlite::vfs::Batch;
@@ -108,9 +109,13 @@ impl Queue {
         let read = self
             .group
             .pages
-            .stored_record(&checkpoint, record, &counted, now_ms());
+            .stored_record(&checkpoint, record, &counted, self.clock().earliest_ms());
         let value = read.await.map_err(|error| Error::read(&error))?;
         Ok(Some((checkpoint, value)))
+    }
+
+    fn clock(&self) -> &CheckedClock {
+        self.group.pages.bases.clock()
     }
 
     /// Looks for a record in the head and the overlay. A deleted record is empty. Also returns the snapshot
@@ -156,8 +161,12 @@ impl Queue {
         let Some(value) = stored.filter(|value| !value.is_empty()) else {
             return Ok(None);
         };
-        let recalled =
-            idempotency::recall(key, &value, self.group.keys().cached(self.database.id).as_deref());
+        let recalled = idempotency::recall(
+            key,
+            &value,
+            self.group.keys().cached(self.database.id).as_deref(),
+            self.clock(),
+        );
         let counter = match &recalled {
             Ok(Some(_)) => &self.counters.keys_reused,
             Err(error) if error.code == Code::IdempotencyConflict => &self.counters.keys_conflicts,
@@ -211,8 +220,13 @@ impl Queue {
             self.options.keys_kept_for,
             self.group.sealing_key(self.database.id),
         );
-        let (record, recorded) =
-            idempotency::remember(&key.asked, request.record(), kept_for, cipher.as_deref());
+        let (record, recorded) = idempotency::remember(
+            &key.asked,
+            request.record(),
+            kept_for,
+            cipher.as_deref(),
+            self.clock(),
+        );
         self.state.lock().head.remember(record);
         recorded
     }

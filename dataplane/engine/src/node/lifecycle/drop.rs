@@ -10,7 +10,6 @@ use crate::node::{Hosted, history};
 use bytes::Bytes;
 use futures::{StreamExt, future, stream};
 use orion_api::DatabaseId;
-use orion_core::clock::now_ms;
 use orion_core::entry::{self, Kind};
 use orion_core::error_chain;
 use orion_group::group;
@@ -72,7 +71,7 @@ impl Hosted {
         fail::fail_point!("lifecycle::before_drop");
         let drop = entry::Drop {
             database: Bytes::copy_from_slice(database.id.as_bytes()),
-            dropped_at_ms: now_ms(),
+            dropped_at_ms: self.store.clock().latest_ms(),
         };
         match self.group.write(Kind::Drop(drop)).await {
             // Somebody else was faster; what they began is completed here too.
@@ -174,7 +173,10 @@ impl Hosted {
             let tidied = stop.run_until_cancelled(self.tidy_dropped(&finished)).await;
             finished = tidied.unwrap_or_default();
             stop.run_until_cancelled(self.sweep_imports()).await;
-            if let Some(Err(error)) = stop.run_until_cancelled(self.tidy_copies(now_ms())).await {
+            let Some(now_ms) = self.store.clock().agreed_ms() else {
+                continue;
+            };
+            if let Some(Err(error)) = stop.run_until_cancelled(self.tidy_copies(now_ms)).await {
                 tracing::warn!(group = %self.group.name, error = error_chain::text(&*error), "cannot clean up after a move to another root; retrying later");
             }
             if passes % ERASURES_EVERY == 0
@@ -188,7 +190,7 @@ impl Hosted {
                 stop.run_until_cancelled(history::sweep(&self.group.pages.bases))
                     .await;
             }
-            if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms())).await {
+            if let Some(Err(error)) = stop.run_until_cancelled(self.forget_purged(now_ms)).await {
                 tracing::warn!(group = %self.group.name, error = error_chain::text(&error), "cannot remove old tombstones; retrying later");
             }
         }
@@ -197,9 +199,12 @@ impl Hosted {
     /// Runs one pass. Returns `finished` for the next pass: the drops that need no retry.
     async fn tidy_dropped(&self, finished: &HashSet<DatabaseId>) -> HashSet<DatabaseId> {
         let (mut due, mut unfinished, mut still_finished) = (Vec::new(), Vec::new(), HashSet::new());
+        let clock = self.store.clock();
+        let (agreed_ms, earliest_ms) = (clock.agreed_ms(), clock.earliest_ms());
         for (database, at_ms) in self.dropped() {
-            let age = Duration::from_millis(now_ms().saturating_sub(at_ms));
-            if age >= self.retention_of(&database) || self.group.catalog.erasure(database.id).is_some() {
+            let age = Duration::from_millis(agreed_ms.unwrap_or(earliest_ms).saturating_sub(at_ms));
+            let has_expired = agreed_ms.is_some() && age >= self.retention_of(&database);
+            if has_expired || self.group.catalog.erasure(database.id).is_some() {
                 due.push((database, true));
             } else if age < FINISHED_WITHIN && finished.contains(&database.id) {
                 still_finished.insert(database.id);
@@ -258,7 +263,7 @@ impl Hosted {
         }
         let purged = entry::Purged {
             database: Bytes::copy_from_slice(database.id.as_bytes()),
-            purged_at_ms: now_ms(),
+            purged_at_ms: self.store.clock().latest_ms(),
         };
         self.group.write(Kind::Purged(purged)).await?;
         Ok(())

@@ -7,7 +7,6 @@ use super::{LifecycleError, Meant};
 use crate::node::{Hosted, Node};
 use orion_api::DatabaseId;
 use orion_api::admin::{Erasure, Remainder, RemainderKind};
-use orion_core::clock::now_ms;
 use orion_core::entry::{ENCRYPTION_FORMAT, Kind};
 use orion_core::error_chain;
 use orion_group::group::copies::GrantRecord;
@@ -179,7 +178,7 @@ impl Hosted {
     pub(super) async fn tidy_erasures(&self) -> Result<(), LifecycleError> {
         let (group, mut is_in_log) = (&self.group, false);
         for erasure in group.catalog.settings::<ErasureRecord>() {
-            if now_ms() < self.in_log_until_ms(&erasure) {
+            if !self.store.clock().has_passed(self.in_log_until_ms(&erasure)) {
                 is_in_log = true;
             } else if group.catalog.get(erasure.database).is_none() {
                 let key = erasure.database.to_string();
@@ -204,7 +203,7 @@ impl Hosted {
         };
         let record = ErasureRecord {
             database,
-            at_ms: now_ms(),
+            at_ms: self.store.clock().latest_ms(),
             came_from: came_from.map(|owner| owner.group),
         };
         self.group

@@ -12,7 +12,6 @@ use super::History;
 use crate::archive::Error;
 use crate::group::{Database, Group};
 use orion_api::Epoch;
-use orion_core::clock::now_ms;
 use orion_storage::base::{self, Bases, Checkpoint};
 use std::sync::atomic::Ordering;
 
@@ -41,7 +40,10 @@ pub async fn thin_earlier_bases(group: &Group, database: &Database) -> Result<bo
     let Some(current) = current.filter(|_| is_archived || !group.has_archive()) else {
         return Ok(true);
     };
-    let mut needed = history.thin(&current).await?;
+    let Some(now_ms) = bases.clock().agreed_ms() else {
+        return Ok(true);
+    };
+    let mut needed = history.thin(&current, now_ms).await?;
     let has_points = !needed.is_empty();
     needed.extend(marked.into_iter().chain([current.epoch]));
     let mut unused = history.bases.clone();
@@ -50,7 +52,7 @@ pub async fn thin_earlier_bases(group: &Group, database: &Database) -> Result<bo
     loop {
         let mut left = Vec::new();
         for base in &unused {
-            match history.is_unused(*base).await {
+            match history.is_unused(*base, now_ms).await {
                 Ok(true) => bases.delete_base(database.id, *base).await?,
                 Err(error) if error.kind() != base::Kind::Corrupt => return Err(error.into()),
                 Ok(false) | Err(_) => left.push(*base),
@@ -65,8 +67,8 @@ pub async fn thin_earlier_bases(group: &Group, database: &Database) -> Result<bo
 
 impl History {
     /// Step 1. Returns the earlier bases that still have a restore point or a reader.
-    async fn thin(&self, current: &Checkpoint) -> Result<Vec<Epoch>, base::Error> {
-        let (bases, now_ms) = (&self.pages.bases, now_ms());
+    async fn thin(&self, current: &Checkpoint, now_ms: u64) -> Result<Vec<Epoch>, base::Error> {
+        let bases = &self.pages.bases;
         let dated = self
             .points
             .iter()
@@ -103,8 +105,8 @@ impl History {
 
     /// Whether a base without restore points can go. It may still have checkpoints that are in no history:
     /// those of a large commit that was not confirmed, and of versions that a recovery has discarded.
-    async fn is_unused(&self, base: Epoch) -> Result<bool, base::Error> {
-        let (bases, now_ms) = (&self.pages.bases, now_ms());
+    async fn is_unused(&self, base: Epoch, now_ms: u64) -> Result<bool, base::Error> {
+        let bases = &self.pages.bases;
         let outdated_ms = now_ms.saturating_sub(bases.outdated_for().as_millis() as u64);
         let expired_ms = bases.retention().map_or(now_ms, |it| it.horizon_ms(now_ms));
         let dated = bases.dated_checkpoints(self.database, base).await?;

@@ -14,7 +14,7 @@
 //! Tested by `expired_events_are_deleted_by_later_writes`.
 
 use crate::vfs::PrivateStatement;
-use orion_core::clock::now_ms;
+use orion_core::checked_clock::CheckedClock;
 use rusqlite::Connection;
 use std::cell::Cell;
 use std::time::Duration;
@@ -37,10 +37,15 @@ pub(super) struct Log {
     last_id: i64,
     retention_ms: i64,
     trimmed_at_ms: i64,
+    clock: CheckedClock,
 }
 
 impl Log {
-    pub(super) fn open(sqlite: &Connection, retention: Duration) -> rusqlite::Result<Log> {
+    pub(super) fn open(
+        sqlite: &Connection,
+        retention: Duration,
+        clock: CheckedClock,
+    ) -> rusqlite::Result<Log> {
         let prepare = |sql| PrivateStatement::prepare(sqlite, sql);
         Ok(Log {
             last: prepare(c"SELECT id FROM main._orion_changes ORDER BY id DESC LIMIT 1")?,
@@ -53,6 +58,7 @@ impl Log {
             last_id: 0,
             retention_ms: i64::try_from(retention.as_millis()).unwrap_or(i64::MAX),
             trimmed_at_ms: 0,
+            clock,
         })
     }
 
@@ -72,8 +78,10 @@ impl Log {
         if events.is_empty() {
             return Ok(());
         }
-        let (now, pieces) = (now_ms() as i64, events.chunks(PIECE_BYTES));
-        self.trim(now, TRIM_ROWS + 2 * pieces.len() as i64)?;
+        let (now, pieces) = (self.clock.latest_ms() as i64, events.chunks(PIECE_BYTES));
+        if let Some(agreed_ms) = self.clock.agreed_ms() {
+            self.trim(agreed_ms as i64, TRIM_ROWS + 2 * pieces.len() as i64)?;
+        }
         let next = self.last_id.saturating_add(1);
         let first = transaction.get().unwrap_or(next).min(next);
         transaction.set(Some(first));

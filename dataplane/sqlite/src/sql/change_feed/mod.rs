@@ -114,7 +114,11 @@ impl Connection {
             Ok(Some(Box::new(Recorder {
                 savepoint: PrivateStatement::prepare(sqlite, c"SAVEPOINT orion_change_feed")?,
                 release: PrivateStatement::prepare(sqlite, c"RELEASE orion_change_feed")?,
-                log: Log::open(sqlite, self.options.limits.change_retention)?,
+                log: Log::open(
+                    sqlite,
+                    self.options.limits.change_retention,
+                    self.options.clock.clone(),
+                )?,
                 tables: None,
                 is_switched_off: false,
             })))
