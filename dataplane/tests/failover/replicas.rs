@@ -3,6 +3,7 @@
 use crate::promotion::protected;
 use crate::restore::DIGEST;
 use crate::site::{Root, Site, eventually};
+use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
@@ -12,18 +13,30 @@ use orion_testkit::event_stream::EventStream;
 
 const PAGE: usize = 4096;
 
-pub async fn get(url: &str, token: Option<&str>) -> (u16, bytes::Bytes) {
+pub async fn get(url: &str, token: Option<&str>) -> (u16, Bytes) {
+    try_get(url, token).await.expect("a whole reply")
+}
+
+async fn try_get(url: &str, token: Option<&str>) -> Result<(u16, Bytes), String> {
     let mut request = http::Request::get(url);
     if let Some(token) = token {
         request = request.header("authorization", format!("Bearer {token}"));
     }
-    let client = Client::builder(TokioExecutor::new()).build_http::<Empty<bytes::Bytes>>();
+    let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
     let reply = client
         .request(request.body(Empty::new()).expect("a request"))
         .await;
-    let reply = reply.expect("a reply");
+    let reply = reply.map_err(|error| error.to_string())?;
     let status = reply.status().as_u16();
-    (status, reply.collect().await.expect("a whole body").to_bytes())
+    let body = reply.collect().await.map_err(|error| error.to_string())?;
+    Ok((status, body.to_bytes()))
+}
+
+async fn body_of(url: &str) -> Result<Bytes, String> {
+    match try_get(url, None).await? {
+        (200, body) => Ok(body),
+        refusal => Err(format!("{refusal:?}")),
+    }
 }
 
 fn number(body: &[u8], field: &str) -> u64 {
@@ -31,48 +44,56 @@ fn number(body: &[u8], field: &str) -> u64 {
     json[field].as_u64().unwrap_or_else(|| panic!("{json}"))
 }
 
-/// A client of database `app` that keeps its file in memory.
+/// A client that keeps its file in memory.
 pub struct Replica {
     generation: u64,
     frames: usize,
-    file: Vec<u8>,
+    pub file: Vec<u8>,
 }
 
 impl Replica {
+    /// A replica of database `app` of the server at `url`.
     pub async fn new(url: &str) -> Replica {
-        let generation = number(
-            &get(&format!("{url}/app/info"), None).await.1,
-            "current_generation",
-        );
-        let (status, file) = get(&format!("{url}/app/export/{generation}"), None).await;
-        assert_eq!(status, 200);
-        Replica {
+        Replica::download(&format!("{url}/app"))
+            .await
+            .expect("a first copy")
+    }
+
+    /// A replica of the database at `url`.
+    pub async fn download(url: &str) -> Result<Replica, String> {
+        let generation = number(&body_of(&format!("{url}/info")).await?, "current_generation");
+        Ok(Replica {
             generation,
             frames: 0,
-            file: file.into(),
+            file: body_of(&format!("{url}/export/{generation}")).await?.into(),
+        })
+    }
+
+    /// Pulls all frames of the database at `url`, and returns their number. Status 503 is retried.
+    pub async fn pull(&mut self, url: &str) -> Result<usize, String> {
+        let mut pulled = 0;
+        loop {
+            let (generation, start) = (self.generation, self.frames + 1);
+            let url = format!("{url}/sync/{generation}/{start}/{}", start + 128);
+            let pull = async move || match try_get(&url, None).await {
+                Ok((503, why)) => Err(why),
+                reply => Ok(reply),
+            };
+            match eventually("the server answers", pull).await? {
+                (200, frames) => {
+                    frames.chunks(24 + PAGE).for_each(|frame| self.apply(frame));
+                    pulled += frames.len() / (24 + PAGE);
+                }
+                (400, end) if number(&end, "generation") == generation => return Ok(pulled),
+                (400, _) => (self.generation, self.frames) = (generation + 1, 0),
+                refusal => return Err(format!("{refusal:?}")),
+            }
         }
     }
 
     /// Pulls from the server at `url`, compares the result with `site`, and returns the number of frames.
     pub async fn sync(&mut self, url: &str, site: &Site) -> usize {
-        let mut pulled = 0;
-        loop {
-            let (generation, start) = (self.generation, self.frames + 1);
-            let url = format!("{url}/app/sync/{generation}/{start}/{}", start + 128);
-            let pull = async || match get(&url, None).await {
-                (503, why) => Err(why),
-                reply => Ok(reply),
-            };
-            match eventually("the server answers", pull).await {
-                (200, frames) => {
-                    frames.chunks(24 + PAGE).for_each(|frame| self.apply(frame));
-                    pulled += frames.len() / (24 + PAGE);
-                }
-                (400, end) if number(&end, "generation") == generation => break,
-                (400, _) => (self.generation, self.frames) = (generation + 1, 0),
-                other => panic!("{other:?}"),
-            }
-        }
+        let pulled = self.pull(&format!("{url}/app")).await.expect("a pull");
         let dir = tempfile::tempdir().expect("a folder");
         std::fs::write(dir.path().join("app.db"), &self.file).expect("written");
         let local = rusqlite::Connection::open(dir.path().join("app.db")).expect("it opens");

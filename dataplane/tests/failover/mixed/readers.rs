@@ -6,7 +6,7 @@ use super::model::Database;
 use super::world::Server;
 use crate::actions::Api;
 use crate::site::eventually;
-use crate::sync::Replica;
+use crate::{replicas, sync};
 use axum::Router;
 use axum::routing::post;
 use orion_api::Value;
@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -28,9 +28,8 @@ const NEWEST_ROWS: &str = "SELECT n FROM ledger ORDER BY rowid DESC LIMIT 8";
 /// The pause between two requests of a reader.
 const PAUSE: Duration = Duration::from_millis(60);
 
-/// They read until they are dropped.
 pub struct Readers {
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,11 +37,12 @@ pub enum Reader {
     StrongRead,
     ChangeFeed,
     LiveQuery,
-    Replica,
+    EmbeddedReplica,
+    SyncReplica,
     Webhook,
 }
 
-const KINDS: usize = 5;
+const KINDS: usize = 6;
 
 /// The database that is read.
 struct Subject {
@@ -58,6 +58,13 @@ impl Subject {
             self.ledger.show(row, reader);
             self.served.lock().insert(reader);
         }
+    }
+
+    fn show_file(&self, reader: Reader, file: &[u8]) {
+        let folder = tempfile::tempdir().expect("a folder");
+        let copy = folder.path().join("copy");
+        std::fs::write(&copy, file).expect("written");
+        self.show(reader, ledger::rows_in(&copy).expect("an SQLite file"));
     }
 }
 
@@ -81,13 +88,24 @@ impl Readers {
         tasks.spawn(read(Arc::clone(&subject), client));
         tasks.spawn(listen(Arc::clone(&subject), Reader::ChangeFeed, feed));
         tasks.spawn(listen(Arc::clone(&subject), Reader::LiveQuery, live));
-        tasks.spawn(pull(Arc::clone(&subject), url.to_owned()));
+        tasks.spawn(pull_frames(Arc::clone(&subject), format!("{url}/{name}")));
+        tasks.spawn(pull_pages(Arc::clone(&subject), url.to_owned()));
         eventually("every reader sees a row", async || {
             let served = subject.served.lock().clone();
             (served.len() == KINDS).then_some(()).ok_or(served)
         })
         .await;
-        Readers { _tasks: tasks }
+        Readers { tasks }
+    }
+
+    /// Ends them. A check that has failed in a reader fails here.
+    pub async fn stop(mut self) {
+        self.tasks.abort_all();
+        while let Some(ended) = self.tasks.join_next().await {
+            if let Err(Ok(panic)) = ended.map_err(JoinError::try_into_panic) {
+                std::panic::resume_unwind(panic);
+            }
+        }
     }
 }
 
@@ -125,13 +143,23 @@ fn rows_of(event: &Json) -> Vec<i64> {
     values.filter_map(Json::as_i64).collect()
 }
 
-async fn pull(subject: Arc<Subject>, url: String) {
-    let (mut replica, folder) = (Replica::default(), tempfile::tempdir().expect("a folder"));
-    let copy = folder.path().join("copy");
+async fn pull_frames(subject: Arc<Subject>, url: String) {
+    loop {
+        if let Ok(mut replica) = replicas::Replica::download(&url).await {
+            while replica.pull(&url).await.is_ok() {
+                subject.show_file(Reader::EmbeddedReplica, &replica.file);
+                sleep(2 * PAUSE).await;
+            }
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+async fn pull_pages(subject: Arc<Subject>, url: String) {
+    let mut replica = sync::Replica::default();
     loop {
         if let Ok(file) = replica.update(&url, &subject.name).await {
-            std::fs::write(&copy, file).expect("written");
-            subject.show(Reader::Replica, ledger::rows_in(&copy).expect("an SQLite file"));
+            subject.show_file(Reader::SyncReplica, file);
         }
         sleep(2 * PAUSE).await;
     }

@@ -77,7 +77,7 @@ impl Plan {
         let readers = Readers::start(clouds.server_of(database), database, &clouds.receiver).await;
         self.prelude.perform(clouds, database).await;
         kill(clouds, self.victim, self.loss).await;
-        drop(readers);
+        readers.stop().await;
     }
 }
 
@@ -108,6 +108,7 @@ pub async fn take_over_in_own_root(clouds: &mut Clouds) {
     plan.strike(clouds).await;
     let sibling_group = clouds.group(sibling).to_owned();
     rescue_group(clouds, plan.victim, Rescue::At(sibling)).await;
+    // A failback may have ended in the loss of this cloud.
     if clouds.group(sibling) == sibling_group {
         clouds.configure(sibling, "set-failover", "--standby-for").await;
     }

@@ -16,31 +16,36 @@ pub enum Rescue {
     At(usize),
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Careful,
+    Forced,
+}
+
 /// Tries `first`, and then each copy that a refusal names and that is among `left`. Returns the way that
 /// worked.
 ///
-/// A takeover by hand always needs `--force`. It is forced only when it names no other copy that is left, so
-/// it has no excuse for losing a write that the level covers.
+/// A takeover by hand always needs `--force`. It is forced only after the copies that it names have refused
+/// too, so it has no excuse for losing a write that the level covers. A recovery is never forced.
 pub async fn rescue(clouds: &Clouds, database: &Database, first: Rescue, left: &[Rescue]) -> Rescue {
-    let mut untried = left.to_vec();
-    let mut way = first;
+    let mut tried = vec![(Rescue::Recovery, Mode::Forced)];
+    let (mut way, mut mode) = (first, Mode::Careful);
     loop {
-        untried.retain(|other| *other != way);
-        let Err(refusal) = attempt(clouds, database, way, "").await else {
+        tried.push((way, mode));
+        let Err(refusal) = attempt(clouds, database, way, mode).await else {
             return way;
         };
-        if let Some(better) = untried.iter().find(|other| names(clouds, &refusal, **other)) {
-            clouds.journal.note(format_args!("refused: {refusal}"));
-            way = *better;
-            continue;
-        }
-        assert!(
-            way != Rescue::Recovery,
-            "the recovery names no other copy: {refusal}"
-        );
-        let forced = attempt(clouds, database, way, " --force").await;
-        forced.unwrap_or_else(|error| panic!("the takeover of {database} failed: {error}"));
-        return way;
+        clouds
+            .journal
+            .note(format_args!("{}", refusal.replace('\n', " ")));
+        let named = || left.iter().filter(|other| names(clouds, &refusal, **other));
+        let careful = named().map(|other| (*other, Mode::Careful));
+        let forced = [&way]
+            .into_iter()
+            .chain(named())
+            .map(|other| (*other, Mode::Forced));
+        let next = careful.chain(forced).find(|next| !tried.contains(next));
+        (way, mode) = next.unwrap_or_else(|| panic!("{database} cannot be rescued: {refusal}"));
     }
 }
 
@@ -52,7 +57,7 @@ fn names(clouds: &Clouds, refusal: &str, way: Rescue) -> bool {
     refusal.contains(BETTER_COPY) && refusal.contains(&name)
 }
 
-async fn attempt(clouds: &Clouds, database: &Database, way: Rescue, options: &str) -> Result<(), String> {
+async fn attempt(clouds: &Clouds, database: &Database, way: Rescue, mode: Mode) -> Result<(), String> {
     let Rescue::At(taker) = way else {
         clouds
             .journal
@@ -62,6 +67,7 @@ async fn attempt(clouds: &Clouds, database: &Database, way: Rescue, options: &st
         return output(recover).await.map(drop);
     };
     let site = &clouds.servers[taker].site;
+    let options = if mode == Mode::Forced { " --force" } else { "" };
     let command = format!("promote {} --target-group {}{options}", database.name, site.group);
     clouds.journal.note(format_args!("{command}"));
     site.db(&command).await?;
