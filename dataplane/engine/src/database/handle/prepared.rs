@@ -17,7 +17,25 @@ use uuid::Uuid;
 /// The pause while another resolution is in flight.
 const RETRY: Duration = Duration::from_millis(2);
 
+/// How long a drop waits. A participant aborts by itself well before that, if the object store answers.
+const DROP_WAIT: Duration = Duration::from_secs(10);
+
 impl Database {
+    /// Waits until no transaction is prepared, and refuses further ones until the result is dropped. Returns `None`
+    /// if a transaction stays undecided.
+    ///
+    /// INVARIANT: a drop follows the outcome of a prepared transaction. The other databases may have committed
+    /// theirs, and an undrop would lack this part. Tested by `a_drop_waits_for_a_prepared_transaction`.
+    pub(crate) async fn settle_for_drop(&self) -> Option<impl Sized + use<'_>> {
+        let refusal = self.queue.refuse_prepares();
+        let settled = async {
+            while self.queue.is_undecided() && self.group.serves() {
+                sleep(RETRY).await;
+            }
+        };
+        timeout(DROP_WAIT, settled).await.ok().map(|()| refusal)
+    }
+
     /// INVARIANT: a strong read waits for a prepared transaction, whose client may already know that it has committed.
     /// Tested by `a_transaction_outlives_its_coordinator`.
     pub(super) async fn wait_for_decision(&self) -> Result<(), Error> {

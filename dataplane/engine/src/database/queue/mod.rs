@@ -104,6 +104,8 @@ struct State {
     head: Head,
     jobs: WaitQueue<Job>,
     is_write_locked: bool,
+    /// The drops that are under way. No transaction is prepared meanwhile.
+    drops: usize,
     /// The head's commit count when the current request started on an SQL thread. While the count is
     /// unchanged, the pending batch has only commits of other requests.
     runs_on: Option<u64>,
@@ -219,6 +221,7 @@ impl Queue {
                 head,
                 jobs: WaitQueue::default(),
                 is_write_locked: false,
+                drops: 0,
                 runs_on: None,
                 commits: None,
                 is_driven: false,

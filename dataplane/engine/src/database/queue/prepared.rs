@@ -16,7 +16,26 @@ use uuid::Uuid;
 /// LIMIT: the pages of a prepared transaction, which are one record in one log entry.
 const BYTES_MAX: usize = 4 << 20;
 
+/// No transaction is prepared while this exists.
+struct Dropping<'a>(&'a Queue);
+
+impl Drop for Dropping<'_> {
+    fn drop(&mut self) {
+        self.0.state.lock().drops -= 1;
+    }
+}
+
 impl Queue {
+    /// Refuses to prepare transactions until the result is dropped.
+    pub(in crate::database) fn refuse_prepares(&self) -> impl Sized + use<'_> {
+        self.state.lock().drops += 1;
+        Dropping(self)
+    }
+
+    pub(in crate::database) fn is_undecided(&self) -> bool {
+        self.awaits_decision(&self.state.lock().head)
+    }
+
     /// Whether a transaction is prepared, or one of its two commits is on its way.
     pub(super) fn awaits_decision(&self, head: &Head) -> bool {
         self.database.prepared().is_some() || head.record(Prepared::KEY).is_some()
@@ -40,6 +59,9 @@ impl Queue {
             key.seal_record(&mut record);
         }
         let state = &mut *self.state.lock();
+        if state.drops > 0 {
+            return Err(Error::new(Code::TransactionBusy, "the database is being dropped"));
+        }
         let head = &mut state.head;
         self.rebase(head);
         // The pages would not fit what another leader has written since.

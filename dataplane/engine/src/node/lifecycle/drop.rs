@@ -43,12 +43,30 @@ const FLUSH_MAX: Duration = Duration::from_secs(20);
 /// Databases that are purged at once: each is some seven requests in a row.
 pub(in crate::node) const PURGES_AT_ONCE: usize = 16;
 
+/// Whether an undrop may follow a drop.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::node) enum Undrop {
+    Possible,
+    /// The database is being erased, so its last changes do not matter.
+    Excluded,
+}
+
 impl Hosted {
-    /// See [`Node::drop_database`](crate::node::Node::drop_database).
-    pub(in crate::node) async fn drop_database(
+    /// Drops a database for its erasure.
+    pub(super) async fn drop_database(
         &self,
         meant: Meant<'_>,
         databases: &Databases,
+    ) -> Result<DatabaseInfo, LifecycleError> {
+        self.drop_with(meant, databases, Undrop::Excluded).await
+    }
+
+    /// See [`Node::drop_database`](crate::node::Node::drop_database).
+    pub(in crate::node) async fn drop_with(
+        &self,
+        meant: Meant<'_>,
+        databases: &Databases,
+        undrop: Undrop,
     ) -> Result<DatabaseInfo, LifecycleError> {
         self.check_takes_changes()?;
         let database = self.find_meant(meant).await?;
@@ -65,9 +83,20 @@ impl Hosted {
         };
         check()?;
         self.check_owns(&database).await?;
+        let handle = databases.open(Arc::clone(&self.group), &database);
+        let undecided = || LifecycleError::Undecided(database.name.clone());
+        let _refuses_prepares = match undrop {
+            Undrop::Possible => Some(handle.settle_for_drop().await.ok_or_else(undecided)?),
+            Undrop::Excluded => None,
+        };
         let flushed = tokio::time::timeout(FLUSH_MAX, self.flush_for_undrop(&database, databases));
         let _write_lock = flushed.await;
         check()?;
+        // Another member may have led meanwhile.
+        if undrop == Undrop::Possible && database.prepared().is_some() {
+            self.group.check_leads()?;
+            return Err(undecided());
+        }
         fail::fail_point!("lifecycle::before_drop");
         let drop = entry::Drop {
             database: Bytes::copy_from_slice(database.id.as_bytes()),

@@ -36,6 +36,11 @@ pub enum LifecycleError {
     /// The database must not be dropped.
     #[error("database \"{0}\" is protected against a drop; lift that first, with `orion db unprotect {0}`")]
     Protected(DatabaseName),
+    /// A transaction across databases has no outcome yet.
+    #[error(
+        "database \"{0}\" waits for the decision of a transaction across databases; nothing was done, try again"
+    )]
+    Undecided(DatabaseName),
     /// A database cannot have the requested controls.
     #[error("{0}")]
     Controls(String),
@@ -127,6 +132,7 @@ impl LifecycleError {
                 Code::Fenced
             }
             LifecycleError::Moved(..) => Code::Moved,
+            LifecycleError::Undecided(_) => Code::TransactionBusy,
             LifecycleError::Full(_) => Code::Quota,
             LifecycleError::Protected(_) | LifecycleError::Shared(..) => Code::ObjectConflict,
             LifecycleError::Holds(_)

@@ -156,7 +156,9 @@ impl Node {
         database: impl Into<Meant<'_>>,
     ) -> Result<DatabaseInfo, LifecycleError> {
         let meant = database.into();
-        self.of(meant.name).drop_database(meant, &self.databases).await
+        self.of(meant.name)
+            .drop_with(meant, &self.databases, super::drop::Undrop::Possible)
+            .await
     }
 
     /// Frees the name of a dropped database whose drop was interrupted.
