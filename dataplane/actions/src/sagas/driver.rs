@@ -5,14 +5,19 @@
 //!
 //! INVARIANT: the archive has a saga before its first step, and its turn before its first compensation. Tested by
 //! `transfers_keep_their_sum_through_kills_moves_and_a_takeover`.
+//!
+//! INVARIANT: a step is skipped only if its database is known to be dropped. A database that is merely not found
+//! may live on other servers. Tested by `a_saga_skips_only_a_database_that_was_dropped`.
 
 use super::{Definition, KEPT_MS, Saga, State, Step, job};
 use crate::calls::Call;
 use crate::rows::{decode, encode, text};
 use crate::{Backoff, Server, run};
-use orion_api::Code;
+use orion_api::{Code, DatabaseId, DatabaseName, Epoch};
+use orion_core::error_chain;
 use orion_engine::database::{Access, Database};
 use orion_session::Error;
+use orion_storage::owner::{self, Chains};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -85,15 +90,23 @@ async fn step(server: &Server, home: &Database, saga: &mut Saga) -> Result<(), E
                 statements: part.statements,
             },
         };
-        let failure: Option<String> = match server.ask(&session, Call::Saga(call)).await {
-            // A dropped database takes no step, and has none to undo.
-            Err(error) if error.code == Code::DatabaseNotFound => Some(error.message),
-            result => {
-                result.map_err(|it| Error::new(it.code, format!("step {}: {}", index + 1, it.message)))?
+        let id = authority.databases[index];
+        let answer = match server.ask(&session, Call::Saga(call)).await {
+            Err(error) if error.code == Code::DatabaseNotFound => {
+                let dropped = check_dropped(server, home, &part.database, id).await;
+                dropped.map(|()| Some(format!("database \"{}\" was dropped", part.database)))
             }
+            answer => answer,
         };
+        let failure: Option<String> =
+            answer.map_err(|it| Error::new(it.code, format!("step {}: {}", index + 1, it.message)))?;
         match failure {
-            _ if undoes => saga.step -= 1,
+            None if undoes => saga.step -= 1,
+            Some(why) if undoes => {
+                let note = format!("; step {} was not undone, because {why}", index + 1);
+                saga.cause.get_or_insert_default().push_str(&note);
+                saga.step -= 1;
+            }
             None => saga.step += 1,
             Some(why) => {
                 (saga.state, saga.cause) = (State::Compensating, Some(format!("step {}: {why}", index + 1)))
@@ -108,6 +121,51 @@ async fn step(server: &Server, home: &Database, saga: &mut Saga) -> Result<(), E
         state => state,
     };
     Ok(())
+}
+
+/// Fails unless there is evidence that a database was dropped.
+async fn check_dropped(
+    server: &Server,
+    home: &Database,
+    name: &DatabaseName,
+    id: DatabaseId,
+) -> Result<(), Error> {
+    let groups = server.node.upgrade().ok_or_else(Error::moving)?.groups.all();
+    if groups.iter().any(|group| group.catalog.has_tombstone(id)) {
+        return Ok(());
+    }
+    let unavailable = |error| Error::new(Code::Unavailable, error_chain::text(&error));
+    let place = match server.chains.current(id).await.map_err(unavailable)? {
+        Some(owner) if owner.is_dropped() => return Ok(()),
+        Some(owner) => format!("it was last known in group \"{}\"", owner.group),
+        None if was_purged(&server.chains, home, name, id)
+            .await
+            .map_err(unavailable)? =>
+        {
+            return Ok(());
+        }
+        None => "it is not in this object-store root".to_owned(),
+    };
+    let message = format!(
+        "database \"{name}\" cannot be reached from this server, and is not known to be dropped: {place}; \
+         the saga goes on once both databases are on one server or in one fleet"
+    );
+    Err(Error::new(Code::DatabaseNotFound, message))
+}
+
+/// Whether a database without an owner chain was purged. The chain of its name outlasts a purge. A standby that
+/// was removed leaves the same traces, but only in a root that the saga's home has come to from another one.
+async fn was_purged(
+    chains: &Chains,
+    home: &Database,
+    name: &DatabaseName,
+    id: DatabaseId,
+) -> Result<bool, owner::Error> {
+    if !chains.was_released_lately(name, id).await? {
+        return Ok(false);
+    }
+    let owners = chains.owners_in_root(home.id()).await?;
+    Ok(owners.first().is_some_and(|first| first.epoch == Epoch(1)))
 }
 
 /// Returns false if the stored saga is no longer as it was `before`.

@@ -3,7 +3,7 @@
 use super::transfers::{BALANCE, open_account, saga, transaction};
 use super::{Api, integer};
 use crate::fleet::{fail_over, member};
-use crate::site::{Root, eventually};
+use crate::site::{Root, Site, eventually};
 use orion_api::Code;
 use serde_json::json;
 
@@ -132,4 +132,94 @@ async fn a_saga_waits_for_a_database_and_compensates_after_a_failure() {
         (994, 1006)
     );
     assert_eq!(api.ok("GET /copy/sagas", "").await[0]["state"], "paused");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drop_waits_for_a_prepared_transaction() {
+    let root = Root::new().await;
+    let (a, b) = tokio::join!(member(&root, "a", "off", ""), member(&root, "b", "off", ""));
+    open_account(&a, "x", "a").await;
+    open_account(&a, "y", "b").await;
+    let api = Api::at(a.url(), None);
+    // An open transaction in the second database keeps the first one prepared.
+    let mut stream = b.admin().with_database("y").stream();
+    stream.sequence("BEGIN IMMEDIATE").await.expect("the write lock");
+    let before = a.database("x").await.version;
+    let transfer = api.send("POST /v1/transaction", transaction("t", "y", "x", 7));
+    let drop_meanwhile = async {
+        eventually("x has prepared", async || {
+            (a.database("x").await.version > before).then_some(()).ok_or(())
+        })
+        .await;
+        let mut dropping = std::pin::pin!(a.db("drop x"));
+        let early = tokio::time::timeout(std::time::Duration::from_millis(700), &mut dropping).await;
+        assert!(early.is_err(), "the drop did not wait: {early:?}");
+        drop(stream.close().await);
+        dropping.await.expect("dropped");
+    };
+    let (outcome, ()) = tokio::join!(transfer, drop_meanwhile);
+    a.db("undrop x").await.expect("undropped");
+    // On a slow machine, x may have given up.
+    let amount = if outcome.is_ok() { 7 } else { 0 };
+    assert_eq!(
+        (integer(&a, "x", BALANCE).await, integer(&a, "y", BALANCE).await),
+        (1000 + amount, 1000 - amount),
+        "{outcome:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_saga_skips_only_a_database_that_was_dropped() {
+    let root = Root::new().await;
+    let (us, eu) = tokio::join!(root.site("us"), root.site("eu"));
+    for database in ["home", "x", "y", "erased", "dropped"] {
+        open_account(&us, database, "us").await;
+    }
+    let (at_us, at_eu) = (Api::at(us.url(), None), Api::at(eu.url(), None));
+    // This holds each saga at its second step.
+    us.db("block y --writes --reason waiting").await.expect("blocked");
+    for id in ["x", "erased", "dropped"] {
+        at_us
+            .ok(&format!("PUT /home/sagas/{id}"), saga(id, "y", id, 7))
+            .await;
+    }
+    for id in ["x", "erased", "dropped"] {
+        at_us
+            .until(&format!("/home/sagas/{id}"), |it| it["applied_steps"] == 1)
+            .await;
+    }
+    us.db("block y --writes --reason waiting").await.expect("blocked");
+    drop(stream.close().await);
+    let move_to = async |from: &Site, database: &str, group: &str, to: &Site| {
+        let command = format!("move {database} --target-group {group} --target-url {}", to.url());
+        from.db(&command).await.expect("moved");
+    };
+    move_to(&us, "home", "eu", &eu).await;
+    let waiting = at_eu
+        .until("/home/sagas/x", |it| {
+            it["error"].to_string().contains("group \\\"us\\\"")
+        })
+        .await;
+    assert_eq!(waiting["state"], "running");
+
+    us.db("drop erased --erase").await.expect("erased");
+    us.db("drop dropped").await.expect("dropped");
+    us.db("drop y").await.expect("dropped");
+    for id in ["erased", "dropped"] {
+        let ended = at_eu
+            .until(&format!("/home/sagas/{id}"), |it| it["state"] == "compensated")
+            .await;
+        assert!(
+            ended["cause"].to_string().contains("step 1 was not undone"),
+            "{ended}"
+        );
+    }
+    let is_held =
+        |it: &serde_json::Value| it["state"] == "compensating" && it["error"].to_string().contains("step 1");
+    at_eu.until("/home/sagas/x", is_held).await;
+    move_to(&us, "x", "eu", &eu).await;
+    at_eu
+        .until("/home/sagas/x", |it| it["state"] == "compensated")
+        .await;
+    assert_eq!(integer(&eu, "x", BALANCE).await, 1000);
 }
