@@ -1,9 +1,9 @@
 //! A [`Selection`]: the databases that a command for many of them works on.
 
 use anyhow::ensure;
-use orion_api::GroupName;
 use orion_api::admin::{Database, DatabaseState, ListDatabases};
-use orion_api::client::Client;
+use orion_api::client::{Client, Error};
+use orion_api::{Code, DatabaseName, GroupName};
 
 /// The conditions that the databases must meet.
 #[derive(Clone, Debug, clap::Args)]
@@ -44,4 +44,14 @@ impl Selection {
         );
         Ok(all)
     }
+}
+
+/// Whether a request has failed because its database was dropped after it was listed. "Not found" alone does not
+/// show that, since the database may have moved to other servers.
+pub(super) async fn was_dropped(client: &Client, name: &DatabaseName, error: Option<&Error>) -> bool {
+    if error.and_then(Error::code) != Some(Code::DatabaseNotFound) {
+        return false;
+    }
+    let found = client.get_database(name).await;
+    found.is_ok_and(|database| database.state == DatabaseState::Dropped)
 }

@@ -1,9 +1,10 @@
 //! `orion db export --format parquet` and `iceberg`: passes the snapshots of the changed databases to a [`Lake`].
 
 use super::Interrupted;
-use super::export::{download_with, is_gone};
+use super::export::download_with;
 use super::object::Object;
 use crate::cli::output::warn;
+use crate::cli::selection::was_dropped;
 use anyhow::{Context, anyhow, ensure};
 use futures::StreamExt;
 use indicatif::ProgressBar;
@@ -93,8 +94,12 @@ pub(super) async fn export(
     changed.sort_by_key(|it| std::cmp::Reverse(it.size_bytes));
     let (first, others) = changed.split_at(changed.len().min(1));
     let exports = [first, others].map(|part| {
-        let exports =
-            futures::stream::iter(part).map(|it| async move { (&it.name, add(client, it, lake).await) });
+        let exports = futures::stream::iter(part).map(|it| async move {
+            let added = add(client, it, lake).await;
+            let failure = added.as_ref().err().and_then(anyhow::Error::downcast_ref);
+            let is_gone = was_dropped(client, &it.name, failure).await;
+            (&it.name, added, is_gone)
+        });
         exports.buffer_unordered(AT_ONCE)
     });
     let (mut exports, mut exported, mut failed) = (futures::stream::iter(exports).flatten(), 0, 0);
@@ -106,11 +111,11 @@ pub(super) async fn export(
         };
         match next {
             None => break None,
-            Some((_, Ok(()))) => exported += 1,
-            Some((name, Err(error))) if is_gone(&error) => {
+            Some((_, Ok(()), _)) => exported += 1,
+            Some((name, Err(error), true)) => {
                 writeln!(stderr(), "orion: skipped database \"{name}\": {error}")?
             }
-            Some((name, Err(error))) => {
+            Some((name, Err(error), false)) => {
                 failed += 1;
                 writeln!(
                     stderr(),

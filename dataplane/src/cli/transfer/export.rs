@@ -3,12 +3,12 @@
 use super::datasets;
 use super::object::Object;
 use super::{Interrupted, byte_progress, show_total, unless_interrupted};
-use crate::cli::selection::Selection;
+use crate::cli::selection::{Selection, was_dropped};
 use anyhow::{Context, bail, ensure};
 use indicatif::ProgressBar;
 use k8s_openapi::jiff::Timestamp;
-use orion_api::client::{Client, Error};
-use orion_api::{Code, DatabaseName, Kind};
+use orion_api::client::Client;
+use orion_api::{DatabaseName, Kind};
 use orion_core::durable::{folder_of, sync_name};
 use orion_core::signals::Signals;
 use std::fs::File;
@@ -110,7 +110,10 @@ async fn export_all(
         match outcome {
             Ok(()) => exported += 1,
             Err(error) if error.is::<Interrupted>() => return Err(error),
-            Err(error) if is_gone(&error) || (options.skip_existing && error.is::<Exists>()) => {
+            Err(error)
+                if was_dropped(client, name, error.downcast_ref()).await
+                    || (options.skip_existing && error.is::<Exists>()) =>
+            {
                 writeln!(stderr(), "orion: skipped database \"{name}\": {error}")?
             }
             Err(error) => {
@@ -126,11 +129,6 @@ async fn export_all(
         stderr(),
         "Exported {exported} of {total} databases to {prefix}."
     )?)
-}
-
-/// Whether the database was dropped after it was listed.
-pub(super) fn is_gone(error: &anyhow::Error) -> bool {
-    error.downcast_ref::<Error>().and_then(Error::code) == Some(Code::DatabaseNotFound)
 }
 
 /// Fills in the placeholders. A misspelled one is refused, because every run would then use the same prefix.

@@ -6,11 +6,12 @@ mod report;
 use super::long_writes::with_progress;
 use crate::cli::hint;
 use crate::cli::output::Format;
+use crate::cli::selection::was_dropped;
 use anyhow::{Context, anyhow, bail};
 use futures::StreamExt;
 use orion_api::admin::{DatabaseState, Selector};
 use orion_api::client::{self, Client};
-use orion_api::{Code, DatabaseName, GroupName, Kind};
+use orion_api::{DatabaseName, GroupName, Kind};
 use orion_core::signals::Signals;
 use orion_migrate::{Error, FileName, Migrations, Runner};
 use progress::Progress;
@@ -234,13 +235,15 @@ impl Fleet<'_> {
                 .map(|file| (file.to_string(), &self.sql[file][..]))
                 .collect();
         }
-        let is_gone =
-            |error: &Error| error.request().and_then(client::Error::code) == Some(Code::DatabaseNotFound);
+        let failure = result
+            .as_ref()
+            .and_then(|result| result.as_ref().err()?.request());
+        let is_gone = self.options.is_fleet() && was_dropped(self.client, &report.database, failure).await;
         report.state = match result {
             Some(Ok(files)) if files.is_empty() => State::UpToDate,
             Some(Ok(_)) if self.options.dry_run => State::Pending,
             Some(Ok(_)) => State::Migrated,
-            Some(Err(error)) if self.options.is_fleet() && is_gone(&error) => State::Dropped,
+            Some(Err(_)) if is_gone => State::Dropped,
             Some(Err(error)) => {
                 report.hint = hint_for(&error);
                 report.error = Some(error.to_string());

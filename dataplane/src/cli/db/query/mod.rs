@@ -4,13 +4,13 @@ mod output;
 
 use crate::cli::hint;
 use crate::cli::output::Format;
-use crate::cli::selection::Selection;
+use crate::cli::selection::{Selection, was_dropped};
 use crate::cli::shell::render::Mode;
 use anyhow::{bail, ensure};
 use futures::StreamExt;
-use orion_api::client::{Client, Error, SqlOptions};
+use orion_api::DatabaseName;
+use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::{Statement, StatementResult};
-use orion_api::{Code, DatabaseName};
 use orion_sqlite::sql::words;
 use output::Output;
 use std::cell::RefCell;
@@ -82,7 +82,7 @@ pub(super) async fn run(
             Err(Failure::Output(error)) => return Err(error),
             Err(Failure::Database(error)) => {
                 output.borrow_mut().withdraw(name)?;
-                let is_dropped = error.downcast_ref().and_then(Error::code) == Some(Code::DatabaseNotFound);
+                let is_dropped = was_dropped(client, name, error.downcast_ref()).await;
                 let (verb, why) = (
                     if is_dropped { "was skipped" } else { "failed" },
                     orion_core::error_chain::text(&*error),
