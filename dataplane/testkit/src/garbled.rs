@@ -2,8 +2,8 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{
     CopyOptions, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
@@ -23,6 +23,10 @@ pub struct Garbled {
     pub overwrites: bool,
     /// Writes of objects with this name or this extension fail.
     pub refuses: Option<String>,
+    /// Listings lack the objects and folders whose paths have this text.
+    pub unlisted: Mutex<Option<String>>,
+    /// Tables are acknowledged, but stored with a flipped bit.
+    pub damages_tables: bool,
     /// Reads of these wait, each with a receiver.
     pub held: watch::Sender<Vec<Path>>,
 }
@@ -35,8 +39,15 @@ impl Garbled {
             next: Mutex::default(),
             overwrites: false,
             refuses: None,
+            unlisted: Mutex::default(),
+            damages_tables: false,
             held: watch::Sender::default(),
         }
+    }
+
+    fn lists(&self) -> impl Fn(&Path) -> bool + use<> {
+        let unlisted = self.unlisted.lock().clone();
+        move |path| unlisted.as_ref().is_none_or(|text| !path.as_ref().contains(text))
     }
 
     fn is_next(&self, path: &Path) -> bool {
@@ -64,6 +75,11 @@ impl ObjectStore for Garbled {
         } else {
             options
         };
+        if self.damages_tables && path.extension() == Some("sst") {
+            let mut content = Bytes::from(payload).to_vec();
+            content[0] ^= 1;
+            return self.inner.put_opts(path, content.into(), options).await;
+        }
         self.inner.put_opts(path, payload, options).await
     }
 
@@ -100,11 +116,16 @@ impl ObjectStore for Garbled {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.inner.list(prefix)
+        let lists = self.lists();
+        let is_listed = move |meta: &ObjectMeta| std::future::ready(lists(&meta.location));
+        self.inner.list(prefix).try_filter(is_listed).boxed()
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        self.inner.list_with_delimiter(prefix).await
+        let (mut listed, lists) = (self.inner.list_with_delimiter(prefix).await?, self.lists());
+        listed.objects.retain(|meta| lists(&meta.location));
+        listed.common_prefixes.retain(lists);
+        Ok(listed)
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {

@@ -15,7 +15,7 @@ use crate::calls::Call;
 use crate::request::{Reply, Request, check_writes, json};
 use crate::rows::{abort, decode, encode, integer, select, text};
 use crate::statements::{self, Statement};
-use crate::{Server, invalid, keeper, now_ms};
+use crate::{Server, invalid, keeper};
 use axum::Router;
 use axum::routing::get;
 use base64::Engine;
@@ -207,7 +207,7 @@ async fn start(mut request: Request) -> Reply {
         );
     }
     keeper::set_alarm(&request.server, &home).await?;
-    let started_ms = now_ms();
+    let started_ms = home.group().pages.bases.clock().latest_ms().cast_signed();
     let new = Saga {
         id: request.name.clone(),
         database_id: home.id(),

@@ -21,7 +21,7 @@ use orion_api::GroupName;
 use orion_api::admin::END_FORMAT;
 use orion_core::entry::{End, Kind};
 use orion_core::error_chain;
-use orion_group::archive::retained;
+use orion_group::archive::retained::{self, Copied};
 use orion_group::group;
 use orion_storage::owner::{Location, Retained};
 use std::error::Error;
@@ -54,7 +54,7 @@ impl Archivers {
 }
 
 /// The outcome of copying an ended group's archive. That can take longer than a request, so it has a task.
-pub(super) type Keeping = Shared<BoxFuture<'static, Result<(), String>>>;
+pub(super) type Keeping = Shared<BoxFuture<'static, Result<Option<Arc<Copied>>, String>>>;
 
 type IsInherited<'a> = &'a (dyn Fn(&group::Database) -> bool + Sync);
 
@@ -191,22 +191,22 @@ impl Hosted {
                 self.group.pages.bases.delete_base(id, copy.base).await?;
             }
         }
-        self.keep_history().await?;
+        let copy = self.keep_history().await?;
         let name = self.group.name.as_str();
         let begun = self
             .chains
             .founding_path(&self.group.name, self.group.incarnation);
-        for area in ["archive", "groups"] {
+        for (area, copy) in [("archive", copy.as_deref()), ("groups", None)] {
             let path = Path::from_iter([area, name]);
             // A request that was given up may have written something after the first list.
-            while self.store.delete_below(&path, |path| *path != begun).await? > 0 {}
+            while retained::delete_originals(&self.store, &path, &begun, copy).await? > 0 {}
         }
         Ok(self.store.delete_all(vec![begun]).await?)
     }
 
     /// Retains the archive if a database needs it. Also sweeps those of other groups, because this group may
     /// be the last one in the root.
-    async fn keep_history(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
+    async fn keep_history(&self) -> Result<Option<Arc<Copied>>, Box<dyn Error + Send + Sync>> {
         let group = self.group.name.clone();
         let Some(founder) = self.chains.founder(&group, self.group.incarnation).await? else {
             return Err("another member has deleted it meanwhile".into());
@@ -223,7 +223,8 @@ impl Hosted {
                 let kept = retained::keep(&store, &archive).await;
                 kept.map_err(|error| error_chain::text(&error))?;
                 history::sweep(&bases).await;
-                Ok(())
+                let copy = Copied::list(&store, &archive).await;
+                Ok(copy.map_err(|error| error_chain::text(&error))?.map(Arc::new))
             }));
             let outcome = task.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string())));
             outcome.boxed().shared()

@@ -16,6 +16,7 @@ use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
 use orion_storage::owner::{Cause, Chains, Incarnation, Location, Owner, Retained, Taking};
 use orion_storage::store::Store;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
@@ -50,6 +51,55 @@ async fn copy_all(from: &Store, to: &Store, prefix: &Path) -> Result<(), Error> 
     let copied: HashSet<Path> = to.list(prefix).await?.into_iter().collect();
     let mut paths = from.list(prefix).await?;
     paths.retain(|path| !copied.contains(path));
+    copy_each(from, to, paths).await
+}
+
+/// Deletes the objects below `prefix` of a group that has ended, except for `stays`, and returns their number.
+/// `copy` is the folder of the retained copy, if those objects need one.
+///
+/// INVARIANT: an object is deleted only once its copy has been seen or written, because the listing from
+/// which the copy was made may have lacked it. Tested by `an_object_that_the_copy_lacks_is_copied_before_it_goes`.
+pub async fn delete_originals(
+    store: &Store,
+    prefix: &Path,
+    stays: &Path,
+    copy: Option<&Copied>,
+) -> Result<usize, Error> {
+    let uncopied = Mutex::new(Vec::new());
+    let goes = |path: &Path| {
+        let is_safe = copy.is_none_or(|copy| copy.paths.contains(path));
+        uncopied.lock().extend((!is_safe).then(|| path.clone()));
+        is_safe && path != stays
+    };
+    let deleted = store.delete_below(prefix, goes).await?;
+    let uncopied = uncopied.into_inner();
+    if let Some(copy) = copy {
+        copy_each(store, &copy.store, uncopied.clone()).await?;
+        store.delete_all(uncopied.clone()).await?;
+    }
+    Ok(deleted + uncopied.len())
+}
+
+/// The objects that the copy of an archive is known to have.
+pub struct Copied {
+    store: Store,
+    paths: HashSet<Path>,
+}
+
+impl Copied {
+    /// Lists the copy of an archive. Returns `None` if it is not retained.
+    pub async fn list(store: &Store, retained: &Retained) -> Result<Option<Copied>, Error> {
+        let is_retained = Chains::new(store.clone()).is_retained(retained).await?;
+        let Some(folder) = retained.folder().filter(|_| is_retained) else {
+            return Ok(None);
+        };
+        let store = store.below(&folder);
+        let paths = store.list(&"archive".into()).await?.into_iter().collect();
+        Ok(Some(Copied { store, paths }))
+    }
+}
+
+async fn copy_each(from: &Store, to: &Store, paths: Vec<Path>) -> Result<(), Error> {
     let copy = |path: Path| async move {
         if let Some(content) = from.get(&path).await? {
             to.put_if_absent(&path, content).await?;
@@ -130,6 +180,26 @@ mod tests {
     use super::*;
     use orion_storage::owner::Recovered;
     use uuid::Uuid;
+
+    #[tokio::test]
+    async fn an_object_that_the_copy_lacks_is_copied_before_it_goes() {
+        let (store, prefix) = (Store::memory(), Path::from("archive/us"));
+        let paths = ["1", "2"].map(|name| prefix.clone().join(name));
+        for path in &paths {
+            store.put_if_absent(path, "x".into()).await.expect("put");
+        }
+        let copy = Copied {
+            store: store.below(&"copy".into()),
+            paths: HashSet::from([paths[0].clone()]),
+        };
+        copy_each(&store, &copy.store, paths[..1].to_vec())
+            .await
+            .expect("copied");
+        let deleted = delete_originals(&store, &prefix, &Path::default(), Some(&copy)).await;
+        assert_eq!(deleted.expect("deleted"), 2);
+        assert_eq!(store.list(&prefix).await.expect("listed"), []);
+        assert_eq!(copy.store.list(&prefix).await.expect("listed"), paths);
+    }
 
     #[tokio::test]
     async fn a_sweep_spares_a_later_group_of_the_same_name() {

@@ -330,7 +330,8 @@ async fn give_back(hosted: &Hosted, mirror: &Mirror) -> Result<(), StepError> {
         .await?
         .is_some_and(|it| it.cause == Cause::OtherRoot);
     if was_never_here && hosted.group.catalog.get(id).is_none() && bases.numbers(id).await?.is_empty() {
-        bases.purge(id).await?;
+        // A purge would delete a standby's copy that the listing has lacked.
+        chains.delete_owners(id).await?;
     }
     Ok(())
 }

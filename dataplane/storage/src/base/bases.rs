@@ -263,18 +263,19 @@ impl Bases {
     /// Lists the checkpoints that [`Writer::checkpoint`] created in this base and that still exist, oldest
     /// first.
     pub async fn checkpoints(&self, database: DatabaseId, epoch: Epoch) -> Result<Vec<Checkpoint>, Error> {
-        let dated = self.dated_checkpoints(database, epoch).await?;
-        Ok(dated.into_iter().map(|(checkpoint, _)| checkpoint).collect())
+        super::garbage::checkpoints(self, database, epoch).await
     }
 
     /// Like [`Bases::checkpoints`], with a time in Unix milliseconds by which each existed. That is the end of
-    /// the second of its creation, because a manifest records whole seconds.
+    /// the second of its creation, because a manifest records whole seconds. Deletions may rely on the result.
     pub async fn dated_checkpoints(
         &self,
         database: DatabaseId,
         epoch: Epoch,
     ) -> Result<Vec<(Checkpoint, u64)>, Error> {
-        super::garbage::checkpoints(self, database, epoch).await
+        let manifest = super::garbage::proven_manifest(self, (database, epoch)).await?;
+        let all = (manifest.iter()).flat_map(|it| super::checkpoint::all_in(it, database, epoch));
+        Ok(all.map(|kept| (kept.checkpoint, kept.made_ms + 999)).collect())
     }
 
     /// Deletes a checkpoint. A later collection removes its pages. This is idempotent, and works while a
@@ -376,6 +377,11 @@ impl Bases {
     pub(super) fn of_path(path: &str) -> Option<(DatabaseId, Epoch)> {
         let (database, base) = path.strip_prefix("db/")?.split_once('/')?;
         Some((database.parse().ok()?, Epoch(base.parse().ok()?)))
+    }
+
+    /// The base that an object belongs to.
+    pub(super) fn of_object(path: &Path) -> Option<(DatabaseId, Epoch)> {
+        Bases::of_path(Path::from_iter(path.parts().take(3)).as_ref())
     }
 
     /// SlateDB separates databases in a shared cache by this number. A collision is harmless, because cache

@@ -9,20 +9,23 @@
 //! The deletion of a clone repeats step 3 for its closed sources. A daily [sweep](Bases::sweep_pinned) does
 //! that for all of `pinned/`, because a clone also releases a source when it has merged away its tables.
 //!
-//! The key of a purged database is destroyed with its last object.
+//! The key of a purged database is destroyed after its last table. No step takes a listing for complete; see
+//! [`evidence`](super::evidence).
 //!
 //! CRASH: every step may be repeated. The newest manifest is deleted last, so the base stays closed, and its
 //! sources stay known, until nothing else is left. The rules are tested by the model
 //! `no_needed_table_is_deleted_and_none_stays`.
 
 use super::bases::{Bases, bounded};
-use super::{Error, Kind, garbage, sharing, survey};
+use super::{Error, Kind, garbage, survey};
 use bytes::Bytes;
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
+use parking_lot::Mutex;
 use slatedb::VersionedManifest;
 use slatedb::config::CheckpointOptions;
 use std::collections::{BTreeSet, HashSet};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 const CLOSED: &str = "closed";
 const PINNED: &str = "pinned";
@@ -51,12 +54,10 @@ impl Bases {
         let base = (database, base);
         let newest = match self.close(base).await {
             // Without a readable manifest, only this object tells whether a branch may need the tables.
-            Err(error) if error.kind() == Kind::Corrupt => {
-                match self.store().get(&sharing::branched(database)).await? {
-                    Some(_) => return Err(error),
-                    None => None,
-                }
-            }
+            Err(error) if error.kind() == Kind::Corrupt => match self.shared(database).await? {
+                Some(_) => return Err(error),
+                None => None,
+            },
             closed => closed?,
         };
         for (source, pin) in newest.iter().flat_map(garbage::sources) {
@@ -90,19 +91,72 @@ impl Bases {
     /// CRASH: the owner chain is deleted last. Its last entry is the tombstone, which explains any remaining
     /// objects until the purge is repeated.
     pub(super) async fn delete_database(&self, database: DatabaseId) -> Result<(), Error> {
-        let root = Path::from(format!("db/{database}"));
-        let owner = root.clone().join("owner");
-        let mut kept = vec![owner.clone()];
-        // A clone tends to have a higher number than its source, and its deletion spares the source a marker.
-        for base in self.numbers(database).await?.into_iter().rev() {
-            if !self.delete_unless_pinned(database, base).await? {
-                kept.push(Bases::path(database, base));
+        let (mut found, mut visited, mut gone) = (
+            self.known_bases(database).await?,
+            BTreeSet::new(),
+            BTreeSet::new(),
+        );
+        loop {
+            // A clone tends to have a higher number than its source, and its deletion spares the source a marker.
+            for base in found.into_iter().rev() {
+                if self.delete_unless_pinned(database, base).await? {
+                    gone.insert(base);
+                }
+                visited.insert(base);
+            }
+            found = &self.delete_remains(database, &gone).await? - &visited;
+            if found.is_empty() {
+                break;
             }
         }
-        let goes = |path: &Path| !kept.iter().any(|folder| path.prefix_matches(folder));
-        self.store().delete_below(&root, goes).await?;
-        self.store().delete_below(&owner, |_| true).await?;
+        self.chains().delete_owners(database).await?;
+        if self.shared(database).await?.is_some() && !self.has_bases(database).await? {
+            self.store()
+                .delete_all(vec![Bases::shared_path(database)])
+                .await?;
+        }
         Ok(())
+    }
+
+    /// Looks at a database's objects again. Deletes what is left of the bases that are `gone`, and returns the
+    /// other bases.
+    async fn delete_remains(
+        &self,
+        database: DatabaseId,
+        gone: &BTreeSet<Epoch>,
+    ) -> Result<BTreeSet<Epoch>, Error> {
+        let (root, first_owner) = (
+            Path::from(format!("db/{database}")),
+            self.chains().first_owner_path(database),
+        );
+        let (others, has_owner) = (Mutex::new(BTreeSet::new()), AtomicBool::new(false));
+        let (owners, shared) = (root.clone().join("owner"), Bases::shared_path(database));
+        let goes = |path: &Path| match Bases::of_object(path) {
+            Some((_, base)) if gone.contains(&base) => true,
+            Some((_, base)) => {
+                others.lock().insert(base);
+                false
+            }
+            None => {
+                has_owner.fetch_or(*path == first_owner, Relaxed);
+                !path.prefix_matches(&owners) && *path != shared
+            }
+        };
+        self.store().delete_below(&root, goes).await?;
+        if !has_owner.into_inner() {
+            self.expect_listed(first_owner).await?;
+        }
+        Ok(others.into_inner())
+    }
+
+    /// Whether a base of the database still has a manifest.
+    async fn has_bases(&self, database: DatabaseId) -> Result<bool, Error> {
+        for base in self.known_bases(database).await? {
+            if garbage::proven_manifest(self, (database, base)).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Destroys the key of a purged database, unless another database uses its tables. Returns false then.
@@ -117,22 +171,32 @@ impl Bases {
         Ok(true)
     }
 
-    /// Destroys the key of a database that has no objects left, not even its owner chain.
-    async fn destroy_unused_key(&self, database: DatabaseId) -> Result<(), Error> {
-        let folder = Path::from(format!("db/{database}"));
-        if self.keys().has_root_key() && self.store().list_some(&folder).await?.0.is_empty() {
+    /// Destroys the key of a database that has neither an owner chain nor a base, and deletes its last record.
+    async fn finish_purge(&self, database: DatabaseId) -> Result<(), Error> {
+        if self.chains().current(database).await?.is_some() {
+            return Ok(());
+        }
+        // An earlier release has deleted the record with the owner chain. Without it, an empty listing would pass.
+        self.note_shared(database, BTreeSet::new()).await?;
+        if self.has_bases(database).await? {
+            return Ok(());
+        }
+        if self.keys().has_root_key() {
             self.keys().destroy(database).await?;
         }
-        Ok(())
+        Ok(self
+            .store()
+            .delete_all(vec![Bases::shared_path(database)])
+            .await?)
     }
 
     /// Whether another database uses tables of this one.
     pub async fn is_shared(&self, database: DatabaseId) -> Result<bool, Error> {
         let (mut pins, mut own) = (HashSet::new(), HashSet::new());
-        for base in self.numbers(database).await? {
-            let newest = match garbage::newest_manifest(self, database, base).await {
+        for base in self.known_bases(database).await? {
+            let newest = match garbage::proven_manifest(self, (database, base)).await {
                 Err(error) if error.kind() == Kind::Corrupt => {
-                    return Ok(self.store().get(&sharing::branched(database)).await?.is_some());
+                    return Ok(self.shared(database).await?.is_some());
                 }
                 newest => newest?,
             };
@@ -144,7 +208,7 @@ impl Bases {
 
     /// Step 1. Returns the newest manifest. A base without checkpoints cannot be cloned, and stays open.
     async fn close(&self, base: Base) -> Result<Option<VersionedManifest>, Error> {
-        let newest = garbage::newest_manifest(self, base.0, base.1).await?;
+        let newest = garbage::proven_manifest(self, base).await?;
         if newest
             .as_ref()
             .is_none_or(|it| it.checkpoints().is_empty() || is_closed(it))
@@ -155,19 +219,19 @@ impl Bases {
             name: Some(CLOSED.to_owned()),
             ..CheckpointOptions::default()
         };
-        let admin = garbage::admin(self, base.0, base.1);
+        let admin = garbage::admin_for_deletions(self, base).build();
         let close = admin.create_detached_checkpoint(&options);
         bounded(base, "closing a base", self.0.options.write_timeout, close).await?;
-        garbage::newest_manifest(self, base.0, base.1).await
+        garbage::proven_manifest(self, base).await
     }
 
     /// Step 3 for a base with a marker. Returns whether the base is gone.
     async fn sweep(&self, base: Base) -> Result<bool, Error> {
-        let newest = garbage::newest_manifest(self, base.0, base.1).await?;
+        let newest = garbage::proven_manifest(self, base).await?;
         let pinned = BTreeSet::from_iter(newest.iter().flat_map(garbage::pins).map(|pin| pin.manifest_id));
         if pinned.is_empty() {
             self.delete_objects(base, newest.as_ref()).await?;
-            self.destroy_unused_key(base.0).await?;
+            self.finish_purge(base.0).await?;
             self.store().delete_all(vec![marker(base)]).await?;
             return Ok(true);
         }
@@ -197,9 +261,16 @@ impl Bases {
                 .join("manifest")
                 .join(format!("{:020}.manifest", it.id()))
         });
-        self.store()
-            .delete_below(&folder, |path| Some(path) != last.as_ref())
-            .await?;
+        let is_listed = AtomicBool::new(false);
+        let goes = |path: &Path| {
+            let is_last = Some(path) == last.as_ref();
+            is_listed.fetch_or(is_last, Relaxed);
+            !is_last
+        };
+        self.store().delete_below(&folder, goes).await?;
+        if let Some(last) = last.clone().filter(|_| !is_listed.into_inner()) {
+            self.expect_listed(last).await?;
+        }
         Ok(self.store().delete_all(Vec::from_iter(last)).await?)
     }
 }

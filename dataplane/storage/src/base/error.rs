@@ -2,6 +2,7 @@
 
 use super::Checkpoint;
 use crate::store::{self, Corruption};
+use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
 use orion_core::error_chain;
 use slatedb::{CloseReason, ErrorKind};
@@ -72,6 +73,12 @@ pub enum Error {
     /// The object store failed.
     #[error("object store")]
     Store(#[from] store::Error),
+    /// A record about the database could not be read or written.
+    #[error(transparent)]
+    Owner(#[from] crate::owner::Error),
+    /// A listing has lacked an object that exists, so it may lack others too.
+    #[error("a listing of the object store lacks {0}, which exists; the deletion will be repeated")]
+    Unlisted(Path),
     /// A key of the base is not available.
     #[error(transparent)]
     Key(#[from] crate::keys::Error),
@@ -100,9 +107,10 @@ impl Error {
             Error::CheckpointGone(_) => Kind::NotFound,
             Error::Format { .. } => Kind::Invalid,
             Error::Store(error) => of_store(error.kind()),
+            Error::Owner(error) => of_store(error.kind()),
             Error::Key(error) => of_store(error.kind()),
             Error::SlateDb(error) => of_slatedb(error),
-            Error::TimedOut { .. } | Error::Spent => Kind::Unavailable,
+            Error::TimedOut { .. } | Error::Spent | Error::Unlisted(_) => Kind::Unavailable,
         }
     }
 

@@ -2,7 +2,9 @@
 
 use super::bases::{Bases, bounded};
 use super::clock::Clock;
+use super::sealed::Sealed;
 use super::{Checkpoint, Error, checkpoint};
+use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
 use slatedb::admin::{Admin, AdminBuilder};
 use slatedb::config::{
@@ -28,7 +30,7 @@ pub(super) async fn delete_checkpoint(bases: &Bases, at: &Checkpoint) -> Result<
 
 pub(super) async fn checkpoint_exists(bases: &Bases, at: &Checkpoint) -> Result<bool, Error> {
     let all = checkpoints(bases, at.database, at.epoch).await?;
-    Ok(all.iter().any(|(one, _)| one.id == at.id))
+    Ok(all.iter().any(|one| one.id == at.id))
 }
 
 /// Reads the checkpoints from the newest manifest. A base without a manifest has none.
@@ -36,15 +38,24 @@ pub(super) async fn checkpoints(
     bases: &Bases,
     database: DatabaseId,
     epoch: Epoch,
-) -> Result<Vec<(Checkpoint, u64)>, Error> {
+) -> Result<Vec<Checkpoint>, Error> {
     let manifest = newest_manifest(bases, database, epoch).await?;
-    let all = manifest.map_or(Vec::new(), |manifest| {
-        checkpoint::all_in(&manifest, database, epoch)
-    });
-    Ok(all
-        .into_iter()
-        .map(|kept| (kept.checkpoint, kept.made_ms + 999))
-        .collect())
+    let all = manifest
+        .iter()
+        .flat_map(|it| checkpoint::all_in(it, database, epoch));
+    Ok(all.map(|kept| kept.checkpoint).collect())
+}
+
+/// Like [`newest_manifest`], but also right if a listing is incomplete. Deletions rely on this one.
+pub(super) async fn proven_manifest(
+    bases: &Bases,
+    base: (DatabaseId, Epoch),
+) -> Result<Option<VersionedManifest>, Error> {
+    let (admin, timeout) = (
+        admin_for_deletions(bases, base).build(),
+        bases.0.options.read_timeout,
+    );
+    bounded(base, "reading a manifest", timeout, admin.read_manifest(None)).await
 }
 
 pub(super) async fn newest_manifest(
@@ -77,7 +88,10 @@ pub(super) fn sources(manifest: &VersionedManifest) -> Vec<((DatabaseId, Epoch),
 
 /// Deletes a pin, unless it or its base is gone.
 pub(super) async fn release(bases: &Bases, base: (DatabaseId, Epoch), pin: Uuid) -> Result<(), Error> {
-    let (admin, timeout) = (admin(bases, base.0, base.1), bases.0.options.write_timeout);
+    let (admin, timeout) = (
+        admin_for_deletions(bases, base).build(),
+        bases.0.options.write_timeout,
+    );
     let deleted = bounded(
         base,
         "deleting a checkpoint",
@@ -86,7 +100,7 @@ pub(super) async fn release(bases: &Bases, base: (DatabaseId, Epoch), pin: Uuid)
     )
     .await;
     match deleted {
-        Err(_) if newest_manifest(bases, base.0, base.1).await?.is_none() => Ok(()),
+        Err(_) if proven_manifest(bases, base).await?.is_none() => Ok(()),
         deleted => deleted,
     }
 }
@@ -117,7 +131,7 @@ pub(super) async fn collect(bases: &Bases, database: DatabaseId, epoch: Epoch) -
         boundary_files_enabled: true,
         ..GarbageCollectorOptions::default()
     };
-    let admin = AdminBuilder::new(Bases::path(database, epoch), bases.0.objects.clone());
+    let admin = admin_for_deletions(bases, (database, epoch));
     let admin = admin.with_system_clock(clock).build();
     let timeout = bases.0.options.compaction_timeout;
     bounded(
@@ -162,6 +176,11 @@ pub async fn tables(bases: &Bases, database: DatabaseId, epoch: Epoch) -> usize 
     let manifest = admin(bases, database, epoch).read_manifest(None).await;
     let manifest = manifest.expect("it can be read");
     manifest.expect("there is one").l0().len()
+}
+
+pub(super) fn admin_for_deletions(bases: &Bases, base: (DatabaseId, Epoch)) -> AdminBuilder<Path> {
+    let objects = Sealed::for_deletions(bases.store().throttled_objects());
+    AdminBuilder::new(Bases::path(base.0, base.1), objects)
 }
 
 pub(super) fn admin(bases: &Bases, database: DatabaseId, epoch: Epoch) -> Admin {

@@ -10,7 +10,7 @@
 //! db/<database id>/<epoch>/compactions/<n>.compactions  state of compactions; sealed
 //! db/<database id>/<epoch>/gc/…                       how far manifests were deleted
 //! db/<database id>/<epoch>/committed                  empty; only in the base of a large commit
-//! db/<database id>/branched                           empty; see [`sharing`]
+//! db/<database id>/branched                           the bases that branches use; see [`shared`]
 //! pinned/<database id>.<epoch>                        empty; see [`deletion`]
 //! db/<database id>/owner/<epoch>                      see [`crate::owner`]
 //! ```
@@ -40,6 +40,7 @@ mod clone;
 mod compaction;
 mod deletion;
 mod error;
+mod evidence;
 mod format;
 mod garbage;
 mod merge;
@@ -50,6 +51,7 @@ mod prefetch;
 mod reader;
 mod retention;
 mod sealed;
+mod shared;
 mod sharing;
 mod survey;
 mod writer;

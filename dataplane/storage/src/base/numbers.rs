@@ -79,17 +79,23 @@ impl Bases {
 
     /// Lists the numbers of a database's bases. One request.
     pub async fn numbers(&self, database: DatabaseId) -> Result<Vec<Epoch>, Error> {
-        let folders = self
+        Ok(self.list_folder(database).await?.0)
+    }
+
+    /// Lists the numbers of a database's bases, and the objects beside them.
+    pub(super) async fn list_folder(&self, database: DatabaseId) -> Result<(Vec<Epoch>, Vec<Path>), Error> {
+        let listed = self
             .store()
-            .folders(&Path::from(format!("db/{database}")))
+            .children(&Path::from(format!("db/{database}")))
             .await?;
         let number = |folder: &Path| folder.filename()?.parse().ok().map(Epoch);
-        Ok(folders.iter().filter_map(number).collect())
+        let bases = listed.common_prefixes.iter().filter_map(number).collect();
+        Ok((bases, listed.objects.into_iter().map(|it| it.location).collect()))
     }
 
     /// Whether a clone has a checkpoint in the base, and so may use its tables.
     pub async fn has_clones(&self, database: DatabaseId, base: Epoch) -> Result<bool, Error> {
-        let newest = super::garbage::newest_manifest(self, database, base).await?;
+        let newest = super::garbage::proven_manifest(self, (database, base)).await?;
         Ok(newest.iter().flat_map(super::garbage::pins).next().is_some())
     }
 }

@@ -10,6 +10,7 @@
 //! LIMIT: other SlateDB tools cannot read these manifests. Sizes in listings include the trailer, but are
 //! unused.
 
+use super::evidence;
 use crate::store::Corruption;
 use async_trait::async_trait;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -33,12 +34,29 @@ const TRAILER: usize = 8 + MARK.len();
 pub(super) struct Sealed {
     objects: Arc<dyn ObjectStore>,
     is_closed: AtomicBool,
+    /// Whether listings of manifests are [completed](evidence::completed).
+    completes: bool,
 }
 
 impl Sealed {
     pub(super) fn new(objects: Arc<dyn ObjectStore>) -> Arc<Sealed> {
-        let is_closed = AtomicBool::new(false);
-        Arc::new(Sealed { objects, is_closed })
+        Arc::new(Sealed::over(objects))
+    }
+
+    /// Like [`Sealed::new`], for deletions. Finding the newest manifest takes two more requests.
+    pub(super) fn for_deletions(objects: Arc<dyn ObjectStore>) -> Arc<Sealed> {
+        Arc::new(Sealed {
+            completes: true,
+            ..Sealed::over(objects)
+        })
+    }
+
+    fn over(objects: Arc<dyn ObjectStore>) -> Sealed {
+        Sealed {
+            objects,
+            is_closed: AtomicBool::new(false),
+            completes: false,
+        }
     }
 
     /// Discards all later manifest writes, as if the process had died. A closing SlateDB writer would write
@@ -193,7 +211,10 @@ impl ObjectStore for Sealed {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.objects.list(prefix)
+        match prefix.filter(|_| self.completes) {
+            Some(folder) => evidence::completed(self.objects.clone(), folder.clone()),
+            None => self.objects.list(prefix),
+        }
     }
 
     fn list_with_offset(

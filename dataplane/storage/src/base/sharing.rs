@@ -2,6 +2,7 @@
 //!
 //! The new base is a [clone](super::clone) without the source's idempotency records. Its *pin*, a checkpoint
 //! without a name, keeps the tables in each base that it uses. [`deletion`](super::deletion) respects pins.
+//! Before the clone, the source's bases are [recorded](super::shared) as shared.
 //!
 //! A page's checksum covers the id of the database that wrote it. So the new base lists its *ancestors*, and
 //! a reader accepts their checksums too.
@@ -11,7 +12,6 @@
 
 use super::bases::Bases;
 use super::{Checkpoint, Error, Writer, clone, deletion, garbage};
-use bytes::Bytes;
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch};
 
@@ -30,11 +30,6 @@ pub struct StoredBytes {
     pub own: u64,
 }
 
-/// This empty object says that another database may use the tables of this one.
-pub(super) fn branched(database: DatabaseId) -> Path {
-    Path::from(format!("db/{database}/branched"))
-}
-
 impl Bases {
     /// Whether another database can share the tables of `at` within the limits.
     pub async fn can_share(&self, at: &Checkpoint) -> Result<bool, Error> {
@@ -49,9 +44,14 @@ impl Bases {
     pub async fn share(&self, at: &Checkpoint, database: DatabaseId, base: Epoch) -> Result<Writer, Error> {
         let mut ancestors = Vec::new();
         if at.database != database {
-            let mark = async { Ok(self.store().put(&branched(at.database), Bytes::new()).await?) };
-            let inherited = async { Ok::<_, Error>(self.reader(at).await?.ancestors().await?.to_vec()) };
-            (ancestors, ()) = tokio::try_join!(inherited, mark)?;
+            let reader = self.reader(at).await?;
+            let owners = reader
+                .tables()
+                .into_iter()
+                .filter_map(|(path, _)| Bases::of_object(&path));
+            let own = owners.filter_map(|(id, base)| (id == at.database).then_some(base));
+            let record = self.note_shared(at.database, own.chain([at.epoch]).collect());
+            ancestors = tokio::try_join!(reader.ancestors(), record)?.0.to_vec();
             ancestors.insert(0, at.database);
         }
         let cloned = clone::clone_pages(self, at, (database, base)).await;
@@ -66,7 +66,7 @@ impl Bases {
     /// A slow clone can write its pin as the only manifest of a base that was deleted meanwhile. The manifest
     /// that the pin refers to is gone then, because a deletion removes the newest one last.
     async fn check_pin(&self, at: &Checkpoint) -> Result<(), Error> {
-        let newest = garbage::newest_manifest(self, at.database, at.epoch).await?;
+        let newest = garbage::proven_manifest(self, (at.database, at.epoch)).await?;
         let open = newest.iter().filter(|it| !deletion::is_closed(it));
         let source = open.flat_map(|it| it.checkpoints()).find(|it| it.id == at.id);
         let number = source.ok_or(Error::CheckpointGone(*at))?.manifest_id;

@@ -103,10 +103,29 @@ impl Chains {
         }
     }
 
-    /// The owner, or `None` if there never was one or the database was purged. Two requests.
+    /// The owner, or `None` if there never was one or the database was purged. Three requests.
+    ///
+    /// INVARIANT: a read of the next epoch confirms the listing, because deletions depend on the result. Tested
+    /// by `no_incomplete_listing_costs_a_live_database_anything`.
     pub async fn current(&self, database: DatabaseId) -> Result<Option<Owner>, Error> {
-        let highest = self.owners(database).highest().await?;
-        Ok(highest.map(|(_, owner)| owner))
+        self.owners(database).last().await
+    }
+
+    /// Deletes the owner chain, with its last entry last.
+    pub async fn delete_owners(&self, database: DatabaseId) -> Result<(), Error> {
+        let (chain, store) = (self.owners(database), self.store());
+        if let Some(Owner { epoch, .. }) = chain.last().await? {
+            store
+                .delete_all((1..epoch.0).map(|it| chain.entry(it)).collect())
+                .await?;
+            store.delete_all(vec![chain.entry(epoch.0)]).await?;
+        }
+        Ok(())
+    }
+
+    /// The path of the first entry of an owner chain.
+    pub(crate) fn first_owner_path(&self, database: DatabaseId) -> Path {
+        self.owners(database).entry(1)
     }
 
     /// The owner of one epoch, if it was claimed. One request.

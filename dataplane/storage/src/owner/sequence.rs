@@ -58,16 +58,29 @@ impl<'a, T: Serialize + DeserializeOwned> Sequence<'a, T> {
 
     /// The highest entry and its number: a list and a read; beyond 1,000 entries some dozen reads more.
     pub(super) async fn highest(&self) -> Result<Option<(u64, T)>, Error> {
-        let (paths, is_all) = self.store.list_some(&self.path).await?;
-        let numbers = paths.iter().filter_map(|path| path.filename()?.parse().ok());
-        let Some(mut number) = numbers.max() else {
+        let Some(number) = self.highest_listed().await? else {
             return Ok(None);
         };
-        if !is_all {
-            number = self.last_from(number).await?;
-        }
         // Listed and gone: a purge is under way.
         Ok(self.get(number).await?.map(|entry| (number, entry)))
+    }
+
+    /// The highest entry, even if the listing lacks it. This takes one read more than [`Self::highest`].
+    pub(super) async fn last(&self) -> Result<Option<T>, Error> {
+        let Some(number) = self.highest_listed().await? else {
+            return self.above(0).await;
+        };
+        let (listed, above) = tokio::try_join!(self.get(number), self.above(number))?;
+        Ok(above.or(listed))
+    }
+
+    async fn highest_listed(&self) -> Result<Option<u64>, Error> {
+        let (paths, is_all) = self.store.list_some(&self.path).await?;
+        let numbers = paths.iter().filter_map(|path| path.filename()?.parse().ok());
+        match numbers.max() {
+            Some(number) if !is_all => self.last_from(number).await.map(Some),
+            number => Ok(number),
+        }
     }
 
     /// Finds the last number by exponential search from an existing one. Numbers have no gaps.

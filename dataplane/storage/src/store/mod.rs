@@ -26,7 +26,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
+use object_store::{ListResult, ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
 use orion_core::checked_clock::CheckedClock;
 use std::sync::Arc;
 use std::time::Duration;
@@ -156,10 +156,10 @@ impl Store {
         Ok(paths)
     }
 
-    /// The folders directly below `prefix`. One request.
-    pub(crate) async fn folders(&self, prefix: &Path) -> Result<Vec<Path>, Error> {
+    /// The folders and objects directly below `prefix`. One request.
+    pub(crate) async fn children(&self, prefix: &Path) -> Result<ListResult, Error> {
         let listed = self.objects.list_with_delimiter(Some(prefix));
-        Ok(self.bounded(prefix, listed).await?.common_prefixes)
+        self.bounded(prefix, listed).await
     }
 
     /// Lists up to 1,000 objects below `prefix` in any order with one request. Also returns whether that is

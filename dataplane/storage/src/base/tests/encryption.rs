@@ -7,19 +7,19 @@ use crate::keys::{self, Coverage, Keys};
 use orion_core::encryption::RootKey;
 
 /// A node that has read nothing yet.
-async fn node(store: &Store) -> Bases {
+pub(super) async fn node(store: &Store) -> Bases {
     let keys = Keys::new(store.clone(), vec![RootKey::new(&[1; 32])]);
     keys.update_keyring(None).await.expect("the keyring opens");
     Bases::with_keys(store.clone(), options(), keys)
 }
 
-async fn with_key(bases: &Bases) -> DatabaseId {
+pub(super) async fn with_key(bases: &Bases) -> DatabaseId {
     let id = DatabaseId::random();
     bases.keys().create(id, Coverage::All).await.expect("a key");
     id
 }
 
-async fn written(mut writer: Writer, version: u64, pages: u32) -> Checkpoint {
+pub(super) async fn written(mut writer: Writer, version: u64, pages: u32) -> Checkpoint {
     let at = materialize(&mut writer, version, 1..=pages).await;
     writer.close().await.expect("closed");
     at

@@ -4,6 +4,7 @@ mod checkpoints;
 mod cost;
 mod damage;
 mod encryption;
+mod evidence;
 mod model;
 mod sharing;
 
