@@ -172,7 +172,10 @@ impl Options {
     /// snapshots: one must follow the entry, and another must follow that one's retention.
     pub(super) fn log_kept_for(&self) -> Duration {
         let archive = self.archive.as_ref();
-        3 * self.snapshot_age + archive.map_or(Duration::ZERO, |it| it.retention + 3 * it.snapshot_age_of(0))
+        3 * self.snapshot_age
+            + archive.map_or(Duration::ZERO, |it| {
+                base::Retention(it.retention).longest() + 3 * it.snapshot_age_of(0)
+            })
     }
 
     /// When there are local snapshots.

@@ -119,6 +119,9 @@ impl Maintenance {
     pub async fn merge(&self, next: u64) -> Result<(), Error> {
         let (chain, beside) = sort_out(self.chain.parts(0).await?);
         self.chain.delete(&beside).await?;
+        if let Some(oldest) = chain.first() {
+            self.counters.kept_from.store(oldest.first, Relaxed);
+        }
         for (whole, objects) in mergeable(&chain, next) {
             self.merge_into(whole, &objects).await?;
         }

@@ -34,7 +34,7 @@ pub struct Options {
     pub log_bytes_max: u64,
     /// How long archived data is kept.
     pub retention: Duration,
-    /// A new snapshot is taken when the newest is this old, if anything was archived since.
+    /// A new snapshot is taken when the newest is this old, unless the archive has no change any more.
     pub snapshot_age: Duration,
     /// With fewer entries than this since the newest snapshot, the next one [waits
     /// longer](Self::snapshot_age_of).
@@ -78,6 +78,9 @@ impl Options {
     }
 }
 
+/// The format level from which the log may have heartbeats.
+const HEARTBEAT_FORMAT: u32 = 5;
+
 /// The delay after a failure.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
@@ -101,6 +104,8 @@ pub struct Counters {
     pub deleted: AtomicU64,
     /// The number of objects merged into bundles.
     pub merged: AtomicU64,
+    /// The first index that the last maintenance has left in the archive.
+    pub(super) kept_from: AtomicU64,
     /// The start of the loss window. `None` if everything is archived.
     lacking: Mutex<Option<Instant>>,
 }
@@ -198,6 +203,8 @@ struct Lead {
     snapshot_index: u64,
     /// The bytes archived since that snapshot.
     bytes: u64,
+    /// The objects from this index on have only heartbeats and progress markers.
+    idle_from: u64,
     told: (u64, Instant),
 }
 
@@ -479,6 +486,7 @@ impl Archiver {
             snapshot_at_ms: None,
             snapshot_index: 0,
             bytes: 0,
+            idle_from: next,
             told: (known, now),
         })
     }
@@ -552,6 +560,9 @@ impl Archiver {
         }
         let last = entries.last().map_or(lead.next, RaftEntry::index);
         let are_markers = entries.iter().all(is_note);
+        if !entries.iter().all(|entry| is_note(entry) || is_heartbeat(entry)) {
+            lead.idle_from = last + 1;
+        }
         if last == applied
             && are_markers
             && lead.told.1.elapsed() < self.options.quiet
@@ -621,8 +632,13 @@ impl Archiver {
     }
 
     /// Requests a snapshot if one is due.
+    ///
+    /// INVARIANT: an idle group goes on taking snapshots until its last change has left the archive, which is
+    /// only cut at snapshots. Tested by `an_idle_group_cuts_its_last_change_from_the_archive_and_then_rests`.
     async fn keep(&self, lead: &mut Lead) -> Result<(), Error> {
-        if lead.bytes == 0 || self.snapshotter.is_ordered() {
+        let keeps_changes = self.counters.kept_from.load(Relaxed) < lead.idle_from
+            && self.group.catalog.format_level() >= HEARTBEAT_FORMAT;
+        if (lead.bytes == 0 && !keeps_changes) || self.snapshotter.is_ordered() {
             return Ok(());
         }
         let newest = match lead.snapshot_at_ms {
@@ -645,10 +661,17 @@ impl Archiver {
             }
         };
         lead.snapshot_at_ms = Some(newest);
-        let age = now_ms().saturating_sub(newest);
+        // A stamp from a clock that was ahead must not put off the next snapshot.
+        let age = now_ms().abs_diff(newest);
         let entries = lead.next.saturating_sub(lead.snapshot_index);
         let is_old = u128::from(age) >= self.options.snapshot_age_of(entries).as_millis();
         if !is_old && lead.bytes < self.options.snapshot_bytes {
+            return Ok(());
+        }
+        if lead.bytes == 0 {
+            // The snapshot follows this entry, so that it has a new index and the newest object has no data. If
+            // the proposal is lost, the next poll repeats it.
+            let _ = self.group.propose(Proposal::new(Kind::Heartbeat(())), |_| ());
             return Ok(());
         }
         self.snapshotter.order();
@@ -690,6 +713,10 @@ fn is_unique(entry: &Entry, term: Option<u64>) -> bool {
         proposal.command.kind,
         Some(Kind::Commit(_) | Kind::Materialized(_))
     ) && Some(entry.log_id().leader_id.term) == term
+}
+
+fn is_heartbeat(entry: &Entry) -> bool {
+    matches!(&entry.payload, EntryPayload::Normal(it) if matches!(it.command.kind, Some(Kind::Heartbeat(()))))
 }
 
 /// Whether an entry is a progress marker of the archive, or of an idle standby.

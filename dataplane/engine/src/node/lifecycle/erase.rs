@@ -7,7 +7,7 @@ use super::{LifecycleError, Meant};
 use crate::node::{Hosted, Node};
 use orion_api::DatabaseId;
 use orion_api::admin::{Erasure, Remainder, RemainderKind};
-use orion_core::entry::{ENCRYPTION_FORMAT, Kind};
+use orion_core::entry::ENCRYPTION_FORMAT;
 use orion_core::error_chain;
 use orion_group::group::copies::GrantRecord;
 use orion_group::group::{Database, ErasureRecord};
@@ -173,20 +173,15 @@ impl Hosted {
         erasure.at_ms.saturating_add(self.log_kept_for.as_millis() as u64)
     }
 
-    /// Removes the records of old erasures. After a recent one it logs an entry, because an idle group takes no
-    /// snapshots, and so never cuts its archive.
+    /// Removes the records of old erasures.
     pub(super) async fn tidy_erasures(&self) -> Result<(), LifecycleError> {
-        let (group, mut is_in_log) = (&self.group, false);
+        let group = &self.group;
         for erasure in group.catalog.settings::<ErasureRecord>() {
-            if !self.store.clock().has_passed(self.in_log_until_ms(&erasure)) {
-                is_in_log = true;
-            } else if group.catalog.get(erasure.database).is_none() {
+            let is_old = self.store.clock().has_passed(self.in_log_until_ms(&erasure));
+            if is_old && group.catalog.get(erasure.database).is_none() {
                 let key = erasure.database.to_string();
                 group.set_setting::<ErasureRecord>(None, &key, None).await?;
             }
-        }
-        if is_in_log && !group.catalog.has_ended() {
-            group.write(Kind::Heartbeat(())).await?;
         }
         Ok(())
     }

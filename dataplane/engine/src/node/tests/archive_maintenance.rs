@@ -45,6 +45,48 @@ async fn delete_snapshots(store: &Store) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_idle_group_cuts_its_last_change_from_the_archive_and_then_rests() {
+    const MARKER: &[u8] = b"Qz7Xv93kWp4Lm";
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = options(dir.path());
+    let age = Duration::from_millis(200);
+    options.archive = Some(Options {
+        interval: Duration::from_millis(20),
+        retention: Duration::from_millis(500),
+        snapshot_age: age,
+        ..Options::default()
+    });
+    let node = super::started(options).await;
+    super::with_table(&node, "app").await;
+    run(&node, "app", &["INSERT INTO t (v) VALUES ('Qz7Xv93kWp4Lm')"]).await;
+    assert!(node.home.try_to_archive().await);
+    let is_archived = async || {
+        for path in node.store().list(&"archive".into()).await.expect("listed") {
+            let content = node.store().get(&path).await.expect("read").unwrap_or_default();
+            if content.windows(MARKER.len()).any(|it| it == MARKER) {
+                return true;
+            }
+        }
+        false
+    };
+    assert!(is_archived().await);
+    super::drop_and_purge(&node, "app").await;
+    let (began, mut before) = (std::time::Instant::now(), None);
+    loop {
+        let snapshots = Some(node.home.archived.snapshots.load(Relaxed));
+        if std::mem::replace(&mut before, snapshots) == snapshots && !is_archived().await {
+            break;
+        }
+        assert!(
+            began.elapsed() < super::TIMEOUT,
+            "the row stays, or the snapshots do not end"
+        );
+        tokio::time::sleep(5 * age).await;
+    }
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_chain_stays_whole_when_a_merger_dies_at_any_moment() {
     let mut random = StdRng::seed_from_u64(orion_testkit::seed::seed());
     let dir = tempfile::tempdir().expect("a folder");
