@@ -465,7 +465,10 @@ async fn delete_outdated(group: &Arc<Group>, database: &Arc<group::Database>) ->
     Ok(writer.close().await?)
 }
 
-async fn replace_checkpoint(group: &Arc<Group>, database: &Arc<group::Database>) -> Result<(), Error> {
+pub(super) async fn replace_checkpoint(
+    group: &Arc<Group>,
+    database: &Arc<group::Database>,
+) -> Result<(), Error> {
     let mut open = None;
     attempt(group, database, &mut open, Unchanged::Replace).await?;
     if let Some(base) = open {

@@ -6,12 +6,14 @@
 //! 1. Log a marker that names the new base (`group/imports.rs`).
 //! 2. Clone the database's checkpoint into that base. The current base cannot take the pages: they would
 //!    reach its next checkpoint even if the commit failed.
-//! 3. Write the overlay, the transaction's pages and its records, and create a checkpoint.
+//! 3. Write the overlay, the transaction's pages and its records, and create a checkpoint. Read the
+//!    uploads back, because they are the only copy.
 //! 4. Propose the commit. It is applied only on the version that it builds on, and only while the marker
 //!    stands.
 //! 5. [Confirm](Bases::confirm) the base, so that restores may start from it.
 //!
-//! A restore in place is the same with another [`Start`] in step 2.
+//! A restore in place is the same with another [`Start`] in step 2. [`clone_chain`] keeps that step
+//! cheap.
 //!
 //! INVARIANT: after step 4 the base is deleted only once a committed entry has abandoned its marker, because
 //! a successor may still commit what this leader took for failed. Tested by
@@ -21,7 +23,7 @@
 //! by `a_large_commit_is_whole_or_absent_after_a_kill_at_each_step`.
 
 use super::job::{BYTES_AT_ONCE, copy_records, start_from, write_overlay};
-use super::orphans;
+use super::{clone_chain, orphans};
 use crate::group::{self, Database, Group, ImportMarker};
 use bytes::Bytes;
 use orion_api::{Epoch, Version};
@@ -32,7 +34,7 @@ use orion_core::entry::{Commit, CommitBody, Kind, NewBase, Record};
 use orion_core::page::{Extent, Image, PageNo, PageSize};
 use orion_core::{durable, error_chain};
 use orion_raft::raft::Refused;
-use orion_storage::base::{self, Bases, Header, Writer};
+use orion_storage::base::{self, Bases, Depth, Header, Writer};
 use orion_storage::overlay::Snapshot;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -136,6 +138,13 @@ impl LargeCommit<'_> {
     /// which is before the cleanup of a failure.
     pub async fn run(&self, proposing: impl FnOnce(), ended: impl FnOnce(Result<(), Error>)) {
         let (group, database, bases) = (self.group, self.database, &self.group.pages.bases);
+        let depth = match self.start {
+            Start::Present => tokio::select! {
+                depth = clone_chain::throttle(group, database) => depth,
+                obstacle = self.obstacle() => return ended(Err(obstacle)),
+            },
+            Start::Restored(_) => Depth::default(),
+        };
         // A client waits for these writes, and a merge of the old base would be in vain.
         let _urgent = Urgent::new();
         let locking = async {
@@ -145,8 +154,13 @@ impl LargeCommit<'_> {
         };
         let _writing = bases.without_merges(database.id, locking).await;
         let mut attempt = Attempt::default();
+        let mut cloned = 0;
+        let storing = async {
+            cloned = clone_chain::adopt_merge(group, database, depth).await;
+            self.store(&mut attempt).await
+        };
         let stored = tokio::select! {
-            stored = self.store(&mut attempt) => stored,
+            stored = storing => stored,
             obstacle = self.obstacle() => Err(obstacle),
         };
         if let Some(writer) = attempt.writer {
@@ -163,6 +177,9 @@ impl LargeCommit<'_> {
         };
         fail::fail_point!("large_commit::after_propose");
         let (is_applied, is_open) = (outcome.is_ok(), matches!(outcome, Err(Error::Proposing(_))));
+        if is_applied {
+            clone_chain::note_commit(group, database, cloned);
+        }
         ended(outcome);
         let cleaned = match attempt.marker {
             Some(_) if is_applied => {
@@ -264,7 +281,7 @@ impl LargeCommit<'_> {
             chain,
         };
         writer.put_header(&header).await?;
-        let checkpoint = writer.checkpoint(header.version).await?;
+        let checkpoint = writer.verified_checkpoint(header.version).await?;
         fail::fail_point!("large_commit::after_checkpoint");
         (commit.checkpoint, commit.at_ms) = (Bytes::copy_from_slice(checkpoint.id.as_bytes()), now_ms());
         Ok(commit)

@@ -4,7 +4,7 @@
 
 use super::orphans;
 use crate::group::{Database, Group};
-use orion_api::DatabaseId;
+use orion_api::{DatabaseId, Epoch};
 use orion_core::error_chain;
 use orion_storage::base::{self, Tables};
 use std::collections::VecDeque;
@@ -93,6 +93,24 @@ impl Merges {
         self.begin();
     }
 
+    /// Queues the merges that [large commits](super::clone_chain) have asked for.
+    pub(super) fn want_deep_bases(&mut self) {
+        let (catalog, mut wanted) = (&self.group.catalog, Vec::new());
+        let asked = Vec::from_iter(self.group.deep_bases.lock().iter().map(|(id, base)| (*id, *base)));
+        for (id, base) in asked {
+            match catalog
+                .maintained(id)
+                .filter(|it| it.is_maintained() && it.base_epoch() == base)
+            {
+                Some(database) => wanted.extend((!self.has(id)).then_some(database)),
+                None => forget_deep(&self.group, id, base),
+            }
+        }
+        for database in wanted {
+            self.want(database.id, database.published.load().extent.bytes(), Tables::New);
+        }
+    }
+
     /// Whether a merge of this database is queued or running.
     pub(super) fn has(&self, database: DatabaseId) -> bool {
         let mut all = self.line.in_progress.iter().chain(&self.line.waiting);
@@ -101,6 +119,7 @@ impl Merges {
 
     /// Drops the queued merges, which are now the new leader's job.
     pub(super) fn clear(&mut self) {
+        self.group.deep_bases.lock().clear();
         self.line.waiting.clear();
     }
 
@@ -162,11 +181,11 @@ impl Merges {
 /// tables, which is weeks for a quiet database. By then the bucket may have no intact version left. Tested by
 /// `a_damaged_table_is_reported_by_the_first_merge_that_fails`.
 pub async fn merge(group: &Group, database: &Database, tables: Tables) -> Result<(), base::Error> {
-    let merged = group
-        .pages
-        .bases
-        .merge(database.id, database.base_epoch(), tables)
-        .await;
+    let base = database.base_epoch();
+    let merged = group.pages.bases.merge(database.id, base, tables).await;
+    if tables >= Tables::New {
+        forget_deep(group, database.id, base);
+    }
     orphans::note(group, database, merged.is_err());
     let mut unmergeable = group.catalog.unmergeable.lock();
     match merged.as_ref().map_err(base::Error::kind) {
@@ -176,6 +195,14 @@ pub async fn merge(group: &Group, database: &Database, tables: Tables) -> Result
         Err(_) => {}
     }
     merged
+}
+
+/// Ends the request for the merge of a base. That for a later base of the database stays.
+fn forget_deep(group: &Group, database: DatabaseId, base: Epoch) {
+    let mut asked = group.deep_bases.lock();
+    if asked.get(&database) == Some(&base) {
+        asked.remove(&database);
+    }
 }
 
 #[cfg(test)]

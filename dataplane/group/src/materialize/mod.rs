@@ -25,6 +25,7 @@
 //! deletes any checkpoint that no entry named.
 
 mod cleanups;
+mod clone_chain;
 mod concurrency;
 mod flush_age;
 mod job;

@@ -189,6 +189,7 @@ impl Scheduler {
             self.count_corrupt();
             if group.serves() {
                 let began = Instant::now();
+                self.merges.want_deep_bases();
                 self.due = self.due();
                 paused_until = began + began.elapsed() * POLLS_APART;
                 self.begin();

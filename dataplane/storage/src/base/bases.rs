@@ -373,6 +373,11 @@ impl Bases {
         Path::from(format!("db/{database}/{:020}", epoch.0))
     }
 
+    pub(super) fn manifest_path(base: (DatabaseId, Epoch), number: u64) -> Path {
+        let folder = Bases::path(base.0, base.1).join("manifest");
+        folder.join(format!("{number:020}.manifest"))
+    }
+
     /// The inverse of [`Bases::path`].
     pub(super) fn of_path(path: &str) -> Option<(DatabaseId, Epoch)> {
         let (database, base) = path.strip_prefix("db/")?.split_once('/')?;

@@ -58,6 +58,8 @@ const TIMEOUTS_MAX: u32 = 36;
 pub enum Tables {
     /// Those whose merge makes reads cheaper.
     Due,
+    /// Those, and all that are unmerged, however few. This reduces the [depth](super::Depth) of a clone.
+    New,
     /// All tables, into one run. Otherwise deleted pages stay in a large run until as much is written again.
     All,
 }
@@ -73,8 +75,10 @@ pub(super) async fn compact(
     tables: Tables,
 ) -> Result<(), Error> {
     let progress = Arc::<Progress>::default();
-    if tables == Tables::All {
-        progress.steps.lock().extend(OF_ALL);
+    match tables {
+        Tables::Due => {}
+        Tables::New => progress.steps.lock().push_back(Step::NewTables),
+        Tables::All => progress.steps.lock().extend(OF_ALL),
     }
     let blocks = Blocks::new(bases.keys(), database);
     if bases.keys().has_root_key() {

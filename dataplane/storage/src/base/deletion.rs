@@ -255,12 +255,7 @@ impl Bases {
 
     async fn delete_objects(&self, base: Base, newest: Option<&VersionedManifest>) -> Result<(), Error> {
         let folder = Bases::path(base.0, base.1);
-        let last = newest.map(|it| {
-            folder
-                .clone()
-                .join("manifest")
-                .join(format!("{:020}.manifest", it.id()))
-        });
+        let last = newest.map(|it| Bases::manifest_path(base, it.id()));
         let is_listed = AtomicBool::new(false);
         let goes = |path: &Path| {
             let is_last = Some(path) == last.as_ref();

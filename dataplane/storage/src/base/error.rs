@@ -79,6 +79,9 @@ pub enum Error {
     /// A listing has lacked an object that exists, so it may lack others too.
     #[error("a listing of the object store lacks {0}, which exists; the deletion will be repeated")]
     Unlisted(Path),
+    /// An object was not read back as it was uploaded.
+    #[error("the object store acknowledged {0}, but does not return what was uploaded")]
+    NotStored(Path),
     /// A key of the base is not available.
     #[error(transparent)]
     Key(#[from] crate::keys::Error),
@@ -110,7 +113,9 @@ impl Error {
             Error::Owner(error) => of_store(error.kind()),
             Error::Key(error) => of_store(error.kind()),
             Error::SlateDb(error) => of_slatedb(error),
-            Error::TimedOut { .. } | Error::Spent | Error::Unlisted(_) => Kind::Unavailable,
+            Error::TimedOut { .. } | Error::Spent | Error::Unlisted(_) | Error::NotStored(_) => {
+                Kind::Unavailable
+            }
         }
     }
 

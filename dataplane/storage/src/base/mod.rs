@@ -54,11 +54,13 @@ mod sealed;
 mod shared;
 mod sharing;
 mod survey;
+mod uploads;
 mod writer;
 
 pub(crate) use bases::READ_AHEAD_MAX;
 pub use bases::{Bases, Options};
 pub use checkpoint::Checkpoint;
+pub use clone::Depth;
 pub use compaction::Tables;
 pub use error::{Error, Kind};
 pub use format::{Header, StoredPage};

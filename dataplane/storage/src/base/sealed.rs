@@ -11,6 +11,7 @@
 //! unused.
 
 use super::evidence;
+use super::uploads::Uploads;
 use crate::store::Corruption;
 use async_trait::async_trait;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -36,6 +37,8 @@ pub(super) struct Sealed {
     is_closed: AtomicBool,
     /// Whether listings of manifests are [completed](evidence::completed).
     completes: bool,
+    /// The tables that were uploaded, if this handle is a writer's.
+    uploads: Option<Uploads>,
 }
 
 impl Sealed {
@@ -51,11 +54,20 @@ impl Sealed {
         })
     }
 
+    /// Like [`Sealed::new`], for a writer, whose tables are noted in `uploads`.
+    pub(super) fn for_writer(objects: Arc<dyn ObjectStore>, uploads: Uploads) -> Arc<Sealed> {
+        Arc::new(Sealed {
+            uploads: Some(uploads),
+            ..Sealed::over(objects)
+        })
+    }
+
     fn over(objects: Arc<dyn ObjectStore>) -> Sealed {
         Sealed {
             objects,
             is_closed: AtomicBool::new(false),
             completes: false,
+            uploads: None,
         }
     }
 
@@ -163,7 +175,13 @@ impl ObjectStore for Sealed {
                 });
             }
             true => seal(path, payload),
-            false => self.check_open().map(|()| payload)?,
+            false => {
+                self.check_open()?;
+                self.uploads
+                    .iter()
+                    .for_each(|uploads| uploads.note(path, &payload));
+                payload
+            }
         };
         self.objects.put_opts(path, payload, options).await
     }
@@ -174,7 +192,11 @@ impl ObjectStore for Sealed {
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
         self.check_open()?;
-        self.objects.put_multipart_opts(path, options).await
+        let upload = self.objects.put_multipart_opts(path, options).await?;
+        Ok(match &self.uploads {
+            Some(uploads) => uploads.note_parts(path, upload),
+            None => upload,
+        })
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {

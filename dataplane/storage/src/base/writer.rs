@@ -16,6 +16,7 @@ use super::clock::Clock;
 use super::format::{self, Header};
 use super::no_wal::NoWal;
 use super::sealed::Sealed;
+use super::uploads::Uploads;
 use super::{Error, Tables, compaction};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -61,6 +62,7 @@ pub(super) const BLOCK_SIZE: SstBlockSize = SstBlockSize::Block16Kib;
 pub struct Writer {
     slate: Db,
     objects: Arc<Sealed>,
+    uploads: Uploads,
     bases: Bases,
     database: DatabaseId,
     epoch: Epoch,
@@ -75,7 +77,8 @@ impl Writer {
     pub(super) async fn open(bases: Bases, database: DatabaseId, epoch: Epoch) -> Result<Writer, Error> {
         let inner = &bases.0;
         let clock = Clock::new(inner.wall.clone());
-        let objects = Sealed::new(inner.store.objects());
+        let uploads = Uploads::default();
+        let objects = Sealed::for_writer(inner.store.objects(), uploads.clone());
         let blocks = Blocks::new(&inner.keys, database);
         let open = Db::builder(Bases::path(database, epoch), objects.clone())
             .with_settings(settings(&inner.options))
@@ -99,6 +102,7 @@ impl Writer {
             anchor: anchor.map(|found| found.manifest_id),
             slate,
             objects,
+            uploads,
             checkpoints,
             bases,
             database,
@@ -280,6 +284,33 @@ impl Writer {
     /// `a_base_that_is_wiped_under_its_writer_is_not_built_upon`. (A single missing table is detected only
     /// when it is read.)
     pub async fn checkpoint(&mut self, version: Version) -> Result<Checkpoint, Error> {
+        let made = self.create_checkpoint(version).await;
+        self.uploads.take();
+        made
+    }
+
+    /// Like [`Writer::checkpoint`], for pages that have no other copy. It then reads back the checkpoint's
+    /// manifest and the tables that were uploaded for it.
+    ///
+    /// INVARIANT: an upload that the store has lost or damaged fails the checkpoint. Tested by
+    /// `a_verified_checkpoint_fails_if_the_store_damages_a_table`.
+    pub async fn verified_checkpoint(&mut self, version: Version) -> Result<Checkpoint, Error> {
+        let made = self.create_checkpoint(version).await?;
+        let number = self.anchor.unwrap_or_default();
+        let verified = match super::garbage::manifest(&self.bases, self.base(), number).await {
+            Ok(Some(manifest)) => {
+                let used = super::survey::tables_of(&manifest);
+                self.uploads.take().verify(self.bases.store(), &used).await
+            }
+            Ok(None) | Err(Error::Corrupt { .. }) => {
+                Err(Error::NotStored(Bases::manifest_path(self.base(), number)))
+            }
+            Err(error) => Err(error),
+        };
+        self.spend_on_failure(verified).map(|()| made)
+    }
+
+    async fn create_checkpoint(&mut self, version: Version) -> Result<Checkpoint, Error> {
         self.limit_tables().await?;
         let seen = self.see().await;
         self.spend_on_failure(seen)?;

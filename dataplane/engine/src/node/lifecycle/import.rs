@@ -256,7 +256,7 @@ pub(super) async fn store(
         writer.put_pages(pages).await?;
         progress(offset + length);
     }
-    Ok(writer.checkpoint(header.version).await?)
+    Ok(writer.verified_checkpoint(header.version).await?)
 }
 
 impl Hosted {

@@ -261,6 +261,31 @@ fn requests(node: &Node, operations: &[Operation], areas: &[Area]) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_requests_of_large_commits_in_a_row_do_not_grow() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = loading(dir.path());
+    options.database.sql.large_transaction_bytes = 64 << 10;
+    let node = started(options).await;
+    with_table(&node, "app").await;
+    let (_, database) = node.groups.find("app").expect("there");
+    let mut costs = Vec::new();
+    for _ in 0..orion_testkit::tier::pick(30, 70) {
+        let (base, before) = (database.base_epoch(), node.store().metrics().requests());
+        execute(&node, LOAD).await;
+        assert_ne!(database.base_epoch(), base, "the commit is large");
+        costs.push(node.store().metrics().requests() - before);
+    }
+    // A commit that has waited also counts the requests of the merge.
+    let cheapest = |some: &[u64]| some.iter().copied().min().expect("commits");
+    let (early, late) = (cheapest(&costs[6..12]), cheapest(&costs[costs.len() - 6..]));
+    assert!(late <= early + 40, "{costs:?}");
+    assert_eq!(count(&node, "app").await, 25 * costs.len() as i64);
+    let checked = rows(&node, "app", "PRAGMA integrity_check").await;
+    assert_eq!(checked, [[Value::Text("ok".into())]]);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_new_leader_lists_each_clean_base_once_at_a_limited_rate() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = started(loading(dir.path())).await;

@@ -44,6 +44,33 @@ async fn assert_right_or_refused(store: &Store, at: &Checkpoint, pages: u32, wha
 }
 
 #[tokio::test]
+async fn a_verified_checkpoint_fails_if_the_store_damages_a_table() {
+    // The larger table is uploaded in parts.
+    for (damages_tables, pages) in [(false, 3), (false, 3000), (true, 3)] {
+        let objects = orion_testkit::garbled::Garbled {
+            damages_tables,
+            ..orion_testkit::garbled::Garbled::new(std::sync::Arc::new(object_store::memory::InMemory::new()))
+        };
+        let store = Store::wrap(std::sync::Arc::new(objects));
+        let bases = Bases::new(store.clone(), options());
+        let mut writer = bases.writer(DatabaseId::random(), EPOCH).await.expect("open");
+        let images = (1..=pages).map(|number| (no(number), Version(1), image(number, 1)));
+        writer.put_pages(images).await.expect("put");
+        match writer.verified_checkpoint(Version(1)).await {
+            Ok(_) => assert!(!damages_tables),
+            Err(error) => assert!(
+                damages_tables && matches!(error, crate::base::Error::NotStored(_)),
+                "{error}"
+            ),
+        }
+        let reads = store
+            .metrics()
+            .count(crate::store::Operation::Get, crate::store::Area::Compacted);
+        assert!(reads.bytes > u64::from(pages) * 4096, "{reads:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_flipped_byte_in_any_object_is_never_served() {
     let (store, directory) = directory();
     let bases = Bases::new(store.clone(), options());
