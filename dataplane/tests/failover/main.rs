@@ -8,6 +8,7 @@
 mod actions;
 mod automatic;
 mod branches;
+mod clocks;
 mod crashes;
 mod dropped;
 mod encryption;

@@ -118,3 +118,48 @@ pub(super) fn describe(disagreement: Disagreement) -> String {
         ),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{options, started};
+    use super::*;
+    use orion_api::admin::ProblemKind;
+    use orion_core::clock::now_ms;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_node_on_a_directory_waits_after_a_gap_however_often_it_restarts() {
+        const HOUR_MS: u64 = 3_600_000;
+        let dir = tempfile::tempdir().expect("a folder");
+        let waits = async || {
+            let node = started(options(dir.path())).await;
+            let is_reported =
+                (node.problems(&node.home).iter()).any(|it| it.kind == ProblemKind::ClockDisagrees);
+            assert_eq!(is_reported, node.store().clock().agreed_ms().is_none());
+            node.stop().await;
+            is_reported
+        };
+        let (file, time_ms) = (path(&options(dir.path())), now_ms() - 12 * HOUR_MS);
+        assert!(!waits().await && !waits().await);
+        save(
+            &file,
+            Saved {
+                time_ms,
+                waited_ms: 0,
+            },
+        );
+        assert!(waits().await && waits().await);
+        save(
+            &file,
+            Saved {
+                time_ms,
+                waited_ms: HOUR_MS,
+            },
+        );
+        assert!(!waits().await);
+
+        // Without the file, the time of the log counts.
+        std::fs::remove_file(&file).expect("removed");
+        let logged = load(&options(dir.path())).expect("the log has a time");
+        assert!(logged.time_ms.abs_diff(now_ms()) < 60_000, "{logged:?}");
+    }
+}
