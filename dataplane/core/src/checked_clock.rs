@@ -1,7 +1,8 @@
 //! [`CheckedClock`] is the gate for everything that is deleted because time has passed. It compares the wall
 //! clock with a *second clock*, and gives no time for deletions while the two disagree.
 //!
-//! The second clock runs with [`Boottime`], which cannot be set, so a jump of the wall clock shows at once.
+//! The second clock runs with the monotonic clock, which cannot be set, so a jump of the wall clock shows at
+//! once. A machine's sleep is a gap too: its length comes from the same hardware as the wall clock.
 //! Each response of the object store sets it to the store's time. Without a store that tells its time, it
 //! continues from the time that the node has [saved](Saved). A jump of the wall clock then looks the same as
 //! the time for which the machine was off. So the second clock adopts the wall clock after a wait, in which
@@ -11,12 +12,12 @@
 //! `a_jump_closes_the_gate_at_once_and_its_correction_opens_it`.
 //! LIMIT: without the store's time, a wall clock that stays wrong for the whole wait is believed.
 
-use crate::clock::{Boottime, now_ms};
+use crate::clock::now_ms;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
-use std::time::Duration;
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
 
 /// Clocks that differ by at most this much agree. It is far below the age at which garbage is collected.
 pub const TOLERANCE: Duration = Duration::from_secs(120);
@@ -33,7 +34,7 @@ pub struct CheckedClock(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    /// The second clock's Unix time minus the boot time, in milliseconds.
+    /// The second clock's Unix time minus the monotonic time, in milliseconds.
     origin_ms: AtomicI64,
     follows_store: AtomicBool,
     wait: Mutex<Wait>,
@@ -43,7 +44,7 @@ struct Inner {
 #[derive(Debug, Default)]
 struct Wait {
     waited_ms: u64,
-    /// The boot time of the last tick, if the clocks disagreed then.
+    /// The monotonic time of the last tick, if the clocks disagreed then.
     ticked_ms: Option<i64>,
 }
 
@@ -69,14 +70,15 @@ pub struct Disagreement {
 #[derive(Clone, Copy)]
 struct Reading {
     wall_ms: i64,
-    boot_ms: i64,
+    monotonic_ms: i64,
 }
 
 impl Reading {
     fn now() -> Reading {
+        static START: LazyLock<Instant> = LazyLock::new(Instant::now);
         Reading {
             wall_ms: now_ms().cast_signed(),
-            boot_ms: (Boottime::now().0 / 1_000_000).cast_signed(),
+            monotonic_ms: START.elapsed().as_millis() as i64,
         }
     }
 }
@@ -91,7 +93,7 @@ impl Default for CheckedClock {
 impl CheckedClock {
     fn starting_at(now: Reading) -> CheckedClock {
         CheckedClock(Arc::new(Inner {
-            origin_ms: AtomicI64::new(now.wall_ms - now.boot_ms),
+            origin_ms: AtomicI64::new(now.wall_ms - now.monotonic_ms),
             follows_store: AtomicBool::new(false),
             wait: Mutex::default(),
         }))
@@ -156,8 +158,13 @@ impl CheckedClock {
     fn tick_at(&self, now: Reading) -> Saved {
         let mut wait = self.0.wait.lock();
         if !self.0.follows_store.load(Relaxed) {
-            let ticked_ms = wait.ticked_ms.replace(now.boot_ms).unwrap_or(now.boot_ms);
-            wait.waited_ms = wait.waited_ms.saturating_add(now.boot_ms.abs_diff(ticked_ms));
+            let ticked_ms = wait
+                .ticked_ms
+                .replace(now.monotonic_ms)
+                .unwrap_or(now.monotonic_ms);
+            wait.waited_ms = wait
+                .waited_ms
+                .saturating_add(now.monotonic_ms.abs_diff(ticked_ms));
             if self.gap_ms(now).is_none_or(|gap_ms| wait.rest(gap_ms).is_zero()) {
                 *wait = Wait::default();
                 self.set(now.wall_ms, now);
@@ -183,11 +190,11 @@ impl CheckedClock {
     }
 
     fn second_ms(&self, now: Reading) -> i64 {
-        self.0.origin_ms.load(Relaxed).saturating_add(now.boot_ms)
+        self.0.origin_ms.load(Relaxed).saturating_add(now.monotonic_ms)
     }
 
     fn set(&self, time_ms: i64, now: Reading) {
-        self.0.origin_ms.store(time_ms - now.boot_ms, Relaxed);
+        self.0.origin_ms.store(time_ms - now.monotonic_ms, Relaxed);
     }
 }
 
@@ -207,10 +214,13 @@ mod tests {
     const DAY: i64 = 24 * HOUR;
     const START: i64 = 20_000 * DAY;
 
-    /// The clocks at `boot_ms` after the start, if the wall clock is `ahead_ms` off.
-    fn at(boot_ms: i64, ahead_ms: i64) -> Reading {
-        let wall_ms = START + boot_ms + ahead_ms;
-        Reading { wall_ms, boot_ms }
+    /// The clocks at `monotonic_ms` after the start, if the wall clock is `ahead_ms` off.
+    fn at(monotonic_ms: i64, ahead_ms: i64) -> Reading {
+        let wall_ms = START + monotonic_ms + ahead_ms;
+        Reading {
+            wall_ms,
+            monotonic_ms,
+        }
     }
 
     /// Ticks each minute from `from_ms` on, and returns how long the clocks disagree.
@@ -264,7 +274,7 @@ mod tests {
             let now = Reading::now();
             let later = Reading {
                 wall_ms: now.wall_ms + 2 * DAY,
-                boot_ms: now.boot_ms + 2 * DAY,
+                monotonic_ms: now.monotonic_ms + 2 * DAY,
             };
             clock.tick_at(now);
             clock.tick_at(later);

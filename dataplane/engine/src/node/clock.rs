@@ -89,7 +89,7 @@ pub(super) fn watch(
             let path = path.clone();
             let saving = tokio::task::spawn_blocking(move || save(&path, saved));
             stop.run_until_cancelled(saving).await;
-            // The store's last time may be the wrong one, as after a pause of a virtual machine. Any
+            // The store's last time may be the wrong one, as after a sleep of the machine. Any
             // response has the present one, even that for a missing object.
             if disagreement.is_some_and(|it| it.wait.is_none()) {
                 stop.run_until_cancelled(store.get(&"clock".into())).await;
