@@ -188,8 +188,6 @@ async fn a_saga_skips_only_a_database_that_was_dropped() {
             .until(&format!("/home/sagas/{id}"), |it| it["applied_steps"] == 1)
             .await;
     }
-    us.db("block y --writes --reason waiting").await.expect("blocked");
-    drop(stream.close().await);
     let move_to = async |from: &Site, database: &str, group: &str, to: &Site| {
         let command = format!("move {database} --target-group {group} --target-url {}", to.url());
         from.db(&command).await.expect("moved");
