@@ -15,6 +15,8 @@ from psycopg import pq
 
 HERE = pathlib.Path(__file__).parent
 ZONES = ["UTC", "UTC", "Europe/Berlin", "America/St_Johns"]
+REFUSED_SETTINGS = ["createrole_self_grant", "file_copy_method", "local_preload_libraries", "transaction_isolation",
+                    "transaction_read_only"]
 ARRAYS = {1007, 1009}
 Answer = collections.namedtuple("Answer", "state columns rows")
 
@@ -81,6 +83,19 @@ def run_generated(servers, count, seed):
     return counts
 
 
+def check_settings(servers):
+    """Orion must know each setting that a user can change in PostgreSQL, and accept its default. Returns the failures."""
+    wrong = 0
+    names = "SELECT name, reset_val FROM pg_settings WHERE context = 'user' AND name <> ALL ($1::text[])"
+    for name, value in ask(servers[1], names, ["{" + ",".join(REFUSED_SETTINGS) + "}"]).rows:
+        sql, parameters = "SELECT set_config($1, $2, true)", [name.decode(), (value or b"").decode()]
+        ours, theirs = (ask(server, sql, parameters) for server in servers)
+        if ours.state:
+            report("REFUSED", f"{sql} {parameters}", ours, theirs)
+            wrong += 1
+    return wrong
+
+
 def main(orion, postgres, count=500, seed=0):
     servers = [connect(orion), connect(postgres)]
     wrong = run_script(servers, "tables.sql")
@@ -89,6 +104,7 @@ def main(orion, postgres, count=500, seed=0):
         ask(server, "DROP VIEW IF EXISTS generated")
         ask(server, "SET TimeZone = 'UTC'")
     wrong += sum(run_script(servers, name) for name in ["catalog.sql", "queries.sql", "writes.sql", "definitions.sql"])
+    wrong += check_settings(servers)
     answered = counts["equal"] / max(counts["equal"] + counts["refused"], 1)
     print(f"scripts: {wrong} differences; generated: {dict(counts)}, {answered:.1%} answered")
     return int(wrong > 0 or counts["WRONG"] > 0 or (answered < 0.95 and int(count) > 0))

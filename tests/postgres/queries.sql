@@ -107,3 +107,9 @@ CLOSE h;
 -- The text of a float that lies on a tie, or whose shortest text lies midway between two floats.
 SELECT 0.5::float8 / 16777216, -2.2 - 1e15::float8, 16777216 + 16777216 * 1e10::float8, 1e23::float8, 5e-324::float8,
   -1e22::float8, 33554448::real, 1048576.25::real, 100000000000000.125::float8, 0.1::float8 + 0.2::float8;
+SET statment_timeout = 1;
+SET lock_timeout = 'soon';
+SET array_nulls = true;
+SET session_replication_role = local;
+RESET session_replication_role;
+SHOW session_replication_role;

@@ -200,13 +200,19 @@ impl Executor {
                 output.warning = is_idle.then(no_transaction);
                 self.set_modes(*modes)?;
             }
-            Command::SetCharacteristics(modes) => self.settings.set_default_modes(*modes)?,
+            Command::SetCharacteristics(modes) => {
+                self.settings.remember();
+                self.settings.set_default_modes(*modes)?;
+            }
             Command::Set {
                 name,
                 value,
                 duration,
             } => self.set(name, value.as_deref(), *duration)?,
-            Command::Reset(name) => self.settings.reset(name.as_deref())?,
+            Command::Reset(name) => {
+                self.settings.remember();
+                self.settings.reset(name.as_deref())?;
+            }
             Command::Show(name) => output.result = self.settings.show(name.as_deref())?,
             Command::DiscardAll if self.transaction.is_some() => return Err(in_transaction()),
             Command::DiscardAll => {

@@ -29,6 +29,8 @@ pub struct Plan {
     pub is_impatient: bool,
     /// Whether it creates something temporary, which lives in one SQLite connection.
     pub pins: bool,
+    /// Whether it turns an interval into a text or into JSON, which depends on `IntervalStyle`.
+    pub formats_intervals: bool,
     /// Messages for the client, such as that a table exists already.
     pub notices: Vec<String>,
     /// The direction and the format, if it is a COPY.

@@ -113,7 +113,7 @@ impl Executor {
         {
             return Err(stale_plan().by_schema());
         }
-        if plan.columns.iter().any(|column| column.ty.base == Base::Interval) {
+        if plan.formats_intervals || plan.columns.iter().any(|column| column.ty.base == Base::Interval) {
             self.settings.check_interval_style()?;
         }
         let own: Vec<Value> = plan

@@ -38,6 +38,31 @@ async fn transactions_follow_the_rules_of_postgresql() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_setting_that_would_change_results_is_refused() {
+    script(
+        "SET session_replication_role = replica => 0A000; [I]
+        SET session_replication_role = origin; SET array_nulls = true; SET work_mem = '8MB' => SET; SET; SET; [I]
+        SET transform_null_equals = on => 0A000; [I]
+        SET quote_all_identifiers = on => 0A000; [I]
+        SET extra_float_digits = +0 => 0A000; [I]
+        SET intervalstyle = sql_standard => 0A000; [I]
+        SET lc_collate = 'de_DE' => 55P02; [I]
+        SET lock_timeout = 'soon' => 22023; [I]
+        SET statment_timeout = 1 => 42704; [I]
+        SET seed = 0.5 => 42704; [I]
+        SET orion.dialet = postgres => 42704; [I]
+        SET orion.dialect = postgres; SET intervalstyle = iso_8601 => SET; SET; [I]
+        SELECT set_config('Session_Replication_Role', 'REPLICA', false) => 0A000; [I]
+        SELECT date '2024-01-01' + interval '1 day' => 2024-01-02 00:00:00; SELECT 1; [I]
+        SELECT interval '1 day'::text => 0A000; [I]
+        SELECT concat(interval '1 day') => 0A000; [I]
+        SELECT to_jsonb(interval '1 day') => 0A000; [I]
+        BEGIN; RESET intervalstyle; ROLLBACK; SHOW intervalstyle => BEGIN; RESET; ROLLBACK; iso_8601; SHOW; [I]",
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn settings_apply_or_are_refused() {
     script(
         "SET app.tenant TO 'it''s'; SELECT current_setting('app.tenant') => SET; it's; SELECT 1; [I]

@@ -35,6 +35,9 @@ impl Analyzer<'_> {
     /// Calls a function of `orion-pgtypes` whose arguments have their types already.
     pub(super) fn runtime(&mut self, name: &str, arguments: &[Typed], result: Type) -> Typed {
         let types = || arguments.iter().map(|argument| argument.ty).chain([result]);
+        arguments
+            .iter()
+            .for_each(|argument| self.note_format(argument.ty, result));
         let mut call = types().fold(name.to_owned(), |call, ty| format!("{call} {ty}"));
         if types().any(|ty| ty.base == Base::Timestamptz) {
             self.uses_zone = true;
@@ -48,6 +51,11 @@ impl Analyzer<'_> {
             format!("pg({})", list([&call].into_iter().chain(arguments))),
             result,
         )
+    }
+
+    fn note_format(&mut self, from: Type, to: Type) {
+        let is_text = to.base.is_string() || matches!(to.base, Base::Json | Base::Jsonb);
+        self.plan.formats_intervals |= from.base == Base::Interval && is_text;
     }
 
     pub(super) fn parameter(&self, index: usize) -> Typed {
@@ -107,6 +115,7 @@ impl Analyzer<'_> {
             return Err(Error::unsupported(format_args!("a cast from {from}")));
         }
         self.uses_zone |= (from.base == Base::Timestamptz) != (to.base == Base::Timestamptz);
+        self.note_format(from, to);
         if cast::keeps_form(from, to, self.zone) {
             // The subscripts of a vector still start at 0.
             let ty = if from.shape == Shape::Vector && from.base == to.base {

@@ -1,7 +1,8 @@
 //! The settings of a connection, for SET, SHOW and `current_setting()`.
 //!
-//! Drivers set many things that mean nothing to SQLite, so an unknown setting is stored and has no effect. A
-//! setting is refused if ignoring it would change what text means or what the client may do.
+//! `rules` says which values are accepted.
+
+mod rules;
 
 use crate::Dialect;
 use crate::error::{Error, state};
@@ -9,12 +10,10 @@ use crate::sql::{Modes, SetDuration};
 use orion_api::Value;
 use orion_api::hrana::{Column, StatementResult};
 use orion_pgtypes::Zone;
+use rules::{DEFAULT_ONLY, FIXED, normalized, parse_duration};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The version whose catalog is emulated. Clients choose their catalog queries by it.
-const SERVER_VERSION: &str = concat!("14.0 (Orion ", env!("CARGO_PKG_VERSION"), ")");
 
 const ISOLATION: &str = "default_transaction_isolation";
 const READ_ONLY: &str = "default_transaction_read_only";
@@ -23,35 +22,11 @@ const TIME_ZONE: &str = "timezone";
 const LOCK_TIMEOUT: &str = "lock_timeout";
 const STATEMENT_TIMEOUT: &str = "statement_timeout";
 
-/// Settings that SET can only give the value that they have.
-const FIXED: [(&str, &str); 9] = [
-    ("in_hot_standby", "off"),
-    ("integer_datetimes", "on"),
-    ("is_superuser", "off"),
-    ("max_identifier_length", "63"),
-    ("role", "none"),
-    ("server_encoding", "UTF8"),
-    ("server_version", SERVER_VERSION),
-    ("server_version_num", "140000"),
-    ("standard_conforming_strings", "on"),
-];
-
-/// Settings whose other values would change what PostgreSQL's dialect means.
-const FIXED_IN_POSTGRES: [(&str, &str); 3] = [
-    ("array_nulls", "on"),
-    ("bytea_output", "hex"),
-    ("transform_null_equals", "off"),
-];
-
-const DEFAULTS: [(&str, &str); 17] = [
+const DEFAULTS: [(&str, &str); 13] = [
     ("application_name", ""),
-    ("default_table_access_method", "heap"),
     ("default_tablespace", ""),
-    ("lc_collate", "C"),
-    ("lc_ctype", "C"),
     ("jit", "off"),
     (LOCK_TIMEOUT, "0"),
-    ("max_index_keys", "32"),
     ("client_encoding", "UTF8"),
     ("datestyle", "ISO, MDY"),
     (ISOLATION, "read committed"),
@@ -112,7 +87,7 @@ impl Settings {
         dialect: Dialect,
         mut startup: Values,
     ) -> Result<Settings, Error> {
-        let known = FIXED.iter().chain(&DEFAULTS).chain(&FIXED_IN_POSTGRES);
+        let known = FIXED.iter().chain(&DEFAULTS).chain(&DEFAULT_ONLY);
         let mut initial: Values = known
             .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
             .collect();
@@ -132,7 +107,7 @@ impl Settings {
             has_changed: true,
         };
         let options = startup.remove("options").unwrap_or_default();
-        for (name, value) in parse_options(&options).into_iter().chain(startup) {
+        for (name, value) in parse_options(&options)?.into_iter().chain(startup) {
             settings.set(&name.to_lowercase(), Some(&value), SetDuration::Session)?;
         }
         settings.initial = settings.session.clone();
@@ -149,7 +124,9 @@ impl Settings {
     /// Changes a setting. Without a value, it returns to its initial one.
     pub fn set(&mut self, name: &str, value: Option<&str>, duration: SetDuration) -> Result<(), Error> {
         let value = match value {
-            Some(value) if self.dialect == Dialect::Postgres => normalized_in_postgres(name, value)?,
+            Some(value) if self.dialect == Dialect::Postgres && name == TIME_ZONE => {
+                Zone::of_setting(value)?.name().to_owned()
+            }
             Some(value) => normalized(name, value)?,
             None => self.initial.get(name).cloned().unwrap_or_default(),
         };
@@ -358,110 +335,26 @@ fn switch(is_on: bool) -> &'static str {
     if is_on { "on" } else { "off" }
 }
 
-fn normalized_in_postgres(name: &str, value: &str) -> Result<String, Error> {
-    let is_other = |(fixed, only): &(&str, &str)| *fixed == name && !only.eq_ignore_ascii_case(value);
-    match name {
-        TIME_ZONE => Ok(Zone::of_setting(value)?.name().to_owned()),
-        _ if FIXED_IN_POSTGRES.iter().any(is_other)
-            || (name == "extra_float_digits" && value.starts_with(['-', '0'])) =>
-        {
-            Err(Error::unsupported(format!(
-                "the value \"{value}\" for {name} is not supported"
-            )))
-        }
-        _ => normalized(name, value),
-    }
-}
-
-/// Checks a new value, and returns it as SHOW prints it.
-fn normalized(name: &str, value: &str) -> Result<String, Error> {
-    let invalid = |expected: &str| {
-        Error::new(
-            state::INVALID_PARAMETER_VALUE,
-            format!("invalid value \"{value}\" for {name}; use {expected}"),
-        )
-    };
-    let fixed = || {
-        Error::new(
-            state::CANT_CHANGE_RUNTIME_PARAM,
-            format!("{name} cannot be changed"),
-        )
-    };
-    let lower = value.to_lowercase();
-    let value = match name {
-        "client_encoding" => match lower.replace(['-', '_', '\''], "").as_str() {
-            "utf8" | "unicode" => "UTF8",
-            // This means no conversion. psql asks for it in the C locale.
-            "sqlascii" => "SQL_ASCII",
-            _ => return Err(invalid("UTF8")),
-        },
-        DIALECT if matches!(&*lower, "postgres" | "sqlite") => &lower,
-        DIALECT => return Err(invalid("postgres or sqlite")),
-        "datestyle" if lower.contains("iso") => "ISO, MDY",
-        "datestyle" => return Err(invalid("ISO")),
-        // An application with a schema for each tenant must not have them share their tables.
-        "search_path" => {
-            let mut schemas = lower.split(',').map(|schema| schema.trim_matches([' ', '"']));
-            match schemas.find(|schema| !matches!(*schema, "" | "$user" | "pg_catalog")) {
-                None | Some("public" | "main") => value,
-                Some(_) => {
-                    return Err(invalid(
-                        "public, and write the name of any other schema before each table",
-                    ));
-                }
-            }
-        }
-        ISOLATION => match lower.as_str() {
-            "serializable" | "repeatable read" => level(true),
-            "read committed" | "read uncommitted" => level(false),
-            _ => return Err(invalid("serializable or read committed")),
-        },
-        READ_ONLY => switch(crate::values::parse_boolean(value).ok_or_else(|| invalid("on or off"))?),
-        STATEMENT_TIMEOUT if parse_duration(value).is_none() => {
-            return Err(invalid("a time such as 500ms or 5s"));
-        }
-        "transaction_isolation" | "transaction_read_only" => {
-            return Err(Error::unsupported(format!(
-                "use SET TRANSACTION to change {name}"
-            )));
-        }
-        "replication" => return Err(Error::unsupported("replication connections are not supported")),
-        "session_authorization" => return Err(fixed()),
-        _ => match FIXED.iter().find(|(fixed, _)| *fixed == name) {
-            Some((_, only)) if only.eq_ignore_ascii_case(value) => only,
-            Some(_) => return Err(fixed()),
-            None => value,
-        },
-    };
-    Ok(value.to_owned())
-}
-
-fn parse_duration(text: &str) -> Option<Duration> {
-    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-    let seconds = match unit {
-        "" | "ms" => 0.001,
-        "s" => 1.0,
-        "min" => 60.0,
-        "h" => 3600.0,
-        "d" => 86400.0,
-        _ => return None,
-    };
-    Duration::try_from_secs_f64(number.trim().parse::<f64>().ok()? * seconds).ok()
-}
-
 /// Parses the startup parameter `options`: `-c name=value` and `--name=value`, with `\ ` for a space.
-fn parse_options(options: &str) -> Vec<(String, String)> {
+fn parse_options(options: &str) -> Result<Vec<(String, String)>, Error> {
     // A startup parameter cannot contain a zero byte.
     let options = options.replace("\\ ", "\0");
-    let pairs = options
-        .split_whitespace()
-        .filter_map(|option| option.split_once('='));
-    let setting = |(name, value): (&str, &str)| {
+    let setting = |option: &str| {
+        let unsupported = || {
+            Error::unsupported(format!(
+                "the option \"{option}\" is not supported; write -c name=value"
+            ))
+        };
+        let (name, value) = option.split_once('=').ok_or_else(unsupported)?;
         let name = name
             .strip_prefix("--")
             .or_else(|| name.strip_prefix("-c"))
             .unwrap_or(name);
-        (name.replace('-', "_"), value.replace('\0', " "))
+        Ok((name.replace('-', "_"), value.replace('\0', " ")))
     };
-    pairs.map(setting).collect()
+    options
+        .split_whitespace()
+        .filter(|word| *word != "-c")
+        .map(setting)
+        .collect()
 }
