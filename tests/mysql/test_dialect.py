@@ -3,13 +3,16 @@
 import os
 import pathlib
 import subprocess
+import types
 
 import compare
+import pymysql
 import pytest
 from conftest import PROGRAMS
 from pymysql.constants import CLIENT
 
 HERE = pathlib.Path(__file__).parent
+COLLATIONS = {"cp850_general_ci": 4, "utf8mb4_bin": 46, "utf8mb4_unicode_ci": 224}
 SEED, ROUNDS = int(os.environ.get("ORION_SEED", "0")), int(os.environ.get("ORION_ROUNDS", "1000"))
 
 
@@ -19,10 +22,23 @@ def with_tables(ports, name, flags=0):
     return both
 
 
-@pytest.mark.parametrize(("script", "flags"), [("queries", 0), ("writes", 0), ("writes", CLIENT.FOUND_ROWS), ("definitions", 0)])
+@pytest.mark.parametrize(("script", "flags"),
+                         [("queries", 0), ("writes", 0), ("writes", CLIENT.FOUND_ROWS), ("definitions", 0), ("choices", 0)])
 def test_a_script_has_the_same_results(node, mysql, name, script, flags):
     differences = compare.run_script(with_tables([node.mysql, mysql], name, flags), HERE / f"{script}.sql")
     assert not differences, "\n".join(differences)
+
+
+@pytest.mark.parametrize(("collation", "error"), [("utf8mb4_bin", 1235), ("cp850_general_ci", 1235), ("utf8mb4_unicode_ci", None)])
+def test_a_collation_in_the_handshake_is_not_ignored(node, name, monkeypatch, collation, error):
+    # PyMySQL would run SET NAMES, which Go's driver and mysql2 do not.
+    monkeypatch.setattr(pymysql.Connection, "set_character_set", lambda *_: None)
+    monkeypatch.setattr(pymysql.connections, "charset_by_name",
+                        lambda _: types.SimpleNamespace(id=COLLATIONS[collation], encoding="utf8"))
+    server = compare.Server(node.mysql, name)
+    assert server.ask("SELECT ('é' = 'É')").error == error
+    assert server.ask("SET NAMES utf8mb4").error is None
+    assert server.ask("SELECT ('é' = 'É')").rows == [("1",)]
 
 
 def test_a_generated_query_has_the_same_result_or_is_refused(node, mysql, name):

@@ -41,6 +41,9 @@ const CAPABILITIES: u32 = OTHER_CAPABILITIES
 /// The part of a client's first message before its user name. A request for TLS has only this.
 const HEAD_BYTES: u64 = 32;
 
+/// The place of the collation's number in that part.
+const COLLATION_AT: usize = 8;
+
 const SHA2: &str = "caching_sha2_password";
 const FAST_SUCCESS: [u8; 2] = [1, 3];
 const FULL_AUTHENTICATION: [u8; 2] = [1, 4];
@@ -50,6 +53,8 @@ const FULL_AUTHENTICATION: [u8; 2] = [1, 4];
 pub(crate) struct Handshake {
     pub id: i32,
     pub capabilities: u32,
+    /// The number of the collation that the client has asked for.
+    pub collation: u8,
     has_tls: bool,
     /// The client computes a scramble from it, which nothing checks.
     nonce: [u8; 20],
@@ -138,11 +143,13 @@ pub(crate) async fn greet(wire: &mut Wire, server: &Server) -> Result<(Handshake
         wire.socket.start_tls(None).await?;
         message = wire.receive().await?;
     }
+    let collation = message.0.get(COLLATION_AT).copied().unwrap_or_default();
     let (hello, capabilities) = Hello::read(message)?;
     wire.deprecates_eof = capabilities & DEPRECATE_EOF != 0;
     let handshake = Handshake {
         id,
         capabilities,
+        collation,
         has_tls,
         nonce,
     };

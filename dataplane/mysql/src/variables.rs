@@ -16,7 +16,8 @@ pub(crate) const VERSION: &str = "8.4.0-Orion";
 const COLLATION: &str = "utf8mb4_0900_ai_ci";
 const SQL_MODE: &str = "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION";
 
-/// The other SQL modes that may be set. Orion stays strict without any of the default ones.
+/// The other SQL modes that may be set. Orion stays strict without any of the default ones, so a
+/// statement fails where a lenient mode would change its result.
 const OTHER_MODES: &str = "STRICT_ALL_TABLES,TRADITIONAL,NO_AUTO_VALUE_ON_ZERO,NO_AUTO_CREATE_USER,ALLOW_INVALID_DATES,\
     NO_UNSIGNED_SUBTRACTION,NO_DIR_IN_CREATE,IGNORE_SPACE,";
 
@@ -44,7 +45,7 @@ const SYSTEM: [(&str, &str, Rule); 56] = [
     ("auto_increment_offset", "1", Rule::Fixed),
     ("autocommit", "ON", Rule::Switch),
     ("character_set_client", "utf8mb4", Rule::CharacterSet),
-    ("character_set_connection", "utf8mb4", Rule::OneOf(UNICODE)),
+    ("character_set_connection", "utf8mb4", Rule::OneOf("utf8mb4,utf8mb3,utf8")),
     ("character_set_database", "utf8mb4", Rule::Fixed),
     ("character_set_results", "utf8mb4", Rule::CharacterSet),
     ("character_set_server", "utf8mb4", Rule::Fixed),
@@ -55,7 +56,7 @@ const SYSTEM: [(&str, &str, Rule); 56] = [
     ("collation_database", COLLATION, Rule::Fixed),
     ("collation_server", COLLATION, Rule::Fixed),
     ("consistent_snapshot", "OFF", Rule::Switch),
-    ("default_storage_engine", "InnoDB", Rule::Stored),
+    ("default_storage_engine", "InnoDB", Rule::Fixed),
     ("div_precision_increment", "4", Rule::Fixed),
     ("explicit_defaults_for_timestamp", "ON", Rule::Fixed),
     ("foreign_key_checks", "ON", Rule::Switch),
@@ -86,7 +87,7 @@ const SYSTEM: [(&str, &str, Rule); 56] = [
     ("sql_log_bin", "ON", Rule::Switch),
     ("sql_mode", SQL_MODE, Rule::Modes),
     ("sql_notes", "ON", Rule::Switch),
-    ("sql_quote_show_create", "ON", Rule::Switch),
+    ("sql_quote_show_create", "ON", Rule::Fixed),
     ("sql_safe_updates", "OFF", Rule::Fixed),
     ("sql_select_limit", NO_LIMIT, Rule::Count),
     ("system_time_zone", "UTC", Rule::Fixed),
@@ -150,6 +151,8 @@ pub(crate) struct Variables {
     /// Those that have been set for the current or the next transaction only.
     next: BTreeMap<&'static str, String>,
     user: BTreeMap<String, (Typed, Charge)>,
+    /// The number of the collation in the client's handshake, while it is in force and not supported.
+    refused_collation: Option<u8>,
 }
 
 fn definition(name: &str) -> Result<&'static (&'static str, &'static str, Rule), Error> {
@@ -199,6 +202,38 @@ fn accepted(default: &str, rule: Rule, value: &Value) -> Option<String> {
 }
 
 impl Variables {
+    /// The variables of a client that has named the collation with this number in its handshake. Many drivers
+    /// run SET NAMES next, so the login itself does not fail.
+    pub fn of_handshake(collation: u8) -> Variables {
+        let mut variables = Variables::default();
+        match collation {
+            // These are Unicode's caseless ones, and the shells' choices in the C locale.
+            0 | 33 | 45 | 192 | 214 | 224 | 246 | 255 | 8 | 11 => {}
+            // These heed case, or follow the rules of one language.
+            46 | 47 | 49 | 63 | 65 | 76 | 83 | 193.. => variables.refused_collation = Some(collation),
+            _ => {
+                let names = ["character_set_client", "character_set_results"];
+                variables
+                    .session
+                    .extend(names.map(|name| (name, "ascii".to_owned())));
+            }
+        }
+        variables
+    }
+
+    /// Fails while the client expects a collation that Orion lacks.
+    pub fn check_collation(&self) -> Result<(), Error> {
+        match self
+            .refused_collation
+            .filter(|_| self.text("collation_connection").is_none())
+        {
+            Some(number) => Err(Error::unsupported(format!(
+                "the client has asked for collation {number}, which is not supported; run SET NAMES utf8mb4"
+            ))),
+            None => Ok(()),
+        }
+    }
+
     fn text(&self, name: &'static str) -> Option<&str> {
         self.next.get(name).or(self.session.get(name)).map(String::as_str)
     }
@@ -218,10 +253,19 @@ impl Variables {
         }))
     }
 
-    /// Sets a variable. `None` stands for its default.
-    pub fn set(&mut self, name: &str, value: Option<Typed>, memory: &Memory) -> Result<(), Error> {
+    /// Sets variables. `None` stands for a default. After an error, no system variable has changed.
+    pub fn set_all(&mut self, values: Vec<(&String, Option<Typed>)>, memory: &Memory) -> Result<(), Error> {
+        let before = (self.session.clone(), self.next.clone());
+        let mut values = values.into_iter();
+        let set = values.try_for_each(|(name, value)| self.set(name, value, memory));
+        set.inspect_err(|_| (self.session, self.next) = before)
+    }
+
+    fn set(&mut self, name: &str, value: Option<Typed>, memory: &Memory) -> Result<(), Error> {
         let Some(name) = name.strip_prefix("@@") else {
-            let value = value.unwrap_or(Typed::NULL);
+            let mut value = value.unwrap_or(Typed::NULL);
+            // The collation of a variable counts as much as that of a column.
+            (value.ty.traits.is_collated, value.ty.traits.is_coercible) = (false, false);
             let charge = memory.charge(OVERHEAD_BYTES + name.len() + size(&value.value))?;
             self.user.insert(name.to_owned(), (value, charge));
             return Ok(());
@@ -293,12 +337,22 @@ impl Variables {
             .map(Duration::from_millis)
     }
 
+    pub fn shows_notes(&self) -> bool {
+        self.text("sql_notes") != Some("OFF")
+    }
+
     pub fn modes(&self) -> Modes {
+        let has_mode = |mode: &str| self.text("sql_mode").is_some_and(|modes| modes.contains(mode));
+        let concat_bytes = self
+            .text("group_concat_max_len")
+            .and_then(|it| it.parse::<u32>().ok());
         Modes {
             ignores_references: self.text("foreign_key_checks") == Some("OFF"),
-            keeps_zero: self
-                .text("sql_mode")
-                .is_some_and(|it| it.contains("NO_AUTO_VALUE_ON_ZERO")),
+            keeps_zero: has_mode("NO_AUTO_VALUE_ON_ZERO"),
+            subtracts_signed: has_mode("NO_UNSIGNED_SUBTRACTION"),
+            concat_bytes: concat_bytes
+                .filter(|bytes| *bytes < u32::MAX)
+                .map(|bytes| bytes.max(4)),
             select_limit: self
                 .text("sql_select_limit")
                 .filter(|it| *it != NO_LIMIT)

@@ -106,6 +106,8 @@ pub mod state {
         CANNOT_DROP = "M1091",
         VALUE_COUNT = "M1136",
         KEY_WITHOUT_LENGTH = "M1170",
+        WRONG_USAGE = "M1221",
+        CONCAT_CUT = "M1260",
         COLUMN_OUT_OF_RANGE = "M1264",
         DATA_TRUNCATED = "M1265",
         TRUNCATED_VALUE = "M1292",

@@ -177,6 +177,24 @@ async fn a_table_keeps_mysqls_rules_and_other_clients_can_use_it() {
             "ok 0; error 1235",
         ),
         ("UNLOCK TABLES; SET time_zone = '+02:00'", "ok 0; error 1231"),
+        ("SET foreign_key_checks = 0, nothing = 1", "error 1193"),
+        ("SELECT @@foreign_key_checks", "1"),
+        ("SELECT /*+ SET_VAR(sql_select_limit = 0) */ 1", "error 1235"),
+        (
+            "SET group_concat_max_len = 5; SELECT GROUP_CONCAT(name ORDER BY 1 DESC) FROM person",
+            "ok 0; Zoe,",
+        ),
+        ("DELETE FROM person ORDER BY 1 DESC LIMIT 1", "error 1054"),
+        ("UPDATE person SET owes = 0 ORDER BY nothing", "error 1054"),
+        (
+            r#"SELECT id FROM person WHERE name = JSON_UNQUOTE('"ZOE"') AND 'zoe' <> JSON_UNQUOTE('"ZOE"')"#,
+            "1",
+        ),
+        (
+            "CREATE TABLE two (id INT PRIMARY KEY, a INT UNIQUE, b INT UNIQUE); INSERT INTO two VALUES (1, 1, 1), (2, 2, 2); \
+             INSERT INTO two VALUES (3, 1, 2) ON DUPLICATE KEY UPDATE id = 9; SELECT a FROM two WHERE id = 9",
+            "ok 0; ok 2; ok 2; 1",
+        ),
     ];
     for (sql, expected) in script {
         assert_eq!(client.run(sql).await, expected, "{sql}: {}", client.error);

@@ -73,12 +73,12 @@ impl<'a> Executor<'a> {
             .log_in_to(database.as_ref().map(|it| it.stream.session()));
         Ok(Executor {
             server,
+            variables: Variables::of_handshake(client.handshake.collation),
             client,
             address,
             database: database.filter(|it| !it.name.is_empty()),
             transaction: None,
             memory: Memory::new(wire.socket.new_reservation()),
-            variables: Variables::default(),
             has_locked_tables: false,
             last_insert_id: 0,
             row_count: -1,
@@ -195,8 +195,12 @@ impl<'a> Executor<'a> {
             self.warnings.clear();
         }
         // A query such as SELECT 1 should show whether the database answers.
+        let needs_translation = statement.slots.is_empty() || self.variables.modes().select_limit == Some(0);
         let is_probe =
-            matches!(command, Command::Constants(_)) && statement.slots.is_empty() && self.database.is_some();
+            matches!(command, Command::Constants(_)) && needs_translation && self.database.is_some();
+        if matches!(command, Command::Sql | Command::Definition) {
+            self.variables.check_collation()?;
+        }
         let reply = match matches!(command, Command::Sql | Command::Definition) || is_probe {
             true => self.sql(statement, parameters).await,
             false => Box::pin(self.control(command, parameters)).await,
@@ -322,13 +326,11 @@ impl<'a> Executor<'a> {
             values.push((name, self.evaluate(operand).await?));
         }
         let autocommitted = self.variables.autocommits();
-        let set = values
-            .into_iter()
-            .try_for_each(|(name, value)| self.variables.set(name, value, &self.memory));
+        self.variables.set_all(values, &self.memory)?;
         if self.variables.autocommits() && !autocommitted {
             self.commit().await?;
         }
-        set
+        Ok(())
     }
 
     /// Returns `None` for DEFAULT.

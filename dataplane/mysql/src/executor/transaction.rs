@@ -147,7 +147,9 @@ impl Executor<'_> {
         if is_alone {
             self.variables.end_transaction();
         }
-        self.warnings.clone_from(&plan.notices);
+        if self.variables.shows_notes() {
+            self.warnings.clone_from(&plan.notices);
+        }
         let Some(mut result) = results.pop_if(|_| !plan.columns.is_empty()) else {
             let is_zero = |it: &Typed| {
                 matches!(&it.value, Value::Integer(0) | Value::Real(0.0))

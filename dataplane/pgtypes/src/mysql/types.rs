@@ -130,6 +130,8 @@ pub struct Traits {
     pub is_caseless: bool,
     /// Whether COLLATE has said which, so that it prevails over other operands.
     pub is_collated: bool,
+    /// Whether a text yields to the collation of a column, as a literal and the result of `->>` do.
+    pub is_coercible: bool,
 }
 
 impl Traits {
@@ -140,6 +142,7 @@ impl Traits {
         is_unsigned: false,
         is_caseless: false,
         is_collated: false,
+        is_coercible: false,
     };
 
     pub(crate) fn parse(text: &str) -> Option<Traits> {
@@ -186,6 +189,7 @@ impl Class {
         }
         .ty();
         ty.traits.is_caseless = self == Class::Text;
+        ty.traits.is_coercible = self == Class::Text;
         ty
     }
 

@@ -60,7 +60,7 @@ impl Analyzer<'_> {
         (scope.allows_aggregates, scope.allows_windows) = (is_window, false);
         let uses = scope.uses.len();
         let arguments = self.aggregate_arguments(name, list)?;
-        let mut decoration = self.decoration(function, list)?;
+        let mut decoration = self.decoration(function, list, &arguments)?;
         let scope = self.scope();
         (scope.allows_aggregates, scope.allows_windows) = allowed;
         if !is_window {
@@ -107,14 +107,21 @@ impl Analyzer<'_> {
         }
     }
 
-    fn decoration(&mut self, function: &Function, list: &FunctionArgumentList) -> Result<Decoration> {
+    fn decoration(
+        &mut self,
+        function: &Function,
+        list: &FunctionArgumentList,
+        arguments: &[Typed],
+    ) -> Result<Decoration> {
         let mut decoration = Decoration {
             is_distinct: list.duplicate_treatment == Some(DuplicateTreatment::Distinct),
             ..Decoration::default()
         };
         for clause in &list.clauses {
             match clause {
-                FunctionArgumentClause::OrderBy(order) => decoration.order = self.order_clause(order)?.0,
+                FunctionArgumentClause::OrderBy(order) => {
+                    decoration.order = self.order_clause(order, arguments)?.0
+                }
                 FunctionArgumentClause::Separator(text) if self.is_mysql() => {
                     decoration.separator = Some(self.mysql_literal(&text.value)?)
                 }
@@ -143,7 +150,7 @@ impl Analyzer<'_> {
         } else {
             format!("PARTITION BY {}", crate::sql::list(partition))
         };
-        let (order, keys) = self.order_clause(&window.order_by)?;
+        let (order, keys) = self.order_clause(&window.order_by, &[])?;
         let frame = window
             .window_frame
             .as_ref()
@@ -192,10 +199,20 @@ impl Analyzer<'_> {
     }
 
     /// Returns ORDER BY with a space before it, or nothing, and the values that it sorts by.
-    fn order_clause(&mut self, order: &[OrderByExpr]) -> Result<(String, Vec<Typed>)> {
+    /// In MySQL's dialect, a number is a position among the `arguments`.
+    fn order_clause(&mut self, order: &[OrderByExpr], arguments: &[Typed]) -> Result<(String, Vec<Typed>)> {
         let (mut terms, mut values) = (Vec::new(), Vec::new());
         for term in order {
-            let value = self.expr(&term.expr)?;
+            let value = match super::mysql::position_in(&term.expr).filter(|_| self.is_mysql()) {
+                Some(digits) => {
+                    let index = digits.parse::<usize>().ok().and_then(|it| it.checked_sub(1));
+                    let message = format_args!("Unknown column '{digits}' in 'order clause'");
+                    let argument = index.and_then(|index| arguments.get(index));
+                    let argument = argument.ok_or_else(|| Error::new(state::UNDEFINED_COLUMN, message))?;
+                    super::expr::repeatable(argument.clone(), "ORDER BY")?
+                }
+                None => self.expr(&term.expr)?,
+            };
             let value = self.settled(value)?;
             terms.extend(sort_term(&value, term, self.dialect)?);
             values.push(value);

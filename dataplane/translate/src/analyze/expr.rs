@@ -191,11 +191,10 @@ impl Analyzer<'_> {
                 low,
                 high,
             } => {
-                let (value, low, high) = (
-                    repeatable(self.expr(expr)?, "BETWEEN")?,
-                    self.expr(low)?,
-                    self.expr(high)?,
-                );
+                let mut value = repeatable(self.expr(expr)?, "BETWEEN")?;
+                let mut bounds = [self.expr(low)?, self.expr(high)?];
+                self.share_collation(&mut value, &mut bounds);
+                let [low, high] = bounds;
                 let (above, below) = (
                     self.compare(">=", value.clone(), low)?,
                     self.compare("<=", value, high)?,
@@ -467,12 +466,19 @@ impl Analyzer<'_> {
         branches: &[ast::CaseWhen],
         otherwise: Option<&Expr>,
     ) -> Result<Typed> {
-        let operand = operand
+        let mut operand = operand
             .map(|operand| self.expr(operand).and_then(|it| self.settled(it)))
             .transpose()?;
         let (mut tests, mut results) = (Vec::new(), Vec::new());
+        // PostgreSQL types a parameter where it first meets it, so its conditions are analyzed in turn.
+        let mut compared = Vec::new();
+        if let Some(operand) = operand.as_mut().filter(|_| self.is_mysql()) {
+            compared = self.exprs(branches.iter().map(|branch| &branch.condition))?;
+            self.share_collation(operand, &mut compared);
+        }
+        let mut compared = compared.into_iter();
         for branch in branches {
-            let test = self.expr(&branch.condition)?;
+            let test = compared.next().map_or_else(|| self.expr(&branch.condition), Ok)?;
             tests.push(match &operand {
                 Some(operand) => self.compare("=", repeatable(operand.clone(), "CASE")?, test)?,
                 None => self.as_boolean(test, "CASE/WHEN")?,

@@ -182,7 +182,10 @@ impl Change<'_> {
                 format_args!("\"{}\" is not an ordinary table", table.name),
             ));
         }
-        let indexes = self.schema.indexes_of(&table.name).cloned().collect();
+        let mut indexes = Vec::from_iter(self.schema.indexes_of(&table.name).cloned());
+        if self.schema.dialect() == crate::Dialect::Mysql {
+            crate::mysql::definitions::sort_keys(table, &mut indexes);
+        }
         Ok(Draft {
             table: table.clone(),
             indexes,

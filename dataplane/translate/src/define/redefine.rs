@@ -5,6 +5,7 @@
 //! renamed, so the views and foreign keys that use the table stay as they are.
 
 use super::{Change, Draft};
+use crate::mysql::definitions::sort_keys;
 use crate::schema::{Clause, Column, Index, PRIVATE, Rule, Table};
 use crate::sql::{list, quoted, required, string, unless};
 use orion_pgtypes::{Result, state};
@@ -80,11 +81,7 @@ impl Change<'_> {
         if !is_in_place(&old, &draft) {
             return self.rebuild(&old, draft);
         }
-        let kept: Vec<Index> = indexes
-            .iter()
-            .filter(|index| draft.indexes.contains(index))
-            .cloned()
-            .collect();
+        let kept = self.kept_indexes(&draft);
         self.replace_indexes(name, &indexes, &kept)?;
         // A new column comes first, because a check of an old one may use it.
         for column in &draft.table.columns[old.columns.len()..] {
@@ -112,6 +109,28 @@ impl Change<'_> {
             .extend(has_new_references.then(|| check_references(name)));
         self.schema.insert(draft.table);
         Ok(())
+    }
+
+    /// The stored indexes that need not be made again.
+    ///
+    /// In MySQL's dialect the order of the unique keys decides which row an upsert changes. That order is
+    /// stored as the order of their creation, so they are made again if it would differ from the draft's.
+    fn kept_indexes(&self, draft: &Draft) -> Vec<Index> {
+        let stored = self.schema.indexes_of(&draft.table.name);
+        let mut kept = Vec::from_iter(stored.filter(|index| draft.indexes.contains(index)).cloned());
+        let added = draft.indexes.iter().filter(|index| !kept.contains(index));
+        let unique_order = |mut indexes: Vec<Index>| {
+            indexes.retain(|index| index.is_unique);
+            sort_keys(&draft.table, &mut indexes);
+            indexes
+        };
+        let created = Vec::from_iter(kept.iter().chain(added).cloned());
+        if self.schema.dialect() == crate::Dialect::Mysql
+            && unique_order(created) != unique_order(draft.indexes.clone())
+        {
+            kept.retain(|index| !index.is_unique);
+        }
+        kept
     }
 
     fn replace_indexes(&mut self, table: &str, old: &[Index], new: &[Index]) -> Result<()> {

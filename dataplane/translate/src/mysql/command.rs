@@ -185,18 +185,27 @@ fn set(reader: &mut Reader) -> Result<Vec<(String, Operand)>> {
     reader.list(&mut |reader| {
         if reader.take_any(&["NAMES", "CHARACTER SET", "CHARSET"]).is_some() {
             let name = reader.constant()?;
+            if name.eq_ignore_ascii_case("binary") {
+                return Err(Error::unsupported("the character set binary for a connection"));
+            }
             assignments
                 .extend(["client", "results"].map(|it| (format!("@@character_set_{it}"), word(&name))));
-            if reader.take("COLLATE") {
-                assignments.push(("@@collation_connection".to_owned(), word(&reader.constant()?)));
-            }
+            let collation = reader.take("COLLATE").then(|| reader.constant()).transpose()?;
+            let collation = collation.map_or(Operand::Default, |name| word(&name));
+            assignments.push(("@@collation_connection".to_owned(), collation));
             return Ok(());
         }
         let is_global = reader
             .take_any(&["SESSION", "LOCAL", "GLOBAL", "PERSIST"])
             .is_some_and(|it| is_among(it, "GLOBAL PERSIST"));
         let name = match reader.parser.peek_token_ref().token {
-            Token::Placeholder(_) => variable(reader.spelled(Reader::skip)?.1.as_bytes()),
+            Token::Placeholder(_) => match reader.spelled(Reader::skip)?.1.to_lowercase() {
+                // Without SESSION, these two concern only the next transaction.
+                name if is_among(&name, "@@transaction_isolation @@transaction_read_only") => {
+                    name.replace("@@", "@@next.")
+                }
+                name => variable(name.as_bytes()),
+            },
             _ if is_global => format!("@@global.{}", reader.name()?.to_lowercase()),
             _ => format!("@@{}", reader.name()?.to_lowercase()),
         };

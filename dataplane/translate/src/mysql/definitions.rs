@@ -19,6 +19,12 @@ pub(crate) fn key_name(key: &Index) -> &str {
 /// The keys of a table in MySQL's order.
 pub(crate) fn keys(schema: &Schema, table: &Table) -> Vec<Index> {
     let mut keys = schema.keys(table);
+    sort_keys(table, &mut keys);
+    keys
+}
+
+/// Sorts keys as MySQL does after each change of a table. Keys of one rank keep their order.
+pub(crate) fn sort_keys(table: &Table, keys: &mut [Index]) {
     keys.sort_by_key(|key| {
         (
             key.role != Role::Primary,
@@ -26,7 +32,6 @@ pub(crate) fn keys(schema: &Schema, table: &Table) -> Vec<Index> {
             !is_required(table, key) && key.is_unique,
         )
     });
-    keys
 }
 
 /// Whether no column of a key can be NULL.

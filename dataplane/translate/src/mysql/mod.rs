@@ -38,6 +38,10 @@ pub struct Modes {
     pub ignores_references: bool,
     /// `sql_mode` has `NO_AUTO_VALUE_ON_ZERO`.
     pub keeps_zero: bool,
+    /// `sql_mode` has `NO_UNSIGNED_SUBTRACTION`.
+    pub subtracts_signed: bool,
+    /// `group_concat_max_len`.
+    pub concat_bytes: Option<u32>,
     /// `sql_select_limit`.
     pub select_limit: Option<u64>,
 }

@@ -41,6 +41,19 @@ pub(super) fn variable(lexeme: &[u8]) -> String {
     }
 }
 
+/// Fails if the comments between two lexemes set a variable for the statement. Other hints only concern the plan.
+fn check_hints(blank: &[u8]) -> Result<()> {
+    let hints = blank.windows(3).position(|it| it == b"/*+");
+    match hints.is_some_and(|at| {
+        blank[at..]
+            .windows(7)
+            .any(|it| it.eq_ignore_ascii_case(b"SET_VAR"))
+    }) {
+        true => Err(Error::unsupported("the hint SET_VAR (run SET instead)")),
+        false => Ok(()),
+    }
+}
+
 impl<'a> Script<'a> {
     /// Starts at the first statement.
     pub fn new(bytes: &'a [u8]) -> Script<'a> {
@@ -56,7 +69,9 @@ impl<'a> Script<'a> {
     pub fn take(&mut self) -> Result<Statement> {
         let bytes = std::mem::take(&mut self.0);
         let (mut text, mut slots, mut copied, mut end) = (Vec::new(), Vec::new(), 0, bytes.len());
+        let mut blank_start = 0;
         for (kind, at) in Lexer::new(bytes) {
+            check_hints(&bytes[std::mem::replace(&mut blank_start, at.end)..at.start])?;
             let lexeme = &bytes[at.clone()];
             match kind {
                 Kind::Symbol if lexeme == b";" => {

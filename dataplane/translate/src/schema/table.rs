@@ -11,6 +11,9 @@ use std::sync::OnceLock;
 /// The names of our own constraints start with this. The catalog does not show them.
 pub(crate) const PRIVATE: &str = "_pg";
 
+/// The start of a [note](Table::coercible_note).
+const COERCIBLE: &str = "coercible ";
+
 /// The actions of a foreign key, with their letters in the catalog.
 pub(crate) const ACTIONS: [(&str, char); 5] = [
     ("NO ACTION", 'a'),
@@ -207,9 +210,17 @@ impl Table {
             let ty = item[0].note.as_deref().and_then(Type::parse);
             Column::own(&item[0].name(), ty.unwrap_or(Base::Dynamic.ty()))
         };
+        let mut columns = list.map_or(described, |list| items(&list).map(column).collect());
+        let noted = head.last().and_then(|list| list.note.as_deref());
+        let coercible = noted.and_then(|note| note.strip_prefix(COERCIBLE));
+        for position in coercible.unwrap_or_default().split(", ") {
+            if let Some(column) = position.parse().ok().and_then(|at: usize| columns.get_mut(at)) {
+                column.ty.traits.is_coercible = true;
+            }
+        }
         Table {
             name: name.to_owned(),
-            columns: list.map_or(described, |list| items(&list).map(column).collect()),
+            columns,
             view: Some(View {
                 query: span(query.get(1..).unwrap_or_default()).to_owned(),
                 zone: query.first().and_then(|keyword| keyword.note.clone()),
@@ -217,6 +228,16 @@ impl Table {
                 typed: OnceLock::new(),
             }),
             ..Table::default()
+        }
+    }
+
+    /// The note before a view's columns that lists the coercible ones. It is not a part of their types,
+    /// because earlier releases must still read those.
+    pub fn coercible_note(&self) -> String {
+        let positions = (0..self.columns.len()).filter(|at| self.columns[*at].ty.traits.is_coercible);
+        match list(positions.map(|at| at.to_string())) {
+            positions if positions.is_empty() => positions,
+            positions => note(&format!("{COERCIBLE}{positions}")) + " ",
         }
     }
 

@@ -1,7 +1,7 @@
 //! MySQL's functions of strings. Those that search heed the collation of their first argument.
 
 use crate::functions::{Call, Function, check_product, check_size, lax, patterns, strict};
-use crate::mysql::collation;
+use crate::mysql::{Strictness, collation};
 use crate::raw::{self, IntoValue};
 use crate::{Error, Raw, Result, Value, state, text};
 use std::iter::{once, repeat_n};
@@ -29,6 +29,14 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         let separator = call.text(1)?;
         check_size(texts.len().saturating_mul(separator.len()))?;
         (!texts.is_empty()).then(|| texts.join(separator)).into_value()
+    }),
+    // The result of GROUP_CONCAT, and `group_concat_max_len`.
+    strict("_my__shorten text int8 -> text", |call| {
+        let (text, bytes) = (call.text(0)?, count(call.integer(1)?));
+        match text.len() > bytes && call.strictness == Strictness::Strict {
+            true => Err(Error::new(state::CONCAT_CUT, "A row was cut by GROUP_CONCAT()")),
+            false => text[..text.floor_char_boundary(bytes)].to_owned().into_value(),
+        }
     }),
     lax("_my_concat_ws text text ... -> text", |call| {
         let present = (1..call.arguments.len()).filter(|index| call.has(*index));

@@ -67,7 +67,11 @@ impl Analyzer<'_> {
                     Class::Text.ty(),
                 );
                 let separator = self.as_class(decoration.separator.unwrap_or(text_of(",")), Class::Text)?;
-                Ok(self.helper("_my__join", &[texts, separator], value.ty))
+                let joined = self.helper("_my__join", &[texts, separator], value.ty);
+                Ok(match self.modes.concat_bytes {
+                    Some(bytes) => self.helper("_my__shorten", &[joined, integer(bytes.into())], value.ty),
+                    None => joined,
+                })
             }
             ("json_arrayagg", [value]) => {
                 let json = self

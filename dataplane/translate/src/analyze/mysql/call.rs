@@ -2,7 +2,7 @@
 //! on more.
 
 use super::aggregate::AGGREGATES;
-use super::convert::common_text;
+use super::convert::{cast_text, common_text};
 use super::{integer, is_random, text_of};
 use crate::Argument;
 use crate::analyze::call::{Expansion, plain_arguments};
@@ -127,7 +127,7 @@ impl Analyzer<'_> {
                 if let Some(Value::Text(flag)) = arguments[2].value()
                     && (flag == "c" || flag == "i") =>
             {
-                let mut ty = Class::Text.ty();
+                let mut ty = cast_text();
                 (ty.traits.is_caseless, ty.traits.is_collated) = (flag == "i", true);
                 let text = self.mysql_convert(arguments.remove(0), ty)?;
                 self.mysql_call("_regexp", vec![text, arguments.remove(0)])
@@ -222,7 +222,10 @@ impl Analyzer<'_> {
             1
         };
         let mut text = common_text(arguments.iter().take(deciding).map(|it| &it.ty));
-        text.traits.is_caseless &= !shown.starts_with("json_");
+        if shown.starts_with("json_") {
+            text = Class::Text.ty();
+            text.traits.is_caseless = false;
+        }
         let texts = arguments.iter_mut().map(|it| &mut it.ty).chain([&mut ty]);
         texts
             .filter(|it| it.class() == Class::Text)

@@ -128,7 +128,8 @@ impl Analyzer<'_> {
         Ok(Some(Typed::boolean(format!("({} {operator} 0)", order.sql))))
     }
 
-    pub(super) fn mysql_in(&mut self, left: Typed, items: Vec<Typed>) -> Result<Typed> {
+    pub(super) fn mysql_in(&mut self, mut left: Typed, mut items: Vec<Typed>) -> Result<Typed> {
+        self.share_collation(&mut left, &mut items);
         if !left.fields.is_empty() {
             let tests = items
                 .into_iter()

@@ -10,14 +10,27 @@ use orion_pgtypes::mysql::{self, Class, Name, Strictness};
 use orion_pgtypes::{Base, Error, Result, Type, Value, raw, state};
 
 /// The type of a text that is made of texts of these types, or by which they are compared.
+///
+/// COLLATE prevails over a column, and a column over a coercible text. Among equals, the binary collation
+/// prevails.
 pub(super) fn common_text<'t>(types: impl Iterator<Item = &'t Type> + Clone) -> Type {
-    let mut texts = types
+    let texts = types
         .filter(|it| matches!(it.class(), Class::Text | Class::Json))
         .map(|it| it.traits);
-    let collated = texts.clone().find(|it| it.is_collated);
+    let strongest = texts.max_by_key(|it| (it.is_collated, !it.is_coercible, !it.is_caseless));
     let mut ty = Class::Text.ty();
-    ty.traits.is_collated = collated.is_some();
-    ty.traits.is_caseless = collated.map_or_else(|| texts.all(|it| it.is_caseless), |it| it.is_caseless);
+    if let Some(traits) = strongest {
+        ty.traits.is_collated = traits.is_collated;
+        ty.traits.is_coercible = traits.is_coercible;
+        ty.traits.is_caseless = traits.is_caseless;
+    }
+    ty
+}
+
+/// The type of a text that CAST, CONVERT or COLLATE makes. It counts as much as a column.
+pub(super) fn cast_text() -> Type {
+    let mut ty = Class::Text.ty();
+    ty.traits.is_coercible = false;
     ty
 }
 
@@ -80,6 +93,20 @@ fn refusal(from: Type, to: Type) -> Error {
 }
 
 impl Analyzer<'_> {
+    /// Gives the operands of IN, BETWEEN or CASE one collation. MySQL chooses it for all of them together, and
+    /// not for each pair.
+    pub(in crate::analyze) fn share_collation(&self, value: &mut Typed, others: &mut [Typed]) {
+        if !self.is_mysql() || value.ty.class() != Class::Text {
+            return;
+        }
+        let types = others.iter().chain([&*value]).map(|it| &it.ty);
+        let common = common_text(types.filter(|it| it.class() == Class::Text)).traits;
+        let operands = others.iter_mut().chain([value]);
+        for text in operands.filter(|it| it.ty.class() == Class::Text) {
+            text.ty.traits.is_caseless = common.is_caseless;
+        }
+    }
+
     fn strictness(&self) -> Strictness {
         match self.plan.effect == Effect::Writes
             || (self.destination == Destination::Schema && self.source.is_empty())

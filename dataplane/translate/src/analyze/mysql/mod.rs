@@ -18,6 +18,7 @@ use super::scope::only;
 use super::{Analyzer, Field, Typed};
 use crate::mysql::syntax;
 use crate::reader::{name_of, unsupported};
+use convert::cast_text;
 use orion_pgtypes::mysql::{Class, Name, Strictness};
 use orion_pgtypes::{Base, Error, Result, Type, Value, text};
 use sqlparser::ast::{
@@ -80,6 +81,16 @@ fn bare(mut expr: &Expr) -> &Expr {
     expr
 }
 
+/// The digits of a term of ORDER BY that MySQL takes for a position.
+pub(super) fn position_in(term: &Expr) -> Option<&str> {
+    match bare(term) {
+        Expr::Value(literal) if let ast::Value::Number(digits, _) = &literal.value => {
+            Some(digits.as_str()).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))
+        }
+        _ => None,
+    }
+}
+
 /// The type of a CAST, and the length to which it cuts a string.
 fn cast_type(data_type: &DataType) -> Result<(Type, Option<i64>)> {
     let text = data_type.to_string().to_ascii_lowercase();
@@ -94,7 +105,7 @@ fn cast_type(data_type: &DataType) -> Result<(Type, Option<i64>)> {
             Class::Decimal.ty().with_precision(digits, scale)
         }
         ("double" | "double precision" | "real", []) => Class::Double.ty(),
-        ("char", [] | [_]) => return Ok((Class::Text.ty(), numbers.first().map(|it| (*it).into()))),
+        ("char", [] | [_]) => return Ok((cast_text(), numbers.first().map(|it| (*it).into()))),
         ("binary", []) => Class::Binary.ty(),
         ("date", []) => Class::Date.ty(),
         ("datetime", [] | [..=6]) => Class::Datetime
@@ -144,6 +155,21 @@ impl Analyzer<'_> {
             Expr::BinaryOp { left, op, right } => match (&**left, symbol_of(op).as_str(), &**right) {
                 (time, sign @ ("+" | "-"), Expr::Interval(interval))
                 | (Expr::Interval(interval), sign @ "+", time) => self.mysql_interval(time, sign, interval),
+                // The parser gives COLLATE to the path, and MySQL gives it to the result.
+                (
+                    _,
+                    "->" | "->>",
+                    Expr::Collate {
+                        expr: path,
+                        collation,
+                    },
+                ) => {
+                    let (left, op, right) = (left.clone(), op.clone(), path.clone());
+                    self.expr(&Expr::Collate {
+                        expr: Box::new(Expr::BinaryOp { left, op, right }),
+                        collation: collation.clone(),
+                    })
+                }
                 (left, operator, right) => {
                     let (left, right) = (self.expr(left)?, self.expr(right)?);
                     self.mysql_binary(operator, left, right)
@@ -185,10 +211,8 @@ impl Analyzer<'_> {
             } => Ok(not(self.mysql_call_with("_regexp", &[expr, pattern])?, *negated)),
             Expr::Collate { expr, collation } => {
                 let value = self.expr(expr)?;
-                let mut ty = crate::define::collated(
-                    Class::Text.ty(),
-                    &collation.to_string().replace(['`', '\''], ""),
-                )?;
+                let mut ty =
+                    crate::define::collated(cast_text(), &collation.to_string().replace(['`', '\''], ""))?;
                 ty.traits.is_collated = true;
                 self.mysql_convert(value, ty)
             }
@@ -225,7 +249,7 @@ impl Analyzer<'_> {
                 ..
             } if syntax::is_among(&name.to_string(), "utf8 utf8mb4") => {
                 let value = self.expr(expr)?;
-                self.mysql_cast(value, Class::Text.ty())
+                self.mysql_cast(value, cast_text())
             }
             Expr::TypedString(typed) => {
                 let value = self.mysql_literal(&typed.value.value)?;
@@ -354,7 +378,11 @@ impl Analyzer<'_> {
             (_, class) => class,
         };
         let is_unsigned = |value: &Typed| value.ty.traits.is_unsigned && value.ty.class() == Class::Integer;
-        let is_unsigned = is_unsigned(&left) || (is_unsigned(&right) && operator != "%");
+        let is_unsigned = match operator {
+            "-" if self.modes.subtracts_signed => false,
+            "%" => is_unsigned(&left),
+            _ => is_unsigned(&left) || is_unsigned(&right),
+        };
         let places = left.ty.places().zip(right.ty.places());
         let (name, places) = match operator {
             "*" => (operator, places.map(|(left, right)| left + right)),

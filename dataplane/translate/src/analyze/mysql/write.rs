@@ -7,6 +7,7 @@ use crate::analyze::scope::{Relation, read_column};
 use crate::analyze::select::ordered;
 use crate::analyze::write::{check_once, check_settable, is_default, position};
 use crate::analyze::{Analyzer, Rows, Typed};
+use crate::mysql::definitions::keys;
 use crate::reader::{name_of, parts_of, unsupported};
 use crate::schema::{Column, Rule, Table};
 use crate::sql::{list, quoted, required, string};
@@ -244,7 +245,43 @@ impl<'a> Analyzer<'a> {
             }
             Some(other) => return Err(unsupported("the clause", other)),
         };
-        Ok(format!(" ON CONFLICT DO UPDATE SET {}", changes.to_sql()))
+        let changes = changes.to_sql();
+        let targets = self.conflict_targets(table).into_iter();
+        Ok(targets
+            .map(|target| format!(" ON CONFLICT{target} DO UPDATE SET {changes}"))
+            .collect())
+    }
+
+    /// The targets of an upsert, in the order in which SQLite must test them. If the new row conflicts with
+    /// several rows, MySQL updates that of its first key. The last target is empty, and stands for any key.
+    fn conflict_targets(&self, table: &Table) -> Vec<String> {
+        let mut targets = Vec::new();
+        for key in keys(self.schema, table).iter().filter(|key| key.is_unique) {
+            let predicate = key.predicate.as_ref().map(|part| format!(" WHERE {}", part.sql));
+            let parts = list(key.parts.iter().map(|part| &part.sql));
+            let target = format!(" ({parts}){}", predicate.unwrap_or_default());
+            if !targets.contains(&target) {
+                targets.push(target);
+            }
+        }
+        targets.pop();
+        targets.push(String::new());
+        targets
+    }
+
+    /// The values by which an UPDATE or a DELETE is sorted. They are checked even if there is no limit.
+    fn write_order(&mut self, order: &[OrderByExpr]) -> Result<Vec<Typed>> {
+        if let Some(position) = order.iter().find_map(|term| super::position_in(&term.expr)) {
+            let message = format_args!("Unknown column '{position}' in 'order clause'");
+            return Err(Error::new(state::UNDEFINED_COLUMN, message));
+        }
+        let sorts = self.exprs(order.iter().map(|term| &term.expr))?;
+        match sorts.iter().any(|value| super::parameter_of(value).is_some()) {
+            true => Err(Error::unsupported(
+                "a parameter or a variable as the order of a write",
+            )),
+            false => Ok(sorts),
+        }
     }
 
     /// Analyzes the assignments to the relation `name`, whose columns have `prefix` in SQL. Each sees those
@@ -326,6 +363,7 @@ impl<'a> Analyzer<'a> {
         if update.table.joins.is_empty() && update.limit.is_none() {
             let (table, name) = self.named_target(&update.table)?;
             self.enter_target(table, &name)?;
+            self.write_order(&update.order_by)?;
             let (filter, target) = (self.filter(update.selection.as_ref())?, quoted(&table.name));
             let changes = self
                 .mysql_changes(table, &name, &format!("{target}."), &update.assignments)?
@@ -380,6 +418,7 @@ impl<'a> Analyzer<'a> {
             ([], [only], None) if delete.limit.is_none() => {
                 let (table, name) = self.named_target(only)?;
                 self.enter_target(table, &name)?;
+                self.write_order(&delete.order_by)?;
                 return Ok(format!(
                     "DELETE FROM {}{}",
                     quoted(&table.name),
@@ -435,9 +474,13 @@ impl<'a> Analyzer<'a> {
         };
         let (name, prefix) = (relation.name.clone(), rowid.trim_end_matches("rowid").to_owned());
         if relations.len() > 1 {
+            if selection.limit.is_some() || !selection.order.is_empty() {
+                let message = "Incorrect usage of ORDER BY or LIMIT in a write with several tables";
+                return Err(Error::new(state::WRONG_USAGE, message));
+            }
             rest += &format!(" GROUP BY {prefix}_rowid_");
         }
-        let sorts = self.exprs(selection.order.iter().map(|it| &it.expr))?;
+        let sorts = self.write_order(selection.order)?;
         rest += &ordered(Rows::default(), &sorts, selection.order, self.dialect)?.rest;
         if let Some(limit) = selection.limit {
             rest += &format!(" LIMIT {}", self.count(limit, "LIMIT", "-1")?);

@@ -119,6 +119,7 @@ fn add_columns(draft: &mut Draft, rows: &Rows, names: &[String]) -> Result<()> {
             name
         });
         (ty.base, ty.traits.is_collated) = (name.ty().base, false);
+        ty.traits.is_coercible &= draft.table.view.is_some();
         Change::push_column(
             draft,
             columns::new_column(names.get(index).unwrap_or(&item.name), ty)?,
@@ -245,10 +246,11 @@ impl Change<'_> {
             .columns
             .iter()
             .map(|it| format!("{} {}", note(&it.ty.to_string()), quoted(&it.name)));
+        let coercible = draft.table.coercible_note();
         self.step(
             "CREATE VIEW",
             &name,
-            &format!("({}) AS {} {sql}", list(columns), note(&text)),
+            &format!("{coercible}({}) AS {} {sql}", list(columns), note(&text)),
         );
         Ok(())
     }
