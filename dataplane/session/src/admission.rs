@@ -344,7 +344,9 @@ impl<D: Databases> Sessions<D> {
             found = self.find_here(meant, caller).await;
         }
         let has_route = found.as_ref().is_err_and(|error| error.elsewhere.is_some());
-        match unsure.filter(|_| !has_route && !self.not_here(meant, &found, caller).is_empty()) {
+        // A database that has left the root is no longer forwarded to once another one has taken its name.
+        let prevails = |error: &Error| !has_route || error.code == Code::DatabaseNotFound;
+        match unsure.filter(|error| prevails(error) && !self.not_here(meant, &found, caller).is_empty()) {
             Some(error) => Err(error),
             None => found,
         }

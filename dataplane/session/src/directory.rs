@@ -12,13 +12,13 @@
 
 use crate::Error;
 use crate::forward::Verdict;
-use orion_api::{Code, DatabaseId, DatabaseName, GroupName, Kind, Moment};
+use orion_api::{Code, DatabaseId, DatabaseName, Epoch, GroupName, Kind, Moment};
 use orion_core::error_chain;
 use orion_core::token_bucket::TokenBucket;
 use orion_engine::database::ForwardTo;
 use orion_group::group::Groups;
 use orion_raft::peer::Redirect;
-use orion_storage::owner::{self, Cause, Chains, Incarnation, Reports};
+use orion_storage::owner::{self, Cause, Chains, Incarnation, Owner, Reports};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use std::collections::HashMap;
@@ -46,6 +46,12 @@ const LOOKUPS_AT_ONCE: usize = 64;
 
 /// LIMIT: the takeovers in a row that a route follows.
 const SUCCESSORS_MAX: usize = 4;
+
+/// LIMIT: the epochs in other roots that a lookup skips to find the group that a database has left.
+const FOREIGN_EPOCHS_MAX: usize = 16;
+
+/// A group that forwards to another root relays every request, which casts doubt on its route only this often.
+const FORWARDER_RECHECK: Duration = Duration::from_secs(60);
 
 /// Whose budget pays for a lookup that finds nothing new.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,6 +117,8 @@ impl<T> Checked<T> {
 struct Owned {
     id: DatabaseId,
     group: GroupName,
+    /// Whether the database has moved from that group to another root, so that the group only forwards.
+    has_left_root: bool,
 }
 
 #[derive(Clone)]
@@ -146,7 +154,7 @@ impl Directory {
     }
 
     /// Where the requests for a database go. `name` may be its id. `None` unless another server of the fleet
-    /// has it.
+    /// has it, or forwards its requests to another root.
     pub async fn route(&self, name: &str, need: Need, asker: Asker) -> Result<Option<Redirect>, Error> {
         // A route to this node or out of the fleet is no proof that the database is there.
         if let Some(known) = self.routes.get(name).filter(|known| !known.is_due(need))
@@ -201,33 +209,43 @@ impl Directory {
         }
     }
 
-    /// Where the requests about the last dropped database of a name go.
-    pub async fn route_to_dropped(&self, name: &DatabaseName, need: Need) -> Result<Option<Redirect>, Error> {
-        match self
-            .limited(Asker::Trusted, self.chains.last_released(name))
-            .await?
-        {
-            Some(id) => self.route_to_id(id, need).await,
-            None => {
-                self.charge(Asker::Trusted);
-                Ok(None)
-            }
-        }
-    }
-
     /// Where the requests about a group's databases go. The redirect names no database.
     pub async fn route_to_group(&self, group: &GroupName, need: Need) -> Result<Option<Redirect>, Error> {
-        let (id, group) = (DatabaseId::from_bytes([0; 16]), group.clone());
-        self.to("", &Owned { id, group }, need).await
+        let owned = Owned {
+            id: DatabaseId::from_bytes([0; 16]),
+            group: group.clone(),
+            has_left_root: false,
+        };
+        self.to("", &owned, need).await
     }
 
     /// The group that has the database of this name, read from the store.
     pub async fn holder(&self, name: &DatabaseName, asker: Asker) -> Result<Option<GroupName>, Error> {
-        let owned = self.read_owner(name, asker).await?;
+        let owned = self
+            .read_owner(name, asker)
+            .await?
+            .filter(|owned| !owned.has_left_root);
         if owned.is_none() {
             self.charge(asker);
         }
         Ok(owned.map(|owned| owned.group))
+    }
+
+    /// The group from which the last database of this name has moved to another root, read from the store.
+    pub async fn former_holder(&self, name: &DatabaseName) -> Result<Option<GroupName>, Error> {
+        let owned = self.read_owner(name, Asker::Trusted).await?;
+        Ok(owned.filter(|owned| owned.has_left_root).map(|owned| owned.group))
+    }
+
+    /// The id of the last dropped database of a name.
+    pub async fn last_dropped(&self, name: &DatabaseName) -> Result<Option<DatabaseId>, Error> {
+        let id = self
+            .limited(Asker::Trusted, self.chains.last_released(name))
+            .await?;
+        if id.is_none() {
+            self.charge(Asker::Trusted);
+        }
+        Ok(id)
     }
 
     /// Whether a request has failed to reach a group lately.
@@ -244,7 +262,10 @@ impl Directory {
     /// Learns from the reply to a relayed request. Returns true if the request did nothing, and has another
     /// route now.
     pub(crate) async fn note_reply(&self, to: &Redirect, verdict: &Verdict, is_relayed: bool) -> bool {
-        if is_relayed || verdict.is_server_error() {
+        let forwards =
+            |known: Checked<Owned>| known.value.has_left_root && known.at.elapsed() < FORWARDER_RECHECK;
+        let is_detour = is_relayed && !self.routes.get(name_of(to)).is_some_and(forwards);
+        if is_detour || verdict.is_server_error() {
             self.doubt(to);
         }
         if verdict.kind.is_none() {
@@ -299,22 +320,42 @@ impl Directory {
 
     async fn read_owner(&self, name: &DatabaseName, asker: Asker) -> Result<Option<Owned>, Error> {
         let read = async {
-            let Some(id) = self
-                .chains
-                .resolve(name)
-                .await?
+            let claim = self.chains.last_claim(name).await?;
+            let Some(id) = claim
+                .map(|claim| claim.database)
                 .or_else(|| name.as_str().parse().ok())
             else {
                 return Ok(None);
             };
-            let owner = self.chains.current(id).await?;
-            let owner = owner.filter(|it| !matches!(it.cause, Cause::Dropped | Cause::OtherRoot));
+            let is_released = claim.is_some_and(|claim| claim.is_released);
+            let current = self.chains.current(id).await?;
+            let has_left_root = current
+                .as_ref()
+                .is_some_and(|owner| owner.cause == Cause::OtherRoot);
+            let owner = match current {
+                // The group keeps forwarding after it has freed the name.
+                Some(foreign) if has_left_root => self.last_owner_before(&foreign).await?,
+                Some(owner) if !owner.is_dropped() && !is_released => Some(owner),
+                _ => None,
+            };
             Ok(owner.map(|owner| Owned {
                 id,
                 group: owner.group,
+                has_left_root,
             }))
         };
         self.limited(asker, read).await
+    }
+
+    /// The last owner in this root of a database that is in another one. A standby of it may never have had any.
+    async fn last_owner_before(&self, foreign: &Owner) -> Result<Option<Owner>, owner::Error> {
+        for epoch in (1..foreign.epoch.0).rev().take(FOREIGN_EPOCHS_MAX) {
+            let owner = self.chains.owner_in(foreign.database, Epoch(epoch)).await?;
+            if owner.as_ref().is_none_or(|owner| owner.cause != Cause::OtherRoot) {
+                return Ok(owner);
+            }
+        }
+        Ok(None)
     }
 
     async fn to(&self, name: &str, owned: &Owned, need: Need) -> Result<Option<Redirect>, Error> {

@@ -1,5 +1,6 @@
 //! Fleets: groups in separate processes that serve each other's databases.
 
+use crate::actions::Api;
 use crate::mixed::ledger::{self, Ledger};
 use crate::mixed::writers::{Target, Writers};
 use crate::postgres::Postgres;
@@ -176,6 +177,113 @@ async fn a_name_is_never_missing_after_its_create() {
     assert_eq!(a.sql("app", count).await.expect("found"), Value::Integer(1));
     a.db("branch app copy").await.expect("a branch");
     assert_eq!(c.sql("copy", count).await.expect("found"), Value::Integer(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_earlier_database_of_a_name_is_found_in_its_own_group() {
+    let root = Root::new().await;
+    let (mut a, b) = tokio::join!(member(&root, "a", "off", ""), member(&root, "b", "off", ""));
+    let mut earlier = Vec::new();
+    for (number, group) in [(0, "b"), (1, "a")] {
+        let id = create(&a, "app", Some(group)).await.id;
+        a.sql("app", &format!("CREATE TABLE mark AS SELECT {number}"))
+            .await
+            .expect("marked");
+        let (admin, app) = (a.admin(), name("app"));
+        let history = async || admin.history(&app, Duration::ZERO).await;
+        until("it can be restored", history, |it| {
+            it.earliest_ms.is_some_and(|at| at < now_ms())
+        })
+        .await;
+        earlier.push((id, now_ms()));
+        a.db("drop app").await.expect("dropped");
+    }
+    let live = create(&a, "app", Some("b")).await.id;
+    let mark = async |database: &str| a.sql(database, "SELECT * FROM mark").await.expect("a mark");
+    for (site, via) in [(&a, "a"), (&b, "b")] {
+        for (number, (id, at_ms)) in (0..).zip(&earlier) {
+            let copy = format!("copy-{via}-{number}");
+            site.db(&format!("restore app {copy} --at {at_ms}"))
+                .await
+                .expect("restored");
+            assert_eq!(mark(&copy).await, Value::Integer(number));
+            let usage = Api::at(site.url(), None)
+                .ok(&format!("GET /_orion/v1/databases/app/usage?id={id}"), "")
+                .await;
+            assert!(usage.to_string().contains(&id.to_string()), "{usage}");
+            site.db(&format!("drop {copy} --erase")).await.expect("erased");
+        }
+    }
+    // The server of b has an older database of the name, which is not the one that is meant.
+    let refusal = a
+        .db("undrop app --as wrong --group b")
+        .await
+        .expect_err("refused");
+    assert!(refusal.contains("in group \"a\""), "{refusal}");
+    b.db("undrop app --as back").await.expect("undropped");
+    assert_eq!(mark("back").await, Value::Integer(1));
+    b.db("drop back --erase").await.expect("erased");
+
+    // The repetition finds no owner chain any more.
+    let (app, id) = (name("app"), earlier[1].0);
+    for _ in 0..2 {
+        assert_eq!(
+            b.admin()
+                .erase_database(&app, id)
+                .await
+                .expect("erased")
+                .database_id,
+            id
+        );
+    }
+    a.kill();
+    let unsure = b
+        .db(&format!("drop app --erase --id {id}"))
+        .await
+        .expect_err("a is down");
+    assert!(unsure.contains("does not answer"), "{unsure}");
+    assert_eq!(b.database("app").await.id, live);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_forwards_to_a_database_in_another_root() {
+    let (root, other) = tokio::join!(Root::new(), Root::new());
+    let (a, b, far) = tokio::join!(
+        member(&root, "a", "off", ""),
+        member(&root, "b", "off", ""),
+        other.site("far")
+    );
+    let id = create(&a, "app", Some("a")).await.id;
+    let count = "SELECT count(*) FROM ledger";
+    assert_eq!(b.sql("app", count).await.expect("found"), Value::Integer(0));
+    a.db(&format!("move app --target-group far --target-url {}", far.url()))
+        .await
+        .expect("moved");
+    far.sql("app", "CREATE TABLE mark AS SELECT 7")
+        .await
+        .expect("marked");
+    assert_eq!(
+        b.sql("app", "SELECT * FROM mark").await.expect("forwarded"),
+        Value::Integer(7)
+    );
+    assert_eq!(b.database("app").await.group.as_str(), "far");
+
+    // The source frees the name when it deletes its pages. A node that has never seen the database still finds it.
+    let chains = root.chains();
+    let released = chains.release_name(&name("app"), id, uuid::Uuid::new_v4()).await;
+    released.expect("released");
+    let c = member(&root, "c", "off", "").await;
+    assert_eq!(
+        c.sql("app", "SELECT * FROM mark").await.expect("forwarded"),
+        Value::Integer(7)
+    );
+    create(&b, "app", Some("b")).await;
+    for site in [&a, &b, &c] {
+        site.sql("app", "SELECT * FROM mark")
+            .await
+            .expect_err("the new database has no mark");
+        assert_eq!(site.sql("app", count).await.expect("found"), Value::Integer(0));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

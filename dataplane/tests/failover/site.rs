@@ -118,11 +118,15 @@ impl Root {
         files
     }
 
-    /// How each owner of a database came to own it, oldest first.
-    pub async fn owners(&self, database: orion_api::DatabaseId) -> Vec<orion::owner::Cause> {
+    pub fn chains(&self) -> orion::owner::Chains {
         let url = url::Url::from_directory_path(self.object("")).expect("an absolute path");
         let store = orion::store::Store::open(&orion::store::Config::new(url)).expect("a store");
-        let owners = orion::owner::Chains::new(store).owners_in_root(database).await;
+        orion::owner::Chains::new(store)
+    }
+
+    /// How each owner of a database came to own it, oldest first.
+    pub async fn owners(&self, database: orion_api::DatabaseId) -> Vec<orion::owner::Cause> {
+        let owners = self.chains().owners_in_root(database).await;
         Vec::from_iter(owners.expect("the chain").iter().map(|owner| owner.cause))
     }
 

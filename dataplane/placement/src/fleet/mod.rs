@@ -9,6 +9,7 @@
 mod arrivals;
 mod growth;
 mod listing;
+mod namesakes;
 mod placed;
 mod rebalancer;
 mod reporter;

@@ -4,6 +4,7 @@
 //! client's own token, as it does an SQL request.
 
 use super::listing::Listing;
+use super::namesakes::{Found, Namesakes};
 use super::{Fleet, arrivals};
 use crate::{Error, Placement};
 use async_trait::async_trait;
@@ -18,7 +19,7 @@ use orion_api::admin::{
     self, CreateDatabase, Database, Explanation, FleetGroup, ListDatabases, ROOT, RestoreSource, StartImport,
     StartRestore,
 };
-use orion_api::{Code, DatabaseName, GroupName};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
 use orion_engine::node::Hosted;
 use orion_http::http::admin::{Admin, FleetAdmin, json_bytes, parse_query};
 use orion_raft::peer::{Forwarded, Redirect};
@@ -32,11 +33,19 @@ type Route = Result<Option<Redirect>, Error>;
 /// What decides where an admin request goes.
 enum Subject<'a> {
     Database(&'a str),
+    /// The database with this id, which may have lost the name to another one.
+    Namesake(DatabaseName, DatabaseId),
     /// A move, whose source keeps a record after the database has left.
     Operation(&'a str, &'a str),
     Group(&'a str),
     New(CreateDatabase),
     Copy(StartRestore),
+}
+
+/// The parameter by which a request chooses among the databases that have had a name.
+#[derive(serde::Deserialize)]
+struct Choice {
+    id: DatabaseId,
 }
 
 impl Placement {
@@ -128,17 +137,8 @@ impl Cover {
             ("GET", ["databases"]) => match parse_query::<ListDatabases>(&parts.uri)? {
                 query if query.local => None,
                 query => {
-                    let (fleet, admin, headers) = (&*self.fleet, &*self.admin, &parts.headers);
-                    return Ok(Json(
-                        Listing {
-                            fleet,
-                            admin,
-                            headers,
-                        }
-                        .page(query)
-                        .await?,
-                    )
-                    .into_response());
+                    let page = self.listing(&parts).page(query).await?;
+                    return Ok(Json(page).into_response());
                 }
             },
             ("POST", [kind @ ("databases" | "imports" | "restores")]) => {
@@ -160,6 +160,11 @@ impl Cover {
             // These are about this server's own standbys.
             (_, ["databases", _, "standbys" | "promotions", ..]) => None,
             (_, ["databases", name, "operations", id, ..]) => Some(Subject::Operation(name, id)),
+            (_, ["databases", name] | ["databases", name, "erase" | "usage"])
+                if let (Ok(name), Ok(Choice { id })) = (name.parse(), parse_query(&parts.uri)) =>
+            {
+                Some(Subject::Namesake(name, id))
+            }
             (_, ["databases", name, ..] | ["v1", "namespaces", name, ..]) => Some(Subject::Database(name)),
             _ => None,
         };
@@ -174,14 +179,17 @@ impl Cover {
     async fn route(&self, subject: Subject<'_>, parts: &Parts) -> Route {
         let is_relayed = parts.headers.contains_key(fields::HOPS);
         let need = if is_relayed { Need::Recent } else { Need::Known };
-        let directory = &self.fleet.directory;
         match subject {
-            Subject::Database(name) => self.to_database(name, need).await,
+            Subject::Database(name) => self.to_database(name, parts, need).await,
+            Subject::Namesake(name, id) => {
+                let found = self.namesakes(&name, parts, need).with_id(id).await?;
+                self.to_found(found, &name, parts, need).await
+            }
             Subject::Operation(name, id) => {
                 let known = name.parse().ok().zip(id.parse().ok());
                 match known.and_then(|(name, id)| self.placement.operation(&name, id)) {
                     Some(operation) if operation.recorded_by == operation.source_group => Ok(None),
-                    _ => self.to_database(name, need).await,
+                    _ => self.to_database(name, parts, need).await,
                 }
             }
             Subject::Group(name) => match name.parse() {
@@ -190,22 +198,90 @@ impl Cover {
             },
             Subject::New(CreateDatabase {
                 group: Some(group), ..
-            })
-            | Subject::Copy(StartRestore {
-                database: CreateDatabase {
-                    group: Some(group), ..
-                },
-                ..
             }) => self.to_group(&group, need).await,
             // The member that has forwarded it has chosen this server.
             Subject::New(_) if parts.extensions.get::<Forwarded>().is_some() => Ok(None),
             Subject::New(new) => self.to_new(&new, need).await,
-            Subject::Copy(restore) => match &restore.source {
-                RestoreSource::Name(name) => self.to_database(name.as_str(), need).await,
-                RestoreSource::Id(id) => Ok(directory.route_to_id(*id, need).await?),
-                RestoreSource::Dropped(name) => Ok(directory.route_to_dropped(name, need).await?),
+            Subject::Copy(restore) => match &restore.database.group {
+                Some(group) => self.to_named_group(group, &restore, parts, need).await,
+                None => self.to_source(&restore, parts, need).await,
             },
         }
+    }
+
+    fn listing<'a>(&'a self, parts: &'a Parts) -> Listing<'a> {
+        Listing {
+            fleet: &self.fleet,
+            admin: &*self.admin,
+            headers: &parts.headers,
+        }
+    }
+
+    fn namesakes<'a>(&'a self, name: &'a DatabaseName, parts: &'a Parts, need: Need) -> Namesakes<'a> {
+        Namesakes {
+            node: &self.placement.node,
+            listing: self.listing(parts),
+            name,
+            need,
+        }
+    }
+
+    /// If no group knows the database, the name's holder says why.
+    async fn to_found(&self, found: Found, name: &DatabaseName, parts: &Parts, need: Need) -> Route {
+        match found {
+            Found::Here => Ok(None),
+            Found::At(to) => Ok(Some(to)),
+            Found::Unsure(error) => Err(error),
+            Found::Nowhere => self.to_database(name.as_str(), parts, need).await,
+        }
+    }
+
+    /// To the server that has the source of a restore.
+    async fn to_source(&self, restore: &StartRestore, parts: &Parts, need: Need) -> Route {
+        let name = match &restore.source {
+            RestoreSource::Id(id) => return Ok(self.fleet.directory.route_to_id(*id, need).await?),
+            RestoreSource::Name(name) | RestoreSource::Dropped(name) => name,
+        };
+        let namesakes = self.namesakes(name, parts, need);
+        let found = match (&restore.source, restore.time_ms) {
+            (RestoreSource::Dropped(_), _) => namesakes.last_dropped().await?,
+            (_, Some(time_ms)) => namesakes.at_time(time_ms).await?,
+            (_, None) => Found::Nowhere,
+        };
+        self.to_found(found, name, parts, need).await
+    }
+
+    /// To the group that a restore names for its copy. That group's server would take its own database of the
+    /// source's name for the source, so the request fails if the name means one on another server.
+    async fn to_named_group(
+        &self,
+        group: &GroupName,
+        restore: &StartRestore,
+        parts: &Parts,
+        need: Need,
+    ) -> Route {
+        let to = self.to_group(group, need).await?;
+        let (RestoreSource::Name(name) | RestoreSource::Dropped(name)) = &restore.source else {
+            return Ok(to);
+        };
+        let is_repeated = self
+            .placement
+            .node
+            .groups
+            .find(restore.database.name.as_str())
+            .is_some();
+        if to.is_some() || is_repeated {
+            return Ok(to);
+        }
+        let Some(source) = self.to_source(restore, parts, need).await? else {
+            return Ok(None);
+        };
+        let message = format!(
+            "that database of the name \"{name}\" is in group \"{}\", on other servers than group \"{group}\"; \
+             name no group for the copy, and move it afterwards",
+            source.group
+        );
+        Err(Error::new(Code::InvalidRequest, message))
     }
 
     /// A request about a lost group must not go to its successor.
@@ -214,17 +290,29 @@ impl Cover {
         Ok(route.filter(|to| to.group == *group))
     }
 
-    /// To the live database of a name, or else to the one that was dropped last.
-    async fn to_database(&self, name: &str, need: Need) -> Route {
+    /// To the live database of a name, or else to the group that its last database has left.
+    async fn to_database(&self, name: &str, parts: &Parts, need: Need) -> Route {
         let (groups, directory) = (&self.placement.node.groups, &self.fleet.directory);
         let is_here = || groups.find(name).is_some() || groups.is_claiming(name);
         let Some(name) = name.parse::<DatabaseName>().ok().filter(|_| !is_here()) else {
             return Ok(None);
         };
         // The requests about a database are rare, and its former owner would answer some of them wrongly.
-        match directory.holder(&name, Asker::Trusted).await? {
-            Some(group) => Ok(directory.route_to_group(&group, need).await?),
-            None => Ok(directory.route_to_dropped(&name, need).await?),
+        if let Some(group) = directory.holder(&name, Asker::Trusted).await? {
+            return Ok(directory.route_to_group(&group, need).await?);
+        }
+        if let Some(group) = directory.former_holder(&name).await? {
+            // A server that the database is returning to answers for itself.
+            let is_operation = parts.uri.path().contains("/operations");
+            return match is_operation {
+                true => Ok(None),
+                false => Ok(directory.route_to_group(&group, need).await?),
+            };
+        }
+        // The name is free, so a group that is down must not hold up a client that asks before it creates.
+        match self.namesakes(&name, parts, need).last_dropped().await? {
+            Found::At(to) => Ok(Some(to)),
+            Found::Here | Found::Nowhere | Found::Unsure(_) => Ok(None),
         }
     }
 

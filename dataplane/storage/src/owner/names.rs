@@ -41,6 +41,15 @@ pub enum NameClaim {
     Over,
 }
 
+/// The newest claim of a name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LastClaim {
+    /// The database that has claimed it.
+    pub database: DatabaseId,
+    /// Whether the name is free again.
+    pub is_released: bool,
+}
+
 /// The outcome of releasing a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameRelease {
@@ -100,6 +109,24 @@ impl Chains {
     pub async fn resolve(&self, name: &DatabaseName) -> Result<Option<DatabaseId>, Error> {
         let highest = self.names(name).highest().await?;
         Ok(highest.and_then(|(_, entry)| entry.database))
+    }
+
+    /// The database that has `name`, or else the one that had it last. One request if it was never used.
+    pub async fn last_claim(&self, name: &DatabaseName) -> Result<Option<LastClaim>, Error> {
+        let chain = self.names(name);
+        let Some((highest, last)) = chain.highest().await? else {
+            return Ok(None);
+        };
+        let is_released = last.database.is_none();
+        let claim = match is_released {
+            true => chain.get(highest - 1).await?,
+            false => Some(last),
+        };
+        let database = claim.and_then(|entry| entry.database);
+        Ok(database.map(|database| LastClaim {
+            database,
+            is_released,
+        }))
     }
 
     /// The last database that has had `name` and has released it. Three or four requests.
