@@ -16,6 +16,7 @@
 //! `ORION_COMMIT_UNKNOWN`.
 
 mod moved;
+mod target;
 
 pub use moved::Relays;
 

@@ -13,6 +13,7 @@
 //! INVARIANT: as between members, a request is repeated only if it was not applied, or if it has an
 //! idempotency key.
 
+use super::target::Target;
 use super::{Attempts, ForwardOutcome, Forwarder, Verdict, after_loss};
 use crate::directory::Directory;
 use crate::{Error, fields};
@@ -52,7 +53,7 @@ const RELAYED: &str = "x-orion-relayed";
 /// Connection pools to other groups.
 #[derive(Default)]
 pub struct Relays {
-    pools: Mutex<HashMap<Destination, Relay<Body>>>,
+    pools: Mutex<HashMap<Destination, Arc<Target>>>,
     /// It learns from every reply.
     directory: Option<Arc<Directory>>,
 }
@@ -77,7 +78,7 @@ impl Relays {
                 .is_some_and(|hops| hops != "1");
             let sent = self.to(to)?.send(request).await;
             let Some(directory) = &self.directory else {
-                return Ok(sent?.map(Body::new));
+                return sent;
             };
             let mut reply = sent.inspect_err(|_| directory.note_unreachable(to))?;
             let code = reply
@@ -96,17 +97,18 @@ impl Relays {
             if was_relayed {
                 reply.headers_mut().insert(RELAYED, 1.into());
             }
-            Ok(reply.map(Body::new))
+            Ok(reply)
         })
     }
 
-    fn to(&self, redirect: &Redirect) -> Result<Relay<Body>, client::Error> {
+    fn to(&self, redirect: &Redirect) -> Result<Arc<Target>, client::Error> {
         let key = (redirect.url.clone(), redirect.ca.clone());
         if let Some(relay) = self.pools.lock().get(&key) {
             return Ok(relay.clone());
         }
         let trust = redirect.ca.as_ref().map(|pem| Trust::with_pem(pem.as_bytes()));
         let relay = Relay::new(&redirect.url, &trust.transpose()?.unwrap_or_default())?;
+        let relay = Arc::new(Target::new(relay, &redirect.url));
         let mut relays = self.pools.lock();
         if relays.len() >= RELAYS_MAX {
             relays.clear();
