@@ -60,6 +60,9 @@ pub struct Held {
     /// The standby is still pulling pages, and will report the copy again.
     #[prost(bool, tag = "8")]
     pub is_copying: bool,
+    /// A hash of the database's recorded usage.
+    #[prost(fixed64, tag = "9")]
+    pub usage: u64,
 }
 
 /// One reply of the source.
@@ -98,6 +101,9 @@ pub struct Update {
     /// The task.
     #[prost(oneof = "Task", tags = "3, 4, 5")]
     pub task: Option<Task>,
+    /// Present if the source has lost versions that the copy has: the last version that the two share.
+    #[prost(uint64, optional, tag = "6")]
+    pub shared_version: Option<u64>,
 }
 
 /// See [`Update`].

@@ -77,7 +77,7 @@ impl Placement {
         let (group, target) = (&source.group, &request.target_group);
         let arrival = self.arrival_of(source, database, request.timeout_ms);
         let (mut refusals, mut check) = (check_source(group, database, target), None);
-        let notes = match (
+        let mut notes = match (
             self.node.groups.get(target).filter(|_| !request.copies),
             &request.target_url,
         ) {
@@ -109,6 +109,16 @@ impl Placement {
                 Vec::new()
             }
         };
+        let own_standbys = group
+            .catalog
+            .own_standbys()
+            .remove(&database.id)
+            .unwrap_or_default();
+        notes.extend(own_standbys.iter().filter(|it| *it != target).map(|standby| {
+            format!(
+                "the standby in group \"{standby}\" stops following; declare it again at group \"{target}\""
+            )
+        }));
         let snapshot = database.published.load();
         let mut plan = MovePlan {
             arrival,
@@ -188,6 +198,15 @@ impl Placement {
     pub(super) fn check_target(&self, target: &Hosted, arrival: &Arrival) -> Vec<Refusal> {
         let mut refusals = check_capacity(target);
         let (name, source) = (&target.group.name, &arrival.source_group);
+        let held = target
+            .group
+            .catalog
+            .divergence(arrival.database_id)
+            .filter(|it| it.is_held);
+        refusals.extend(
+            held.and_then(|it| it.message())
+                .map(|why| Refusal::new(OtherRoot, why)),
+        );
         let mut compare = |at_source: bool, at_target: bool, what: &str| {
             let (with, without) = if at_source { (source, name) } else { (name, source) };
             if at_source != at_target {

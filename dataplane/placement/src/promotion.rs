@@ -39,6 +39,8 @@ pub(super) struct Obstacle {
     message: String,
     /// Whether an administrator may override it.
     is_forcible: bool,
+    /// Whether overriding it may lose writes that a database's durability covers.
+    loses_writes: bool,
 }
 
 impl Obstacle {
@@ -46,18 +48,39 @@ impl Obstacle {
         Obstacle {
             message,
             is_forcible: true,
+            loses_writes: false,
         }
     }
 
-    /// Fails if any of the obstacles to the promotion of a database remains.
+    pub(super) fn absolute(message: String) -> Obstacle {
+        Obstacle {
+            is_forcible: false,
+            ..Obstacle::forcible(message)
+        }
+    }
+
+    /// Another place has acknowledged writes that the target may lack.
+    pub(super) fn better_copy(message: String) -> Obstacle {
+        Obstacle {
+            loses_writes: true,
+            ..Obstacle::forcible(message)
+        }
+    }
+
+    /// Fails if any of the obstacles to the promotion of a database remains. Returns which covered writes the
+    /// promotion may lose.
     pub(super) fn refuse(
-        mut obstacles: Vec<Obstacle>,
+        obstacles: Vec<Obstacle>,
         name: &DatabaseName,
         force: bool,
-    ) -> Result<(), Error> {
-        obstacles.retain(|obstacle| !(force && obstacle.is_forcible));
+    ) -> Result<Option<String>, Error> {
+        let is_overridden = |obstacle: &Obstacle| force && obstacle.is_forcible;
+        let (mut overridden, obstacles): (Vec<_>, Vec<_>) = obstacles.into_iter().partition(is_overridden);
+        overridden.retain(|obstacle| obstacle.loses_writes);
         let advice = match obstacles.iter().all(|obstacle| obstacle.is_forcible) {
-            _ if obstacles.is_empty() => return Ok(()),
+            _ if obstacles.is_empty() => {
+                return Ok(Some(Obstacle::join(&overridden)).filter(|it| !it.is_empty()));
+            }
             true => "; force the promotion to accept this",
             false => "",
         };
@@ -115,6 +138,7 @@ impl Placement {
             if let Some(copy) = copy.filter(|it| request.database_id.is_none_or(|id| id == it.id)) {
                 return self.promote_followed(&target, (&copy, id), request).await;
             }
+            super::pair::check_has_copy(&target, name)?;
             if let Some(mirror) = mirror_named(&target, name, request.database_id) {
                 return self.promote_mirror(&target, (mirror, id), request).await;
             }
@@ -159,12 +183,13 @@ impl Placement {
                     if let Some(url) = ready_at(&archive).await {
                         return Err(not_listening(name, &owner.group, &target.group.name, &url));
                     }
-                    self.check_promotion(&target, name, &owner, &archive, request)?;
-                    let record = TakeoverRecord {
+                    let may_lose = self.check_promotion(&target, name, &owner, &archive, request)?;
+                    let mut record = TakeoverRecord {
                         force: request.force,
                         requested: Some((name.clone(), owner.database, owner.epoch)),
                         ..takeover::new_record(id, &owner.group, &archive)
                     };
+                    record.takeover.may_lose = may_lose;
                     if !self.record_takeover(&target, &record).await? {
                         return Err(again("is being taken over"));
                     }
@@ -250,7 +275,7 @@ impl Placement {
         owner: &Owner,
         archive: &Archive,
         request: &StartPromotion,
-    ) -> Result<(), Error> {
+    ) -> Result<Option<String>, Error> {
         let (source, catalog) = (&owner.group, &archive.catalog);
         let is_arriving = || {
             catalog
@@ -301,7 +326,10 @@ impl Placement {
         if !archive.catalog.has_data() {
             return Vec::new();
         }
-        let mut obstacles = Vec::from_iter(archive.end.defect().map(Obstacle::forcible));
+        let defect = archive.end.defect();
+        let missing = archive.catalog.missing_from_archive(defect.as_deref());
+        let mut obstacles = Vec::from_iter(missing.map(Obstacle::better_copy));
+        obstacles.extend(defect.map(Obstacle::forcible));
         let served = |id| Some(archive.catalog.get(id).filter(|it| it.holds_name())?.name.clone());
         obstacles.extend(damage(&target.group.catalog, served));
         let catalog = &archive.catalog;
@@ -309,13 +337,10 @@ impl Placement {
             .remote_standby()
             .filter(|_| catalog.witnessed().is_some() || catalog.replaced_by().is_some())
         {
-            obstacles.push(Obstacle {
-                message: format!(
-                    "group \"{source}\" fails over to group \"{}\" in another root",
-                    standby.group
-                ),
-                is_forcible: false,
-            });
+            obstacles.push(Obstacle::absolute(format!(
+                "group \"{source}\" fails over to group \"{}\" in another root",
+                standby.group
+            )));
         }
         obstacles.extend(self.lack_of_room(target, catalog.served() + catalog.moves.arrivals()));
         obstacles.extend(self.differences(
@@ -336,7 +361,7 @@ impl Placement {
         {
             obstacles.push(Obstacle {
                 is_forcible: refusal.reason == RefusalReason::NotSchedulable,
-                message: refusal.message,
+                ..Obstacle::forcible(refusal.message)
             });
         }
         let limit = target.databases_max.load(Ordering::Relaxed);
@@ -359,10 +384,9 @@ impl Placement {
     ) -> Vec<Obstacle> {
         let (name, mut obstacles) = (&target.group.name, Vec::new());
         if is_encrypted && !target.group.catalog.is_encrypted() {
-            obstacles.push(Obstacle {
-                message: format!("group \"{source}\" encrypts its data and group \"{name}\" does not"),
-                is_forcible: false,
-            });
+            obstacles.push(Obstacle::absolute(format!(
+                "group \"{source}\" encrypts its data and group \"{name}\" does not"
+            )));
         }
         let exposes = profile.is_none_or(|it| it.requires_tokens) && !self.auth.needs_tokens();
         let Some(profile) = profile else {
@@ -371,8 +395,10 @@ impl Placement {
                 false => format!("only the tokens of group \"{name}\" will be valid"),
             };
             obstacles.push(Obstacle {
-                message: format!("group \"{source}\" is below format level 5, so its token settings are unknown, and {consequence}"),
                 is_forcible: !exposes,
+                ..Obstacle::forcible(format!(
+                    "group \"{source}\" is below format level 5, so its token settings are unknown, and {consequence}"
+                ))
             });
             return obstacles;
         };
@@ -391,8 +417,10 @@ impl Placement {
         for (at_source, _, what) in differences.into_iter().filter(|(there, here, _)| there != here) {
             let (with, without) = if at_source { (source, name) } else { (name, source) };
             obstacles.push(Obstacle {
-                message: format!("group \"{with}\" {what} and group \"{without}\" does not"),
                 is_forcible: !exposes,
+                ..Obstacle::forcible(format!(
+                    "group \"{with}\" {what} and group \"{without}\" does not"
+                ))
             });
         }
         obstacles

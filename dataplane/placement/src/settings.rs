@@ -29,7 +29,15 @@ impl Placement {
         }
         self.check_witness(&hosted, &after).await?;
         let changed = hosted.change_placement(|placement| apply(change, placement));
-        changed.await.map_err(|why| failed(&hosted, why))
+        changed.await.map_err(|why| failed(&hosted, why))?;
+        if after.failover != before.failover {
+            super::pair::await_terms(&hosted).await;
+        }
+        if after.durability > before.durability {
+            // Writes wait for the new level whether or not this succeeds.
+            hosted.announce_level(None).await;
+        }
+        Ok(())
     }
 }
 

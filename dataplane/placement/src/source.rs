@@ -45,6 +45,13 @@ impl Driver {
             super::copy::note_departure(&self.hosted, &database).await?;
             self.await_copy(record, &database).await;
         }
+        let mut standbys = self.group().catalog.standbys_of(database.id);
+        standbys.remove(&record.peer);
+        (self
+            .hosted
+            .chains
+            .note_standbys(database.id, record.epoch, standbys))
+        .await?;
         let fence = entry::Fence {
             object: self.manifest_object(&database),
         };
@@ -142,7 +149,12 @@ impl Driver {
             )));
         };
         Ok(match answer? {
-            Answer::Accepted { group, token_keys } if group == target.as_str() => {
+            Answer::Accepted {
+                group,
+                token_keys,
+                standby,
+            } if group == target.as_str() => {
+                super::pair::keep_copy(&self.placement, &self.hosted, record, standby).await?;
                 self.target_keys.get_or_init(async || token_keys).await;
                 Ok(())
             }
@@ -194,7 +206,11 @@ impl Driver {
         .await;
         let keys = keys_at_target(database.token_keys.load().as_deref(), &of_source, of_target);
         let offer = self.group().catalog.offer(record.object.clone(), &database, keys);
-        let offer = offer.ok_or(StepError::State("the group has no secret yet"))?;
+        let mut offer = offer.ok_or(StepError::State("the group has no secret yet"))?;
+        let kept = self.group().catalog.kept_copy(database.id);
+        offer.kept_by = kept
+            .filter(|it| it.operation == record.id)
+            .map(|it| it.kept_by.to_string());
         // A merge here would compete with the next owner's. This must not be cancelled, so it gets a task.
         let bases = Arc::clone(&self.group().pages.bases);
         tokio::spawn(async move { bases.end_merge(database.id).await });

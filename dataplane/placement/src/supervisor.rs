@@ -32,6 +32,7 @@ enum Job {
     Tenants,
     Follow,
     Lease,
+    Replacements,
     Copy(DatabaseId),
 }
 
@@ -123,7 +124,7 @@ impl Placement {
     fn ensure_duties(self: &Arc<Placement>, tasks: &mut Tasks, hosted: &Arc<Hosted>) {
         type Duty = fn(Arc<Placement>, Arc<Hosted>) -> BoxFuture<'static, ()>;
         let catalog = &hosted.group.catalog;
-        let duties: [(Job, bool, Duty); 9] = [
+        let duties: [(Job, bool, Duty); 10] = [
             (Job::Follow, catalog.following().is_some(), |it, of| {
                 pair::follow(it, of).boxed()
             }),
@@ -132,6 +133,9 @@ impl Placement {
                 catalog.has_remote_standby() && catalog.replaced_by().is_none(),
                 |it, of| pair::keep_lease(it, of).boxed(),
             ),
+            (Job::Replacements, pair::has_replacements(hosted), |it, of| {
+                pair::settle_replacements(it, of).boxed()
+            }),
             (Job::Report, self.fleet().is_some(), |it, of| {
                 fleet::report(it, of).boxed()
             }),

@@ -75,6 +75,7 @@ pub(super) fn new_record(id: OperationId, source: &GroupName, archive: &Archive)
             complete_until_ms: archive.complete_until_ms,
             databases: 0,
             reason: None,
+            may_lose: None,
             created_at_ms: now_ms(),
             updated_at_ms: now_ms(),
         },
@@ -333,10 +334,15 @@ impl Job {
         Ok(taking)
     }
 
-    /// INVARIANT: only a forced takeover accepts a gap or damage. Tested by
+    /// INVARIANT: only a forced takeover accepts a gap, damage or the loss of covered writes. Tested by
     /// `automatic_failover_waits_for_a_person_if_the_archive_is_damaged`.
     fn must_be_whole(&self, tail: &Tail) -> Result<(), Stop> {
-        match tail.replayed.end.defect().filter(|_| !self.record.force) {
+        let defect = tail
+            .replayed
+            .end
+            .defect()
+            .or_else(|| tail.replayed.missing_writes());
+        match defect.filter(|_| !self.record.force) {
             Some(defect) => Err(Stop::GiveUp(format!(
                 "{defect}; only a forced promotion accepts that"
             ))),
@@ -456,6 +462,12 @@ impl Job {
         if mailbox.offer::<Offer>().await?.is_some() {
             return Ok(true);
         }
+        let standbys = takeover.replayed.state.catalog().standbys_of(database.id);
+        (self
+            .target
+            .chains
+            .note_standbys(database.id, database.epoch, standbys))
+        .await?;
         let keys = self.keys_here(takeover, database.token_keys.load().as_deref());
         let Some(offer) = takeover.offer(database, object, keys).await? else {
             return Ok(false);

@@ -99,6 +99,7 @@ impl Driver {
             let reason = "the checkpoint in the object store is not the one that the source offered";
             return self.abort(record, reason.to_owned()).await;
         }
+        super::pair::owe_copy(&self.hosted, record, offer).await?;
         self.log(record, MoveStep::Claim(())).await
     }
 
@@ -138,6 +139,7 @@ impl Driver {
         let answer = Answer::Accepted {
             group: self.group().name.to_string(),
             token_keys: self.placement.auth.public_keys().unwrap_or_default(),
+            standby: self.group().catalog.remote_standby().map(|it| it.group),
         };
         self.mailbox.put_answer(&answer).await?;
         fail::fail_point!("move::after_answer");

@@ -69,6 +69,9 @@ impl Placement {
                 .is_some_and(|database| database.is_active())
         };
         tenants.retain(|tenant| !resting.contains(&tenant.database_id) && is_active(tenant.database_id));
+        // A move that nobody has asked for must not end a standby.
+        let own_standbys = hosted.group.catalog.own_standbys();
+        tenants.retain(|tenant| !own_standbys.contains_key(&tenant.database_id));
         tenants.truncate(REPORTED_MAX);
         tenants
     }
@@ -121,7 +124,10 @@ async fn move_local(placement: &Placement, hosted: &Hosted) {
     let objects = manifest_objects(&hosted.group.catalog);
     for tenant in tenants {
         let mut targets = hosted.placement().standby_targets.into_iter();
-        let is_there = |there: Arc<Hosted>| there.placement().home_region.as_ref() == Some(&tenant.region);
+        let is_there = |there: Arc<Hosted>| {
+            there.placement().home_region.as_ref() == Some(&tenant.region)
+                && (there.group.catalog.has_remote_standby() || !hosted.group.catalog.has_remote_standby())
+        };
         let target = targets.find(|name| placement.node.hosted_named(name).is_some_and(is_there));
         let is_pinned = objects
             .get(&tenant.database_id)

@@ -73,8 +73,9 @@ pub(super) struct Options {
     /// Without this option nothing is changed.
     #[arg(long)]
     group_is_lost: bool,
-    /// Skip the safety checks: recover even if an old member may be alive or the data directory has a log.
-    /// Writes that only the old members have, or that they acknowledge later, are lost.
+    /// Skip the safety checks: recover even if an old member may be alive, the data directory has a log, or the
+    /// archive may lack writes that a database's durability covers. Those writes are lost, and so are writes that
+    /// only the old members have or that they acknowledge later.
     #[arg(long, requires = "group_is_lost")]
     force: bool,
     /// Give up this database if the object store no longer has its pages. May be repeated. A lost database
@@ -116,6 +117,12 @@ struct Report {
     last_index: Option<u64>,
     /// Why the replay ended at that index.
     ends: Option<String>,
+    /// The writes that a recovery may lose although their durability covers them, and where they are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    may_lose: Option<String>,
+    /// The group's standby in another root, which may have later writes than the archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    standby: Option<GroupName>,
     databases: Vec<Recovered>,
     /// The names of the databases whose pages are lost. They are not listed in `databases`.
     lost: Vec<String>,
@@ -221,6 +228,13 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
         // directory may also belong to other groups.
         if !is_taken {
             must_have_no_log(config)?;
+            // INVARIANT: only --force loses writes that a level covers. Tested by
+            // `a_recovery_names_the_standby_which_keeps_what_a_forced_one_loses`.
+            if let Some(missing) = replayed.missing_writes() {
+                anyhow::bail!(
+                    "nothing was recovered: {missing} (--force recovers anyway, and loses those writes)"
+                );
+            }
         }
         must_be_gone(config, &replayed, newest, options.gone_from_dns).await?;
         anyhow::ensure!(
@@ -405,6 +419,8 @@ async fn report(
         snapshot_index: replayed.and_then(|replayed| Some(replayed.snapshot.as_ref()?.index)),
         last_index: replayed.and_then(|replayed| replayed.next.checked_sub(1)),
         ends: replayed.map(ends),
+        may_lose: replayed.and_then(Replayed::missing_writes),
+        standby: replayed.and_then(|replayed| Some(replayed.state.catalog().remote_standby()?.group)),
         databases: recovered,
         lost: Vec::new(),
     })
@@ -439,6 +455,13 @@ fn rows(report: &Report) -> Rows {
     rows.add(line("snapshot", number(report.snapshot_index)));
     rows.add(line("last index", number(report.last_index)));
     rows.add(line("ends", report.ends.clone().unwrap_or_else(|| "-".into())));
+    if let Some(missing) = &report.may_lose {
+        rows.add(line("MAY LOSE", missing.clone()));
+    } else if let Some(standby) = &report.standby {
+        let note =
+            format!("group \"{standby}\" in another root may have later writes, which it gives up for these");
+        rows.add(line("standby", note));
+    }
     let mut rows = rows.then(Rows::new(&["DATABASE", "VERSION", "SIZE", "CHECKSUM"]));
     for database in &report.databases {
         rows.add(vec![

@@ -3,6 +3,8 @@
 use orion_api::admin::{OperationStatus, Standby, StandbyState};
 use orion_core::clock::now_ms;
 use orion_engine::node::Node;
+use orion_group::group::Group;
+use orion_group::group::copy_safety::OwedCopy;
 use orion_group::group::standby::TakeoverRecord;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::gauge::ConstGauge;
@@ -37,6 +39,21 @@ const GAUGES: [(&str, &str, OfStandbys); 4] = [
     ),
 ];
 
+type OfGroup = fn(&Group) -> usize;
+
+const LEADER_GAUGES: [(&str, &str, OfGroup); 2] = [
+    (
+        "orion_durability_pending_databases",
+        "Databases with commits that have not reached the archive or the standby that their durability names; reported by the leader only",
+        Group::databases_with_pending_commits,
+    ),
+    (
+        "orion_standby_awaited_databases",
+        "Databases that have moved to this group, and whose former standby keeps its copy until this group's standby has one; reported by the leader only",
+        |group| group.catalog.setting_names::<OwedCopy>().len(),
+    ),
+];
+
 pub(super) fn encode(node: &Node, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let pair = |group: &dyn ToString, source: &dyn ToString| {
         vec![("group", group.to_string()), ("source", source.to_string())]
@@ -67,6 +84,11 @@ pub(super) fn encode(node: &Node, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
     });
     let help = "Unix time at which this group last took over from a source group";
     family(encoder, "orion_takeover_timestamp_seconds", help, takeovers)?;
+    for (name, help, of) in LEADER_GAUGES {
+        let led = hosted.iter().filter(|it| it.group.serves());
+        let series = led.map(|it| (vec![("group", it.group.name.to_string())], of(&it.group) as u64));
+        family(encoder, name, help, series)?;
+    }
     let leased = hosted
         .iter()
         .filter(|it| it.group.serves() && it.group.catalog.lease_length().is_some());

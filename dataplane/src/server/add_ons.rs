@@ -17,7 +17,10 @@ pub(super) fn feed(
     let groups = Arc::clone(&node.groups);
     Arc::new(orion_feed::Server {
         client,
-        version: Box::new(move |name| Some(groups.find(name)?.1.published.load().version)),
+        version: Box::new(move |name| {
+            let (group, database) = groups.find(name)?;
+            Some(group.durable_snapshot(&database)?.version)
+        }),
         permits,
         stop: stop.clone(),
     })

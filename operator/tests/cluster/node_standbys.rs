@@ -85,6 +85,7 @@ impl Shared {
             id,
             source_group: database.group.clone(),
             source_incarnation: 1,
+            may_lose: None,
             status: OperationStatus::Completed,
             automatic,
             complete_until_ms,

@@ -183,6 +183,7 @@ impl Shared {
             created_at_ms: 1,
             deleted_at_ms: None,
             purged_at_ms: None,
+            not_durable: None,
             limits: desired.limits,
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,

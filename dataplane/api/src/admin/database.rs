@@ -63,6 +63,10 @@ pub struct Database {
     /// Where a write must be before it is acknowledged. Absent if the group's setting applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<Durability>,
+    /// Only in the reply to a change that is in force but has not reached the database's durability: what a
+    /// takeover could still undo.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_durable: Option<String>,
     /// Connection URL for libSQL clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "http://127.0.0.1:8091/appdb/")]

@@ -64,7 +64,8 @@ pub struct FollowSource {
     /// Additional CA certificates (PEM) that the source trusts for `url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// Lets a replaced group give up its databases, with any writes that its successor lacks.
+    /// Gives up the writes that this group has and the source lacks: the databases of a replaced group, and the
+    /// copies that are ahead of a recovered source.
     #[serde(default)]
     pub discard: bool,
 }

@@ -251,9 +251,12 @@ pub struct Takeover {
     pub complete_until_ms: Option<u64>,
     /// How many databases were taken.
     pub databases: u64,
-    /// Why the takeover failed, or the last error of a running one.
+    /// Why the takeover failed, the last error of a running one, or what a completed one has left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// For a forced takeover: which writes it may have lost although their durability covers them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub may_lose: Option<String>,
     /// When the takeover started, as Unix time in milliseconds.
     pub created_at_ms: u64,
     /// When the record last changed, as Unix time in milliseconds.

@@ -5,7 +5,7 @@
 //! target then calls the routes below `/transfers/`, which accept the grant's token and no other.
 
 use super::{Arrival, OperationId, Successor};
-use crate::Epoch;
+use crate::{Epoch, GroupName};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use utoipa::ToSchema;
@@ -82,6 +82,10 @@ pub enum TransferRequest {
         operation: OperationId,
         /// The public keys that the target verifies tokens with.
         token_keys: Vec<String>,
+        /// The target's standby in another root.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schema(value_type = Option<String>)]
+        standby: Option<GroupName>,
     },
     /// Asks the source to give the next epoch to the target. The reply says whether the target has it.
     Claim {
@@ -99,6 +103,12 @@ pub enum TransferRequest {
         operation: OperationId,
         /// Why the target gave up.
         reason: String,
+    },
+    /// Says that the target's standby has the database, so the copy from before the move may go.
+    Copied {
+        /// The id of the move.
+        #[schema(value_type = String)]
+        operation: OperationId,
     },
     /// From the standby of a whole group: asks what kind of group the source is.
     DescribeGroup,

@@ -82,8 +82,12 @@ impl Worker {
         clock.has_passed(at_ms.try_into().unwrap_or(0))
     }
 
+    /// The version that a pass would read.
     fn version(&self) -> Version {
-        self.entry.published.load().version
+        let durable = self.group.durable_snapshot(&self.entry);
+        durable
+            .unwrap_or_else(|| self.entry.published.load_full())
+            .version
     }
 
     async fn wait(&self, version: Version, next_expiry: Option<i64>) {

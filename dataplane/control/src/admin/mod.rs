@@ -103,6 +103,7 @@ impl NodeAdmin {
         Database {
             endpoint: (state != DatabaseState::Dropped).then(|| format!("{url}/{}/", info.name)),
             operation: info.operation,
+            not_durable: None,
             parent: info.policy.parent().map(|id| Parent {
                 id,
                 name: self.node.name_of(id),
@@ -214,6 +215,20 @@ impl NodeAdmin {
             Some(_) | None => {}
         }
         Ok(Some(tombstone))
+    }
+
+    /// Waits until the creation or the drop of a database has reached its durability.
+    async fn wait_for_level(&self, database: &Database) -> Result<(), Error> {
+        let Some(hosted) = self.node.hosted_named(&database.group) else {
+            return Ok(());
+        };
+        (hosted.wait_for_level(database.id).await).map_err(|why| error(&database.group, why))
+    }
+
+    async fn when_durable(&self, created: Created) -> Result<Created, Error> {
+        let (Created::New(database) | Created::Existing(database)) = &created;
+        self.wait_for_level(database).await?;
+        Ok(created)
     }
 
     /// The group for a new database, and why it goes there.
@@ -375,8 +390,9 @@ impl Admin for NodeAdmin {
             Databases::catch_up_with(&self.node.of(spec.name.as_str()).group).await?;
         }
         if let Some(existing) = existing() {
-            return existing;
+            return self.when_durable(existing?).await;
         }
+        (hosted.check_reaches_default().await).map_err(|why| error(group, why))?;
         let (node, in_group, name) = (Arc::clone(&self.node), group.clone(), spec.name.clone());
         let placement = Arc::clone(&self.placement);
         let created = to_its_end(async move {
@@ -389,12 +405,13 @@ impl Admin for NodeAdmin {
             }
             Ok(info)
         });
-        match created.await {
+        let created = match created.await {
             Ok(info) => Ok(Created::New(self.database(info))),
             // Another node was faster.
             Err(taken @ LifecycleError::Exists(_)) => existing().unwrap_or_else(|| Err(error(group, taken))),
             Err(other) => Err(error(group, other)),
-        }
+        };
+        self.when_durable(created?).await
     }
 
     async fn get_database(&self, name: DatabaseName) -> Result<Database, Error> {
@@ -459,12 +476,14 @@ impl Admin for NodeAdmin {
             );
             return Err(Error::new(Code::Overloaded, message));
         };
-        self.find_in_all_groups(&name).await?;
-        let (walk, bytes) = self
-            .node
-            .copy(name.as_str())
-            .await
-            .map_err(|why| self.error_in_its_group(&name, None, why))?;
+        let (walk, bytes) = match self.node.copy_of_standby(name.as_str()) {
+            Some(copy) => copy,
+            None => {
+                self.find_in_all_groups(&name).await?;
+                let copied = self.node.copy(name.as_str()).await;
+                copied.map_err(|why| self.error_in_its_group(&name, None, why))?
+            }
+        };
         let pages = stream::try_unfold((walk, turn), |(mut walk, turn)| async move {
             let some = walk.next(|_, image| image).await.map_err(io::Error::other)?;
             Ok::<_, io::Error>((!some.is_empty()).then(|| (Bytes::from(some.concat()), (walk, turn))))
@@ -501,6 +520,15 @@ impl Admin for NodeAdmin {
         if let Some(level) = change.durability.flatten().filter(|_| !change.force_durability) {
             hosted.check_durability(level).map_err(failed)?;
         }
+        let level = || {
+            hosted
+                .group
+                .catalog
+                .find(name.as_str())
+                .map(|it| hosted.group.durability_of(&it))
+        };
+        let level_before = level();
+        let is_revocation = keys.is_some() || change.block.is_some();
         let changed = hosted
             .change_controls(meant, |before| before.changed(&change))
             .await;
@@ -535,12 +563,26 @@ impl Admin for NodeAdmin {
         }
         let change = |before: &entry::Limits| limits::wished(&change.limits.of(&limits::own(before)));
         let info = self.node.change_limits(meant, change).await;
-        Ok(self.database(info.map_err(failed)?))
+        let mut database = self.database(info.map_err(failed)?);
+        if level() > level_before && !hosted.announce_level(Some(database.id)).await {
+            let message =
+                "the new durability is in force, but the archive or the standby does not know of it yet";
+            database.not_durable = Some(message.to_owned());
+        } else if is_revocation && level() >= level_before {
+            database.not_durable = hosted.report_level(database.id).await;
+        }
+        Ok(database)
     }
 
     async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error> {
         let turn = self.name_locks.begin(&name).await;
         self.find_in_all_groups(&name).await?;
+        let reaches = self
+            .node
+            .of(name.as_str())
+            .check_drop_reaches(name.as_str())
+            .await;
+        reaches.map_err(|why| self.error(&name, why))?;
         let (node, meant) = (Arc::clone(&self.node), name.clone());
         let dropped = to_its_end(async move {
             let _guard = turn;
@@ -553,7 +595,9 @@ impl Admin for NodeAdmin {
             }
             dropped => dropped,
         };
-        Ok(self.database(dropped.map_err(|why| self.error_in_its_group(&name, id, why))?))
+        let dropped = self.database(dropped.map_err(|why| self.error_in_its_group(&name, id, why))?);
+        self.wait_for_level(&dropped).await?;
+        Ok(dropped)
     }
 
     async fn erase_database(&self, name: DatabaseName, id: DatabaseId) -> Result<Erasure, Error> {

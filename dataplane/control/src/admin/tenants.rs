@@ -234,12 +234,11 @@ impl TenantAdmin for NodeAdmin {
 
     async fn revoke_tokens(&self, name: DatabaseName) -> Result<Database, Error> {
         self.find_in_all_groups(&name).await?;
-        let revoked = self
-            .node
-            .of(name.as_str())
-            .revoke_tokens(Meant::new(name.as_str(), None))
-            .await;
-        Ok(self.database(revoked.map_err(|why| self.error_in_its_group(&name, None, why))?))
+        let hosted = self.node.of(name.as_str());
+        let revoked = hosted.revoke_tokens(Meant::new(name.as_str(), None)).await;
+        let mut database = self.database(revoked.map_err(|why| self.error_in_its_group(&name, None, why))?);
+        database.not_durable = hosted.report_level(database.id).await;
+        Ok(database)
     }
 
     async fn usage(&self, name: DatabaseName, query: GetUsage) -> Result<Usage, Error> {

@@ -35,7 +35,7 @@ pub struct FollowStep {
     #[prost(bytes = "bytes", tag = "1")]
     pub database: Bytes,
     /// What happens.
-    #[prost(oneof = "FollowAction", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "FollowAction", tags = "2, 3, 4, 5, 6, 7")]
     pub action: Option<FollowAction>,
 }
 
@@ -57,6 +57,23 @@ pub enum FollowAction {
     /// A replaced group gives up a database of its own, which its successor serves at this address.
     #[prost(message, tag = "6")]
     Discard(Endpoint),
+    /// Replaces `Promote` since level 7.
+    #[prost(message, tag = "7")]
+    PromoteAs(CopyPromotion),
+}
+
+/// A copy becomes a database of this group.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct CopyPromotion {
+    /// The keys for its tokens.
+    #[prost(message, required, tag = "1")]
+    pub keys: TokenKeys,
+    /// The epoch that begins. The copy of a database that has moved on skips the epochs of its later owners.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    /// Whether the copy may lack acknowledged writes.
+    #[prost(bool, tag = "3")]
+    pub is_lossy: bool,
 }
 
 /// See [`FollowAction::Update`].

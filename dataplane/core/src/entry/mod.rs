@@ -30,7 +30,7 @@ pub use command::{
 };
 pub use commit::{Commit, CommitBody, NewBase, PageChange, PageContent, Record};
 pub use controls::{Controls, SetControls};
-pub use follow::{CopyUpdate, Follow, FollowAction, FollowProgress, FollowStep};
+pub use follow::{CopyPromotion, CopyUpdate, Follow, FollowAction, FollowProgress, FollowStep};
 pub use limits::Limits;
 pub use moves::{Abort, Endpoint, Fence, Move, MoveStep, MoveTerms, Offer, Progress, Promotion};
 pub use policy::{Alarm, Placed, Policy};
@@ -49,7 +49,13 @@ use crate::page::{Image, PageNo};
 /// group, revocations that outlast a drop, the streams of the Redis protocol, large commits, branches
 /// that share objects, the controls and the usage of databases, encryption and erasure, timings, durability,
 /// the standbys of whole groups in other roots, indexes with tables of their own, and actions.
-pub const FORMAT_LEVEL: u32 = 6;
+/// Level 7 added the durability of commits, and the records that keep a standby's copy through a move or a
+/// recovery.
+pub const FORMAT_LEVEL: u32 = 7;
+
+/// The level since which a group records what its standby has and owes, a copy can be promoted by a
+/// [`CopyPromotion`], and a [`Policy`] can have a lossy epoch.
+pub const COPY_SAFETY_FORMAT: u32 = 7;
 
 /// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.
 pub const TOMBSTONE_FORMAT: u32 = 6;

@@ -194,4 +194,7 @@ pub struct Offer {
     /// The state of its embedded replicas.
     #[prost(message, repeated, tag = "15")]
     pub replicas: Vec<crate::replica::Replica>,
+    /// The group that keeps a copy until the target's standby has one. Since level 7.
+    #[prost(string, optional, tag = "16")]
+    pub kept_by: Option<String>,
 }

@@ -47,6 +47,9 @@ pub struct Policy {
     /// Only the state machine sets this.
     #[prost(message, optional, tag = "11")]
     prepared: Option<Prepared>,
+    /// Only a recovery or a takeover sets this. Since level 7.
+    #[prost(uint64, tag = "12")]
+    lossy_epoch_number: u64,
 }
 
 /// Marks a database that may have schedules, webhooks or sagas, and tells a new leader when to look at it.
@@ -156,6 +159,19 @@ impl Policy {
     /// whatever older version the base records for the page.
     pub fn restored(&self) -> Version {
         Version(self.restored_version)
+    }
+
+    /// The policy with another [`Policy::lossy_epoch`].
+    pub fn with_lossy_epoch(self, epoch: Epoch) -> Policy {
+        Policy {
+            lossy_epoch_number: epoch.0,
+            ..self
+        }
+    }
+
+    /// The last epoch that began with a recovery or a takeover which may have lost acknowledged writes, or 0.
+    pub fn lossy_epoch(&self) -> Epoch {
+        Epoch(self.lossy_epoch_number)
     }
 
     /// The policy with another alarm.

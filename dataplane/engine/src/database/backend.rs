@@ -27,6 +27,8 @@ pub(super) struct ConnectionBackend {
     meter: Mutex<Option<CpuMeter>>,
     /// The connection runs inline, so its views must not wait for the object store.
     is_inline: AtomicBool,
+    /// New transactions read the durable version, and not the newest.
+    sees_durable: AtomicBool,
     /// A write was rejected because the database changed after its transaction started.
     is_overtaken: AtomicBool,
     /// A commit was rejected by the node-wide limit on unpublished pages.
@@ -38,6 +40,24 @@ pub(super) struct ConnectionBackend {
     is_long: AtomicBool,
     /// Keeps the checkpoint of a long transaction from being deleted.
     held: Mutex<Option<Arc<Checkpoint>>>,
+}
+
+/// The version that a connection without the write lock reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sees {
+    /// The newest one that is applied here.
+    Newest,
+    /// The newest one that has reached the database's durability, if this member knows it.
+    Durable,
+}
+
+impl Sees {
+    pub(super) fn of(options: &super::RequestOptions) -> Sees {
+        match options.read_policy.is_linearizable() {
+            true => Sees::Durable,
+            false => Sees::Newest,
+        }
+    }
 }
 
 /// The state on which the connection's current transaction started.
@@ -59,6 +79,7 @@ impl ConnectionBackend {
             slept_micros: AtomicU64::new(0),
             meter: Mutex::default(),
             is_inline: AtomicBool::new(false),
+            sees_durable: AtomicBool::new(false),
             is_overtaken: AtomicBool::new(false),
             is_overloaded: AtomicBool::new(false),
             began: Mutex::new(Began::Nowhere),
@@ -89,6 +110,11 @@ impl ConnectionBackend {
     /// Sets whether new transactions run inline, where they must not wait for the object store.
     pub(super) fn set_inline(&self, is_inline: bool) {
         self.is_inline.store(is_inline, Ordering::Relaxed);
+    }
+
+    /// Sets which version new transactions read.
+    pub(super) fn set_sees(&self, sees: Sees) {
+        self.sees_durable.store(sees == Sees::Durable, Ordering::Relaxed);
     }
 
     /// With `Some(reason)`, the open transaction may continue but no new one may start. Returns the previous
@@ -257,7 +283,12 @@ impl Backend for ConnectionBackend {
             self.hold(|| view.checkpoint());
             return Ok(Arc::new(view));
         }
-        let snapshot = self.queue.database.newest().ok_or(ReadError::Gone)?;
+        let database = &self.queue.database;
+        let mut snapshot = database.newest().ok_or(ReadError::Gone)?;
+        if database.awaits_level() && self.sees_durable.load(Ordering::Relaxed) {
+            let durable = self.queue.group.durable_snapshot(database);
+            snapshot = durable.filter(|it| database.has_been(it)).unwrap_or(snapshot);
+        }
         *self.began.lock() = Began::Published(snapshot.version, snapshot.footprint());
         self.hold(|| snapshot.checkpoint.as_deref().copied());
         Ok(Arc::new(SnapshotView {

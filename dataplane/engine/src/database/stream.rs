@@ -13,6 +13,7 @@
 //! INVARIANT: a unit that ran with the write lock gets its reply only after everything that it could see is
 //! applied.
 
+use super::backend::Sees;
 use super::deadline::{self, OfCommit, PARTS};
 use super::handle::{Database, deadline_passed, stopped};
 use super::interrupt::interruptible;
@@ -219,7 +220,7 @@ impl Stream {
                 .backend
                 .set_unconfirmed(unconfirmed.map(|error| error.message));
         }
-        let (mut session, mut work, mut progress) = self.step(session, work).await?;
+        let (mut session, mut work, mut progress) = self.step(session, work, Sees::of(options)).await?;
         while progress == Progress::NeedsWriteLock {
             let write_lock = self.acquire_write_lock(options).await;
             match write_lock {
@@ -230,14 +231,18 @@ impl Stream {
                     return Err(error);
                 }
             }
-            (session, work, progress) = self.step(Some(session), work).await?;
+            (session, work, progress) = self.step(Some(session), work, Sees::of(options)).await?;
         }
         let has_written = session.holds_write_lock();
+        let read = session.backend.read_version();
         let finished = self.finish(session, work, staleness).await?;
         if has_written {
             self.database
                 .acknowledge_write(options, finished.seen.version)
                 .await?;
+        } else if let Some(version) = read.filter(|_| self.database.entry.awaits_level()) {
+            let shown = self.database.wait_to_show(version, options).await;
+            shown.map_err(|error| self.bound(error))?;
         }
         Ok(finished)
     }
@@ -321,6 +326,7 @@ impl Stream {
         &self,
         session: Option<Box<Session>>,
         mut work: W,
+        sees: Sees,
     ) -> Result<(Box<Session>, W, Progress), Error> {
         let (reply, receiver) = oneshot::channel();
         let database = Arc::clone(&self.database);
@@ -333,6 +339,7 @@ impl Stream {
         let submitted = self.database.threads.submit_awaited(lane, move || {
             let session = way.arrive().map_or_else(|| Session::open(&database), Ok);
             let result = session.and_then(|mut session| {
+                session.backend.set_sees(sees);
                 session.prepare(database.queue.generation())?;
                 let limits = database.options.sql_limits(&database.entry.limits.load());
                 session.connection.set_limits(&limits);

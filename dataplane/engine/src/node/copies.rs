@@ -1,15 +1,34 @@
 //! Describes the standbys that keep a copy of a database from another object-store root.
 
-use super::{Hosted, LifecycleError};
+use super::{Hosted, LifecycleError, Node};
 use orion_api::DatabaseId;
 use orion_api::admin::{DEFAULT_MAX_STALENESS_MS, Standby, StandbyState};
 use orion_core::clock::now_ms;
+use orion_group::group::State;
 use orion_group::group::copies::{CopyState, Mirror};
 use orion_group::group::pair::{Following, Holding};
 use orion_group::group::standby::Check;
+use orion_storage::overlay::Walk;
 
 /// A refresh that finds no change is logged only after this time, so the lag of an idle standby reaches it.
 pub const IDLE_REFRESH_MS: u64 = 30_000;
+
+impl Node {
+    /// Like [`Node::copy`], for a standby's copy that its source no longer updates. It may have writes that exist
+    /// nowhere else.
+    pub fn copy_of_standby(&self, name: &str) -> Option<(Walk, u64)> {
+        if self.groups.find(name).is_some() {
+            return None;
+        }
+        self.hosted().iter().find_map(|hosted| {
+            let (group, copy) = (&hosted.group, hosted.group.catalog.followed_named(name)?);
+            let is_held = group.catalog.divergence(copy.id).is_some_and(|it| it.is_held);
+            let is_left_behind = is_held || copy.state() == State::Standby { is_leaving: true };
+            let snapshot = copy.published.load_full();
+            is_left_behind.then(|| (Walk::new(&group.pages, &snapshot), snapshot.extent.bytes()))
+        })
+    }
+}
 
 impl Hosted {
     /// Fails unless this node leads the group, and no standby in another root has replaced it.
@@ -75,6 +94,10 @@ impl Hosted {
                 Some(damage) => (StandbyState::Failed, Some(damage)),
                 None => of_group.clone(),
             };
+            let (state, error) = match catalog.divergence(holding.database) {
+                Some(divergence) if divergence.is_held => (StandbyState::Failed, divergence.message()),
+                divergence => (state, error.or_else(|| divergence?.message())),
+            };
             let complete_until_ms = version
                 .map(|_| progress.complete_until_ms)
                 .filter(|at_ms| *at_ms > 0);
@@ -129,6 +152,7 @@ impl Hosted {
             ),
             (Some(_), error) => (StandbyState::Stale, error),
         };
+        let error = error.or_else(|| self.group.catalog.divergence(mirror.database)?.message());
         Some(Standby {
             database_id: mirror.database,
             database: mirror.name,

@@ -435,7 +435,10 @@ impl Recovery {
                         replayed.state.note_moved(&database, &owner)?;
                         Ok(database)
                     }
-                    carried => carried.inspect(|_| replayed.state.fail_departure(database.id)),
+                    carried => carried.inspect(|carried| {
+                        replayed.state.fail_departure(database.id);
+                        replayed.note_recovered(carried);
+                    }),
                 }
             }
         };

@@ -57,6 +57,22 @@ pub enum End {
     Planned,
 }
 
+impl Replayed {
+    /// The acknowledged writes that this state may lack although their durability covers them, and where they are.
+    pub fn missing_writes(&self) -> Option<String> {
+        self.state
+            .catalog()
+            .missing_from_archive(self.end.defect().as_deref())
+    }
+
+    /// Records in the policy of a database that continues this state whether it may lack acknowledged writes.
+    pub(super) fn note_recovered(&self, database: &crate::group::Database) {
+        self.state
+            .catalog()
+            .note_recovered(database, self.end.defect().as_deref());
+    }
+}
+
 impl End {
     /// Describes a gap or damage, for a standby of the archive's group.
     pub fn defect(&self) -> Option<String> {

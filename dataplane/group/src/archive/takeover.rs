@@ -142,6 +142,7 @@ impl<'a> Takeover<'a> {
             return Ok(None);
         }
         let carried = recovery.carried(database, epoch, stored).await?;
+        self.replayed.note_recovered(&carried);
         let offer = self.replayed.state.catalog().offer(object, &carried, token_keys);
         let mut offer = offer.ok_or_else(|| Error::NothingArchived(recovery.group.clone()))?;
         if let Some(released) = &mut offer.create {

@@ -11,7 +11,7 @@ use orion_core::entry::{self, LastState, Limits, Policy, TokenKeys, Usage};
 use orion_core::secret::Secret;
 use orion_storage::overlay::Snapshot;
 use parking_lot::{Mutex, RwLock};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// Whether a database is served.
@@ -98,11 +98,12 @@ pub struct Database {
     /// The index after the newest entry that records a checkpoint of this database. 0 if a snapshot covers
     /// that entry.
     pub stored_below: AtomicU64,
-    /// The index of its newest commit. 0 if a snapshot covers that entry.
-    pub(super) committed_at: AtomicU64,
-    /// On the leader: the version after the one that the group's standby in another root has. 0 if that is
-    /// unknown, or the standby is still copying the database.
+    /// The index and the durability of its newest commit. See [`Database::newest_commit`].
+    pub(super) last_commit: AtomicU64,
+    /// On the leader: the version after the newest one that the group's standby in another root has confirmed.
     pub(super) standby_below: AtomicU64,
+    /// On the leader: whether that standby follows its commits, and is not copying it.
+    pub(super) is_followed: AtomicBool,
     /// The chunks of an uncommitted transaction.
     pub(super) parts: Mutex<Parts>,
     /// Held while writing to the base. A writer takes it before it checks that the database is served.
@@ -156,7 +157,8 @@ impl Database {
             write_regions: WriteRegions::default(),
             most_pages: AtomicU32::new(0),
             stored_below: 0.into(),
-            committed_at: 0.into(),
+            last_commit: 0.into(),
+            is_followed: AtomicBool::new(false),
             standby_below: 0.into(),
             parts: Mutex::default(),
             writing_base: tokio::sync::Mutex::default(),
@@ -237,6 +239,8 @@ impl Database {
         self.controls.store(other.controls.load_full());
         self.usage.store(other.usage.load_full());
         *self.replicas.lock() = other.replicas();
+        let last_commit = other.last_commit.load(Ordering::Relaxed);
+        self.last_commit.store(last_commit, Ordering::Release);
         let state = |of: &Snapshot| (of.epoch, of.version, of.chain, of.checkpoint.clone());
         let arrived = other.published.load_full();
         if state(&self.published.load()) != state(&arrived) {
@@ -249,8 +253,13 @@ impl Database {
     /// Whether a version of an earlier epoch is part of this database's history. It is not if it was lost
     /// when that epoch ended.
     pub fn has(&self, epoch: Epoch, version: Version) -> bool {
-        let mut later = self.origins.iter().filter(|origin| origin.epoch > epoch);
-        later.all(|origin| version <= origin.start_version)
+        self.kept_of(epoch).is_none_or(|kept| version <= kept)
+    }
+
+    /// The last version of an earlier epoch that is part of this database's history. `None` if all are.
+    pub fn kept_of(&self, epoch: Epoch) -> Option<Version> {
+        let later = self.origins.iter().filter(|origin| origin.epoch > epoch);
+        later.map(|origin| origin.start_version).min()
     }
 
     /// Pages of a transaction that has no commit yet.

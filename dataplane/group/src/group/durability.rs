@@ -1,21 +1,35 @@
-//! Makes the leader wait until a committed write has reached the place that its [`Durability`] names.
+//! Tells whether a commit has reached the places that its [`Durability`] names, and waits until it has.
 //!
 //! A write commits as always, and only its acknowledgement waits. The writes of all databases therefore share
-//! the archive's objects and the standby's round trips, and other databases do not wait at all.
+//! the archive's objects and the standby's round trips, and other databases do not wait at all. Strong reads
+//! see the database's *durable version* meanwhile (`pending.rs`).
 //!
-//! LIMIT: a read can return a write whose acknowledgement is still waiting.
+//! INVARIANT: a commit above `quorum` also waits for every place that may take over by itself. At `standby`,
+//! that is the archive if the group has automatic failover in its own root. At `archive`, it is the standby of
+//! a witnessed pair, unless the witness has recorded that the source is ahead. Tested by
+//! `a_takeover_in_the_own_root_loses_no_write_at_standby_durability` and
+//! `a_witness_starts_no_takeover_that_loses_a_write_at_archive_durability`.
 
-use super::{Database, Group};
+use super::pending::Commit;
+use super::standby_progress::StandbyProgress;
+use super::{Catalog, Database, Group};
 use orion_api::Version;
 use orion_api::admin::{Durability, NeededDurability, OfferedDurability};
-use parking_lot::Mutex;
+use orion_storage::overlay::Snapshot;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-/// A standby that has not asked for changes for this long counts as absent. An idle one asks every second.
-const STANDBY_SILENCE_MAX: Duration = Duration::from_secs(3);
+/// How often a wait looks whether the level was lowered.
+const RECHECK: Duration = Duration::from_millis(250);
+
+/// How long a commit at `archive` waits for a connected standby before the group goes ahead without it.
+const STANDBY_PATIENCE: Duration = Duration::from_secs(1);
+
+/// How many databases a message names.
+const NAMES_SHOWN: usize = 5;
 
 /// What this member has seen of the archive and the standby while it was the leader.
 #[derive(Debug, Default)]
@@ -23,26 +37,75 @@ pub(super) struct Waits {
     /// Unlike the catalog's `archived_below`, this never relies on what the log claims.
     archived_below: AtomicU64,
     has_awaited_archive: AtomicBool,
-    standby_heard: Mutex<Option<Instant>>,
-    archived: Notify,
-    followed: Notify,
+    pub(super) standby: StandbyProgress,
+    pub(super) progress: Notify,
 }
 
-async fn until(progress: &Notify, condition: impl Fn() -> bool) {
-    loop {
-        let notified = progress.notified();
-        if condition() {
-            return;
+impl Catalog {
+    /// Where a write to the database must be before it is acknowledged. For a copy, that is its source's level.
+    pub fn durability_of(&self, database: &Database) -> Durability {
+        let own = database.policy().durability();
+        own.unwrap_or_else(|| match database.is_standby() {
+            true => self.following().map(|it| it.group.durability).unwrap_or_default(),
+            false => **self.durability.load(),
+        })
+    }
+
+    /// Whether the log archive has every acknowledged write of a database at this level.
+    fn archives_at(&self, level: Durability) -> bool {
+        level == Durability::Archive || (level == Durability::Standby && self.lease_length().is_some())
+    }
+
+    /// Names those of `databases` that have this level, for a message. `None` if there are none.
+    pub fn names_at(&self, level: Durability, databases: &[Arc<Database>]) -> Option<String> {
+        let at_level = databases.iter().filter(|it| self.durability_of(it) == level);
+        let mut names = Vec::from_iter(at_level.map(|it| it.name.as_str()));
+        names.sort_unstable();
+        let more = match names.len().saturating_sub(NAMES_SHOWN) {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        names.truncate(NAMES_SHOWN);
+        (!names.is_empty()).then(|| names.join(", ") + &more)
+    }
+
+    /// For a catalog that was replayed from the archive: the acknowledged writes that it may lack although their
+    /// durability covers them, and where they are. `defect` is the gap or the damage at which the replay ended.
+    pub fn missing_from_archive(&self, defect: Option<&str>) -> Option<String> {
+        let mut databases = self.all();
+        databases.retain(|it| it.holds_name());
+        let has_all = defect.is_none() && self.archives_at(Durability::Standby);
+        if let Some(standby) = self.remote_standby().filter(|_| !has_all)
+            && self.replaced_by().is_none()
+            && let Some(names) = self.names_at(Durability::Standby, &databases)
+        {
+            return Some(format!(
+                "the log archive may lack acknowledged writes of the databases with the durability `standby` \
+                 ({names}), and group \"{0}\" has a more complete copy; take over there, with `orion db promote \
+                 <database> --target-group {0}`",
+                standby.group
+            ));
         }
-        notified.await;
+        let (defect, names) = defect.zip(self.names_at(Durability::Archive, &databases))?;
+        Some(format!(
+            "the databases with the durability `archive` ({names}) may lose acknowledged writes, because {defect}"
+        ))
+    }
+
+    /// For a catalog that was replayed from the archive: records in the policy of a recovered database whether it
+    /// may lack acknowledged writes.
+    pub(crate) fn note_recovered(&self, database: &Database, defect: Option<&str>) {
+        let is_complete = defect.is_none() && self.archives_at(self.durability_of(database));
+        if !is_complete && self.format_level() >= orion_core::entry::COPY_SAFETY_FORMAT {
+            database.set_policy(Some(database.policy().with_lossy_epoch(database.epoch)));
+        }
     }
 }
 
 impl Group {
     /// Where a write to the database must be before it is acknowledged.
     pub fn durability_of(&self, database: &Database) -> Durability {
-        let own = database.policy().durability();
-        own.unwrap_or_else(|| **self.catalog.durability.load())
+        self.catalog.durability_of(database)
     }
 
     /// What the target of a move must provide.
@@ -77,16 +140,119 @@ impl Group {
         }
     }
 
+    /// Whether the entry at `index` has reached `level`. `is_followed` tells whether the standby has it.
+    fn has_reached(&self, level: Durability, index: u64, is_followed: impl Fn() -> bool) -> bool {
+        let is_archived = || {
+            let confirmed = self.waits.archived_below.load(Ordering::Acquire);
+            !self.has_archive() || confirmed.max(self.archived_below()) > index
+        };
+        match level {
+            Durability::Quorum => true,
+            Durability::Archive => {
+                is_archived()
+                    && (self.catalog.witnessed().is_none() || is_followed() || self.goes_ahead(index))
+            }
+            Durability::Standby => is_followed() && (!self.catalog.archives_at(level) || is_archived()),
+        }
+    }
+
+    /// A level that was raised after a commit does not apply to that commit, which may be acknowledged already.
+    fn level_of(&self, database: &Database, commit: Commit) -> Durability {
+        match commit.level {
+            Durability::Quorum => Durability::Quorum,
+            level => level.min(self.durability_of(database)),
+        }
+    }
+
+    /// Whether this member knows that a commit has reached its level.
+    pub(super) fn is_durable(&self, database: &Database, commit: Commit) -> bool {
+        self.has_reached(self.level_of(database, commit), commit.index, || {
+            database.is_at_standby(commit.version) || self.catalog.followed_below() > commit.index
+        })
+    }
+
+    /// Waits until `is_reached`, and asks the places of the database's level to hurry.
+    async fn until(&self, database: &Database, is_reached: impl Fn() -> bool) {
+        let (began, mut has_woken) = (Instant::now(), false);
+        loop {
+            let progress = self.waits.progress.notified();
+            if is_reached() {
+                return;
+            }
+            let level = self.durability_of(database);
+            if self.catalog.archives_at(level) && !std::mem::replace(&mut has_woken, true) {
+                self.hurry_archive();
+            }
+            let is_late = began.elapsed() >= STANDBY_PATIENCE || !self.hears_standby();
+            if level == Durability::Archive && is_late && self.catalog.witnessed().is_some() {
+                self.ask_to_go_ahead();
+            }
+            let _ = timeout(RECHECK, progress).await;
+        }
+    }
+
+    fn hurry_archive(&self) {
+        self.waits.has_awaited_archive.store(true, Ordering::Relaxed);
+        self.fencing.wake_archiver();
+    }
+
+    /// Whether this member knows that a version, which it has applied, has reached its level.
+    pub fn is_version_durable(&self, database: &Database, version: Version) -> bool {
+        !database.awaits_level()
+            || self
+                .durable_snapshot(database)
+                .is_some_and(|it| it.version >= version)
+    }
+
+    /// On the leader: waits until a version that is applied here has reached its level. Strong reads see it
+    /// from then on.
+    pub async fn wait_until_durable(&self, database: &Database, version: Version) {
+        let (_, newest) = database.newest_commit();
+        let is_reached = || self.is_durable(database, newest) || self.is_version_durable(database, version);
+        self.until(database, is_reached).await;
+        self.catalog.pending.forget_before(database, version);
+    }
+
+    /// On the leader: returns a version that has every acknowledged write and has reached its level.
+    pub async fn wait_for_durable_snapshot(&self, database: &Database) -> Arc<Snapshot> {
+        if let Some(durable) = self.durable_snapshot(database) {
+            return durable;
+        }
+        let newest = database.published.load_full();
+        self.wait_until_durable(database, newest.version).await;
+        newest
+    }
+
+    /// On the leader: waits until everything that is applied now about the database has reached its level. That
+    /// includes its creation, its settings and its drop.
+    pub async fn wait_until_changes_are_durable(&self, database: &Database) {
+        let index = self.applied_index().0;
+        self.catalog.touch(database.id);
+        let is_followed = || !self.catalog.has_remote_standby() || self.standby_has(database.id, index);
+        let is_reached = || self.has_reached(self.durability_of(database), index, is_followed);
+        self.until(database, is_reached).await;
+    }
+
     /// Waits until the archive has every commit of the database that is applied now.
     pub async fn wait_until_archived(&self, database: &Database) {
-        let below = (database.committed_at.load(Ordering::Acquire) + 1)
+        let below = (database.newest_commit().1.index + 1)
             .max(database.stored_below.load(Ordering::Relaxed))
             .max(self.catalog.loaded_index.load(Ordering::Acquire) + 1);
         let is_archived = || self.waits.archived_below.load(Ordering::Acquire) >= below;
         if !is_archived() {
-            self.waits.has_awaited_archive.store(true, Ordering::Relaxed);
-            self.fencing.wake_archiver();
-            until(&self.waits.archived, is_archived).await;
+            self.hurry_archive();
+            self.wait_for_progress(is_archived).await;
+        }
+    }
+
+    /// Waits until `condition` holds. Checks it whenever the archive or the standby has advanced.
+    pub(super) async fn wait_for_progress(&self, condition: impl Fn() -> bool) {
+        loop {
+            let progress = self.waits.progress.notified();
+            if condition() {
+                return;
+            }
+            progress.await;
         }
     }
 
@@ -106,45 +272,12 @@ impl Group {
     /// Records that this member has found every entry before `below` that matters in the archive.
     pub(crate) fn confirm_archived(&self, below: u64) {
         self.waits.archived_below.fetch_max(below, Ordering::Release);
-        self.waits.archived.notify_waiters();
+        self.note_progress();
     }
 
-    /// Whether the standby in another root has asked this member for changes lately.
-    pub fn hears_standby(&self) -> bool {
-        let heard = *self.waits.standby_heard.lock();
-        heard.is_some_and(|at| at.elapsed() < STANDBY_SILENCE_MAX)
-    }
-
-    /// Waits until the standby is there and follows the database's commits.
-    pub async fn wait_until_followed(&self, database: &Database) {
-        let is_followed = || database.at_standby().is_some() && self.hears_standby();
-        until(&self.waits.followed, is_followed).await;
-    }
-
-    /// Waits until the standby has this version of the database.
-    pub async fn wait_until_at_standby(&self, database: &Database, version: Version) {
-        until(&self.waits.followed, || database.at_standby() >= Some(version)).await;
-    }
-
-    /// Records a request of the standby, after the [versions](Database::set_at_standby) that it confirms.
-    pub fn note_standby(&self) {
-        *self.waits.standby_heard.lock() = Some(Instant::now());
-        self.waits.followed.notify_waiters();
-    }
-}
-
-impl Database {
-    /// On the leader: the version that the standby in another root has in its log.
-    pub fn at_standby(&self) -> Option<Version> {
-        self.standby_below
-            .load(Ordering::Acquire)
-            .checked_sub(1)
-            .map(Version)
-    }
-
-    /// Records what the standby has. `None` means that it has to copy the database first.
-    pub fn set_at_standby(&self, version: Option<Version>) {
-        self.standby_below
-            .store(version.map_or(0, |it| it.0 + 1), Ordering::Release);
+    /// Advances the durable versions, and wakes the waits.
+    pub(super) fn note_progress(&self) {
+        self.advance_durable_versions();
+        self.waits.progress.notify_waiters();
     }
 }

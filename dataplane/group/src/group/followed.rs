@@ -6,13 +6,16 @@
 //!
 //! LIMIT: a recovery of the standby keeps no copies, so it copies the source again.
 
+use super::copy_safety::Divergence;
 use super::moves::{Destination, Side};
 use super::pair::Holding;
 use super::parts::Parts;
 use super::{Catalog, Database, Group, ObjectKey, Setting, State};
 use bytes::Bytes;
 use orion_api::{DatabaseId, DatabaseName, Epoch, Version};
-use orion_core::entry::{self, CommitBody, CopyUpdate, FollowAction, FollowProgress, Offer, SetObject};
+use orion_core::entry::{
+    self, CommitBody, CopyPromotion, CopyUpdate, FollowAction, FollowProgress, Offer, SetObject,
+};
 use orion_core::page::Chain;
 use orion_raft::raft::Refused;
 use orion_storage::overlay::Pages;
@@ -53,6 +56,12 @@ impl Database {
             ..Offer::default()
         };
         xxhash_rust::xxh3::xxh3_64(&settings.encode_to_vec())
+    }
+
+    /// A hash of its recorded usage, or 0 if it has none.
+    pub fn usage_hash(&self) -> u64 {
+        let usage = self.usage.load();
+        (usage.as_ref()).map_or(0, |it| xxhash_rust::xxh3::xxh3_64(&it.encode_to_vec()))
     }
 }
 
@@ -203,16 +212,29 @@ impl Catalog {
                 .add(part.clone())
                 .then_some(())
                 .ok_or(Refused::Malformed),
-            FollowAction::Update(update) => match &update.changes {
-                Some(changes) => self.advance_copy(&*copy()?, update, changes, pages),
-                None => self.replace_copy(id, update, index),
-            },
+            FollowAction::Update(update) => {
+                match &update.changes {
+                    Some(changes) => self.advance_copy(&*copy()?, update, changes, pages)?,
+                    None => self.replace_copy(id, update, index)?,
+                }
+                let copy = copy()?;
+                copy.set_last_commit(index, self.durability_of(&copy));
+                Ok(())
+            }
             FollowAction::Remove(()) => {
                 copy().iter().for_each(|it| pages.release(&it.published.load()));
                 self.remove_copy(id);
                 Ok(())
             }
-            FollowAction::Promote(keys) => self.promote_copy(&*copy()?, keys, index),
+            FollowAction::Promote(keys) => {
+                let promotion = CopyPromotion {
+                    keys: keys.clone(),
+                    epoch: copy()?.epoch.next().0,
+                    is_lossy: false,
+                };
+                self.promote_copy(&*copy()?, &promotion, index)
+            }
+            FollowAction::PromoteAs(promotion) => self.promote_copy(&*copy()?, promotion, index),
             FollowAction::Discard(endpoint) => {
                 let group = self.replaced_by().ok_or(Refused::MoveStage)?.group;
                 let database = self
@@ -301,23 +323,32 @@ impl Catalog {
         Ok(())
     }
 
-    fn promote_copy(&self, copy: &Database, keys: &entry::TokenKeys, index: u64) -> Result<(), Refused> {
+    fn promote_copy(&self, copy: &Database, promotion: &CopyPromotion, index: u64) -> Result<(), Refused> {
         if !self.is_taking_over() {
             return Err(Refused::MoveStage);
         }
         if self.find(copy.name.as_str()).is_some() {
             return Err(Refused::Taken);
         }
+        if Epoch(promotion.epoch) <= copy.epoch {
+            return Err(Refused::Epoch);
+        }
         let mut snapshot = (**copy.published.load()).clone();
-        snapshot.epoch = copy.epoch.next();
+        snapshot.epoch = Epoch(promotion.epoch);
         let is_dirty = snapshot.changed_since.is_some();
         let database = copy.in_epoch(snapshot.epoch, snapshot);
-        database.set_token_keys(Some(keys.clone()));
+        database.set_token_keys(Some(promotion.keys.clone()));
+        if promotion.is_lossy {
+            database.set_policy(Some(database.policy().with_lossy_epoch(database.epoch)));
+        }
         database.stored_below.store(index + 1, Ordering::Relaxed);
         self.attach_database(database);
         self.mark(copy.id, is_dirty);
         // Earlier bases are numbered for the new epoch, so they are thinned like any others.
         self.put_object(key(Holding::KIND, copy.id.to_string()), Bytes::new(), index);
+        if self.divergence(copy.id).is_some() {
+            self.put_object(key(Divergence::KIND, copy.id.to_string()), Bytes::new(), index);
+        }
         Ok(())
     }
 }

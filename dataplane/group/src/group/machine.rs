@@ -7,7 +7,8 @@ use super::database::{Database, State};
 use super::parts::Parts;
 use super::rules::{self, Position};
 use super::snapshot_file::{Captured, Loaded};
-use super::{Error, ObjectKey, settings};
+use super::standby_progress::Followed;
+use super::{Error, ObjectKey, Setting, settings};
 use crate::group::snapshot_file::ReadSnapshot;
 use futures::{FutureExt, Stream, TryStreamExt};
 use openraft::entry::RaftEntry;
@@ -94,7 +95,9 @@ impl Machine {
         let index = meta.last_log_id.map_or(0, |id| id.index);
         self.catalog.loaded_index.store(index, Ordering::Release);
         *self.catalog.departed.write() = loaded.departed;
+        self.catalog.pending.clear();
         self.catalog.replace(loaded.databases);
+        self.catalog.load_pending();
         self.catalog.objects.replace(loaded.objects);
         self.catalog.load_lease();
         self.catalog.moves.replace(loaded.moves);
@@ -129,6 +132,7 @@ impl Machine {
                 // A new term has begun, so the chunks of transactions from earlier terms will never be
                 // committed.
                 block_in_place_if(self.catalog.is_large(), || self.catalog.drop_parts());
+                self.catalog.pending.clear();
                 Applied::Nothing
             }
             EntryPayload::Membership(membership) => {
@@ -216,6 +220,7 @@ impl Machine {
                 let database = self.active(&set.database)?;
                 let before = database.policy();
                 let policy = set.policy.unwrap_or_default().with_restored(before.restored());
+                let policy = policy.with_lossy_epoch(before.lossy_epoch());
                 database.set_policy(Some(policy.with_prepared(before.prepared())));
                 self.catalog.note_acting(&database);
                 Ok(None)
@@ -285,6 +290,8 @@ impl Machine {
         if settings::affects_placement(&set.kind) {
             self.catalog.derive_lease(self.index());
             self.catalog.note_placement_change();
+        } else if set.kind == Followed::KIND {
+            self.catalog.load_pair();
         }
         Ok(())
     }
@@ -315,7 +322,7 @@ impl Machine {
             .lock()
             .take(body.transaction, body.parts, &body.parts_hash);
         let parts = parts.ok_or(Refused::Malformed)?;
-        database.committed_at.store(self.index(), Ordering::Release);
+        self.catalog.note_commit(&database, self.index(), &self.pages);
         if let Some(new_base) = &body.new_base {
             return self.large_commit(&database, (&body, new_base), &commit.checkpoint, chain);
         }
@@ -381,6 +388,7 @@ impl Machine {
         self.note_stored(database);
         // This precedes the publication, so that a reader of the new version sees it.
         if new_base.is_restore {
+            self.catalog.forget_pending(database);
             database.set_policy(Some(database.policy().with_restored(header.version)));
         }
         block_in_place_if(true, || {
@@ -429,6 +437,7 @@ impl Machine {
     fn drop_database(&self, drop: &entry::Drop) -> Result<(), Refused> {
         let database = self.active(&drop.database)?;
         database.mark_dropped(drop.dropped_at_ms);
+        self.catalog.forget_pending(&database);
         self.catalog.release_name(&database);
         self.catalog
             .fail_departure(database.id, "the database was dropped", drop.dropped_at_ms);

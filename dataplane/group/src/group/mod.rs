@@ -13,6 +13,7 @@ mod catch_up;
 mod change;
 mod contact;
 pub mod copies;
+pub mod copy_safety;
 mod database;
 mod deferred;
 mod durability;
@@ -34,6 +35,7 @@ pub mod moves;
 mod objects;
 pub mod pair;
 mod parts;
+mod pending;
 mod priorities;
 mod read_index;
 #[cfg(test)]
@@ -45,6 +47,7 @@ mod settings;
 mod snapshot_file;
 mod snapshots;
 pub mod standby;
+mod standby_progress;
 #[cfg(test)]
 pub(crate) mod tests;
 mod tombstones;
@@ -69,6 +72,7 @@ pub use replay::{Replay, found};
 pub use replicas::Replicas;
 pub use settings::Setting;
 pub use snapshots::Options;
+pub use standby_progress::{Confirmation, STANDBY_WAIT};
 pub use usage::Meter;
 pub use write_regions::WriteRegions;
 

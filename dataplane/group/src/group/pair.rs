@@ -4,12 +4,14 @@
 //! `pair` in `orion-placement` describes the protocol.
 
 use super::standby::{Profile, TakeoverRecord};
+use super::standby_progress::Followed;
 use super::{Catalog, ObjectKey, Setting};
 use orion_api::admin::{
-    DEFAULT_MAX_STALENESS_MS, FailoverSettings, OperationStatus, RemoteSource, Successor,
+    DEFAULT_MAX_STALENESS_MS, Durability, FailoverSettings, OperationStatus, RemoteSource, Successor,
 };
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -90,6 +92,12 @@ pub struct SourceGroup {
     pub is_encrypted: bool,
     /// The terms of its lease, with automatic failover.
     pub terms: Option<Witnessed>,
+    /// The durability of its databases that have none of their own. Since level 7.
+    #[serde(default, skip_serializing_if = "Durability::is_quorum")]
+    pub durability: Durability,
+    /// Databases that have just moved to or from it, each with the other standby of that move. Since level 7.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub other_copies: BTreeMap<DatabaseName, GroupName>,
 }
 
 /// At the standby: its source.
@@ -107,7 +115,8 @@ pub struct Following {
     pub own: Successor,
     /// An administrator has removed the source, and the copies are being deleted.
     pub is_ending: bool,
-    /// This group was replaced, and gives up its own databases first.
+    /// This group first gives up what the source lacks: its own databases if it was replaced, and copies that are
+    /// ahead of the source.
     pub discards: bool,
 }
 
@@ -156,6 +165,7 @@ pub(super) struct Pair {
     pub(super) successor: Option<Successor>,
     following: Option<Arc<Following>>,
     takeover: Option<TakeoverRecord>,
+    pub(super) followed_below: u64,
 }
 
 impl std::fmt::Debug for Pair {
@@ -181,6 +191,7 @@ impl Catalog {
             successor: self.setting(""),
             following: following.map(Arc::new),
             takeover,
+            followed_below: self.setting("").map_or(0, |it: Followed| it.below),
         }));
     }
 

@@ -4,6 +4,7 @@
 //! Each [`Setting`] is JSON in [`Objects`](super::objects::Objects), under a kind that no manifest can have.
 
 use super::copies::Mirror;
+use super::copy_safety::{KeptCopy, OwedCopy};
 use super::standby::{Declaration, Profile, TakeoverRecord};
 use super::{Catalog, Change, Error, Group, ObjectKey};
 use bytes::Bytes;
@@ -35,6 +36,8 @@ pub(super) fn affects_placement(kind: &str) -> bool {
         Declaration::KIND,
         TakeoverRecord::KIND,
         Mirror::KIND,
+        KeptCopy::KIND,
+        OwedCopy::KIND,
         super::encryption::Encryption::KIND,
     ]
     .contains(&kind)
@@ -60,6 +63,12 @@ impl Catalog {
         objects
             .filter_map(|object| serde_json::from_slice(&object.json).ok())
             .collect()
+    }
+
+    /// The names of all settings of a type.
+    pub fn setting_names<T: Setting>(&self) -> Vec<String> {
+        let objects = self.objects.of_kind(T::KIND).into_iter();
+        objects.map(|object| object.key.name.clone()).collect()
     }
 
     /// The group's placement settings, if they were ever changed.

@@ -3,7 +3,7 @@
 
 use super::Catalog;
 use super::settings::Setting;
-use orion_api::admin::{MOVE_FORMAT, Takeover};
+use orion_api::admin::{Durability, MOVE_FORMAT, Takeover};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName};
 use serde::{Deserialize, Serialize};
 
@@ -90,6 +90,9 @@ pub struct RemoteTakeover {
     pub is_decided: bool,
     /// Whether no lease stops the source.
     pub is_separate: bool,
+    /// The lowest durability whose acknowledged writes are all here, if that is below `standby`. Since level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_from: Option<Durability>,
 }
 
 impl Setting for TakeoverRecord {

@@ -15,8 +15,10 @@ pub(super) struct Touched {
 }
 
 impl Catalog {
+    /// Makes the leader compare a database with its copy at the standby.
+    ///
     /// INVARIANT: this is called after the change is visible and before it is acknowledged.
-    pub(super) fn touch(&self, id: DatabaseId) {
+    pub fn touch(&self, id: DatabaseId) {
         if self.has_remote_standby() && self.touched.ids.lock().insert(id) {
             self.touched.changed.notify_one();
         }

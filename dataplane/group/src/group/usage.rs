@@ -119,6 +119,7 @@ impl Catalog {
                 database.published.load().extent.bytes(),
             );
             database.usage.store(Some(Arc::new(usage)));
+            self.touch(database.id);
         }
     }
 }

@@ -118,10 +118,12 @@ impl Driver {
             }
         };
         drop(puller);
-        self.offer
+        let offer = self
+            .offer
             .get_or_try_init(|| self.mailbox.put_offer(offer))
             .await?;
         fail::fail_point!("copy::after_offer");
+        crate::pair::owe_copy(&self.hosted, record, offer).await?;
         self.log(record, MoveStep::Claim(())).await
     }
 
@@ -164,6 +166,7 @@ impl Driver {
                         .send(&TransferRequest::Ready {
                             operation,
                             token_keys,
+                            standby: self.group().catalog.remote_standby().map(|it| it.group),
                         })
                         .await?;
                     fail::fail_point!("move::after_answer");

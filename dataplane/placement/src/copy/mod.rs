@@ -28,7 +28,7 @@ mod pull;
 mod serve;
 mod standby;
 
-pub(super) use pull::{Puller, header_of, relocated, store_batch};
+pub(super) use pull::{Puller, clone_exactly, header_of, relocated, store_batch};
 pub(super) use serve::{Sessions, json, new_token, note_departure, open_records};
 pub(super) use standby::run;
 

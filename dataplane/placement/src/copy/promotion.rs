@@ -5,7 +5,7 @@
 //! have pages of an unfinished pass.
 
 use super::arrival::describe;
-use super::pull::relocated;
+use super::pull::{clone_exactly, relocated};
 use super::{Remote, reserve};
 use crate::checks::check_capacity;
 use crate::driver::StepError;
@@ -181,6 +181,14 @@ impl Placement {
         let own_keys = self.auth.public_keys().unwrap_or_default();
         offer.target_token_keys =
             keys_at_target(offer.source_token_keys.as_ref(), &exact.token_keys, &own_keys);
+        if target.group.catalog.format_level() >= entry::COPY_SAFETY_FORMAT {
+            offer.policy = Some(
+                offer
+                    .policy
+                    .unwrap_or_default()
+                    .with_lossy_epoch(exact.epoch.next()),
+            );
+        }
         // Session tokens of later versions are refused from now on.
         offer.origins.insert(exact.epoch.next().0, exact.version.0);
         let (bases, clone) = (
@@ -196,10 +204,10 @@ impl Placement {
             version: exact.version,
             id,
         };
-        bases.clone_at(&at, clone).await?;
-        let mut writer = bases.writer(mirror.database, clone).await?;
-        let checkpoint = writer.checkpoint(exact.version).await?;
-        writer.close().await?;
-        Ok(relocated(offer, clone, Some(checkpoint.id)))
+        Ok(relocated(
+            offer,
+            clone,
+            Some(clone_exactly(bases, &at, clone).await?),
+        ))
     }
 }

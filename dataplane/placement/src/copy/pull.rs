@@ -17,7 +17,7 @@ use orion_core::transfer::{Batch, MoveState, to_text};
 use orion_engine::node::Hosted;
 use orion_group::group::Change;
 use orion_group::group::copies::{CopyState, ExactCopy, Mirror};
-use orion_storage::base::{Bases, Header, Writer};
+use orion_storage::base::{Bases, Checkpoint, Header, Writer};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::sleep_until;
@@ -316,6 +316,19 @@ pub(crate) fn relocated(offer: Offer, base: Epoch, checkpoint: Option<uuid::Uuid
         checkpoint: checkpoint.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(id.as_bytes())),
         ..offer
     }
+}
+
+/// Creates the base `clone` with the content of a checkpoint, and returns the id of its own checkpoint.
+pub(crate) async fn clone_exactly(
+    bases: &Bases,
+    at: &Checkpoint,
+    clone: Epoch,
+) -> Result<uuid::Uuid, StepError> {
+    bases.clone_at(at, clone).await?;
+    let mut writer = bases.writer(at.database, clone).await?;
+    let checkpoint = writer.checkpoint(at.version).await?;
+    writer.close().await?;
+    Ok(checkpoint.id)
 }
 
 /// Forgets a copy. Its base is deleted, unless the database has arrived with it.

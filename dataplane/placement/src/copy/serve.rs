@@ -173,7 +173,7 @@ impl Placement {
         group.check_leads().map_err(|why| failed(&granted.hosted, why))?;
         let ends_move = matches!(
             request,
-            TransferRequest::Claim { .. } | TransferRequest::Withdraw { .. }
+            TransferRequest::Claim { .. } | TransferRequest::Withdraw { .. } | TransferRequest::Copied { .. }
         );
         if is_expired(&granted.grant) && !ends_move {
             return Err(Error::new(Code::AuthInvalid, "the grant has expired"));
@@ -209,7 +209,12 @@ impl Placement {
             TransferRequest::Ready {
                 operation,
                 token_keys,
-            } => granted.ready(operation, token_keys).await,
+                standby,
+            } => granted.ready(operation, token_keys, standby).await,
+            TransferRequest::Copied { operation } => {
+                let released = crate::pair::release_copy(self, &granted.hosted, of.0, operation).await;
+                released.map(|()| json(&())).map_err(|why| granted.failed(why))
+            }
             TransferRequest::Claim { operation, epoch } => granted.claim(operation, epoch).await,
             TransferRequest::Withdraw { operation, reason } => granted.withdraw(operation, reason).await,
         }
@@ -288,6 +293,10 @@ impl Granted<'_> {
         let database =
             database.ok_or_else(|| Error::new(Code::DatabaseNotFound, "the database was dropped"))?;
         if database.has_left() && record.is_none_or(|it| it.epoch != database.epoch) {
+            let was_erased = self.hosted.chains.was_erased(database.id).await;
+            if was_erased.map_err(|why| self.failed(why))? {
+                return Err(Error::new(Code::DatabaseErased, "the database was erased"));
+            }
             let message = "the database has left its group; declare the standby again at its new group";
             return Err(Error::new(Code::Moved, message));
         }
@@ -459,14 +468,25 @@ impl Granted<'_> {
         ))
     }
 
-    async fn ready(&self, operation: OperationId, token_keys: Vec<String>) -> Result<Bytes, Error> {
+    async fn ready(
+        &self,
+        operation: OperationId,
+        token_keys: Vec<String>,
+        standby: Option<GroupName>,
+    ) -> Result<Bytes, Error> {
         let record = self.record(operation).ok_or_else(|| no_move(operation))?;
         let group = record.peer.to_string();
         let mailbox = self
             .hosted
             .chains
             .mailbox(record.database, record.epoch, operation);
-        let answered = mailbox.put_answer(&Answer::Accepted { group, token_keys }).await;
+        let answered = mailbox
+            .put_answer(&Answer::Accepted {
+                group,
+                token_keys,
+                standby,
+            })
+            .await;
         answered.map_err(|why| self.failed(why))?;
         self.placement.signals.of(operation).send_replace(());
         Ok(json(&()))

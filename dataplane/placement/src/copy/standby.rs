@@ -10,11 +10,13 @@ use crate::{Error, Placement, failed, shortened};
 use orion_api::admin::{
     ArrivalCheck, DeclareStandby, OperationId, Refusal, RefusalReason, Standby, TransferRequest,
 };
-use orion_api::{Code, DatabaseId, DatabaseName, Epoch};
+use orion_api::{Code, DatabaseId, DatabaseName, Epoch, Version};
 use orion_core::clock::now_ms;
+use orion_core::entry::Offer;
 use orion_core::transfer::to_text;
 use orion_engine::node::{Hosted, IDLE_REFRESH_MS};
 use orion_group::group::copies::Mirror;
+use orion_group::group::copy_safety::Divergence;
 use orion_group::group::moves::Stage;
 use orion_storage::owner::Cause;
 use orion_storage::store::Error as StoreError;
@@ -208,6 +210,7 @@ impl Placement {
                     break pass.last;
                 }
             };
+            note_divergence(hosted, &puller, &pass.offer).await?;
             let is_recorded = puller.state.exact.as_ref().is_some_and(|exact| {
                 exact.offer == to_text(&pass.offer)
                     && pass.complete_until_ms.abs_diff(exact.complete_until_ms) < IDLE_REFRESH_MS
@@ -289,10 +292,37 @@ impl Placement {
                 operation: None,
                 ..mirror
             });
+            if !stays && group.catalog.divergence(id).is_some_and(|it| !it.is_held) {
+                group.set_setting::<Divergence>(None, &key, None).await?;
+            }
             group.set_setting(None, &key, standby.as_ref()).await?;
         }
         Ok(())
     }
+}
+
+/// Reports it if the offer of a recovered source lacks versions that the standby has had.
+async fn note_divergence(hosted: &Hosted, puller: &Puller, offer: &Offer) -> Result<(), StepError> {
+    let Some(exact) = &puller.state.exact else {
+        return Ok(());
+    };
+    let shared = offer
+        .origins
+        .range(exact.epoch.0 + 1..)
+        .map(|(_, start)| Version(*start))
+        .min();
+    let Some(shared_version) = shared.filter(|shared| *shared < exact.version) else {
+        return Ok(());
+    };
+    let divergence = Divergence {
+        name: puller.mirror.name.clone(),
+        epoch: exact.epoch,
+        version: exact.version,
+        shared_version,
+        is_held: false,
+        at_ms: now_ms(),
+    };
+    crate::pair::log_divergence(hosted, puller.mirror.database, &divergence).await
 }
 
 /// Tells the source that its move has failed here, and undoes the reservation in this root.

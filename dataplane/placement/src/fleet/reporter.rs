@@ -8,7 +8,7 @@ use crate::{ClientTransport, Placement, manifest_objects};
 use futures::{StreamExt, stream};
 use orion_api::DatabaseId;
 use orion_api::admin::{
-    DatabaseLoad, FLEET_FORMAT, FleetGroup, OperationId, PlannedMove, Rebalance, StartMove,
+    DatabaseLoad, Durability, FLEET_FORMAT, FleetGroup, OperationId, PlannedMove, Rebalance, StartMove,
 };
 use orion_core::clock::now_ms;
 use orion_core::error_chain;
@@ -140,6 +140,13 @@ impl Placement {
         let (manifests, mut movable) = (manifest_objects(catalog), Vec::new());
         report.load = 0.0;
         let offers = Vec::from_iter(fleet.known.lock().groups.iter().map(|it| it.durability));
+        // INVARIANT: the rebalancer ends no standby in another root. Tested by
+        // `the_rebalancer_leaves_a_database_with_a_standby_in_another_root`.
+        let own_standbys = catalog.own_standbys();
+        let ends_standby = catalog.has_remote_standby()
+            && offers
+                .iter()
+                .any(|offered| offered.greatest < Durability::Standby);
         for database in catalog.all().into_iter().filter(|it| it.is_owned()) {
             let ([load, requests], size) = (
                 meter.of(&database, now_ms),
@@ -151,6 +158,8 @@ impl Placement {
             let needed = hosted.group.needed_durability(&database);
             let stays = self.is_pinned(hosted, &database)
                 || !offers.iter().all(|offered| needed.is_met_by(*offered))
+                || ends_standby
+                || own_standbys.contains_key(&database.id)
                 || manifests.contains_key(&database.id)
                 || rebalanced(&database, REST_MS).is_some()
                 || database.is_corrupt.load(Ordering::Relaxed);

@@ -6,7 +6,7 @@
 //! LIMIT: a new leader starts a pull again. The source sends no changes of a database while it is pulled.
 
 use super::{Reporter, log, step};
-use crate::copy::{Remote, header_of, relocated, reserve_name, store_batch};
+use crate::copy::{Remote, clone_exactly, header_of, relocated, reserve_name, store_batch};
 use crate::driver::StepError;
 use crate::{Placement, shortened};
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use orion_core::entry::{CopyUpdate, FollowAction, Offer};
 use orion_core::follow::{Held, Wanted};
 use orion_core::transfer::{Batch, to_text};
 use orion_engine::node::{Hosted, Meant};
+use orion_group::group::copy_safety::KeptCopy;
 use orion_group::group::pair::Holding;
 use orion_group::group::standby::Check;
 use orion_group::group::{Database, NameLocks, State};
@@ -44,6 +45,9 @@ const RETRY_AFTER: [Duration; 2] = [Duration::from_millis(250), Duration::from_s
 /// The interval at which all holdings are examined. A database that has moved away keeps its name for as long,
 /// because the target of the move may be in this root.
 const SWEEP: Duration = Duration::from_secs(30);
+
+/// How long the copy of a departing database waits for the end of its move, and the pause after it has failed.
+const ADOPT_WAIT: Duration = Duration::from_secs(2);
 
 /// The pulls and cleanups of one standby.
 pub(super) struct Copies {
@@ -123,6 +127,7 @@ impl Copies {
             (held.epoch, held.version, held.page_count) =
                 (copy.epoch.0, snapshot.version.0, snapshot.extent.page_count);
             (held.settings, held.is_damaged) = (copy.settings_hash(), self.is_damaged(&copy));
+            held.usage = copy.usage_hash();
             held.is_leaving = copy.state() == State::Standby { is_leaving: true };
         }
         held
@@ -201,17 +206,11 @@ impl Copies {
             .catalog
             .following()
             .ok_or(StepError::State("the source was removed"))?;
-        let mut holding = group.catalog.holding(id).unwrap_or_else(|| Holding {
-            database: id,
-            name: name.clone(),
-            bases: Vec::new(),
-        });
+        if self.adopt(id).await? {
+            return Ok(Ok(()));
+        }
         let copy = group.catalog.followed(id);
-        // Only the base of the last attempt can be unused and recent, so failed attempts do not add up.
-        self.delete_unused(&mut holding, copy.is_none()).await?;
-        let base = Bases::number_for_rebuild(epoch.next());
-        holding.bases.push(base);
-        group.set_setting(None, &key, Some(&holding)).await?;
+        let (holding, base) = self.add_base(id, name, epoch).await?;
         if copy.as_ref().is_none_or(|it| it.epoch != epoch) {
             self.drop_unused_default(name).await;
             if let Err(why) = reserve_name(&self.hosted, (id, name), &following.group.name, epoch).await? {
@@ -225,17 +224,11 @@ impl Copies {
         if offer.create.as_ref().is_none_or(|it| it.epoch != epoch.0) {
             return Err(StepError::State("the database has begun another epoch"));
         }
-        let update = CopyUpdate {
-            offer,
-            changes: None,
-            is_leaving,
-        };
-        log(
-            group,
-            vec![step(id, FollowAction::Update(Box::new(update)))],
-            None,
-        )
-        .await?;
+        // The standby from before a move may be in this root, and must not be promoted in place of this one.
+        if start.is_none() && epoch > Epoch(1) {
+            self.hosted.chains.note_whole_copy(id, epoch, &group.name).await?;
+        }
+        self.log_copy(id, offer, is_leaving).await?;
         if holding.bases.len() > 1 {
             self.state.lock().replaced.insert(id, Instant::now());
         }
@@ -243,6 +236,109 @@ impl Copies {
             group.set_setting::<Check>(None, &key, None).await?;
         }
         Ok(Ok(()))
+    }
+
+    /// Logs the number of a new base for the copy of a database in `epoch`.
+    async fn add_base(
+        &self,
+        id: DatabaseId,
+        name: &DatabaseName,
+        epoch: Epoch,
+    ) -> Result<(Holding, Epoch), StepError> {
+        let group = &self.hosted.group;
+        let mut holding = group.catalog.holding(id).unwrap_or_else(|| Holding {
+            database: id,
+            name: name.clone(),
+            bases: Vec::new(),
+        });
+        // Only the base of the last attempt can be unused and recent, so failed attempts do not add up.
+        self.delete_unused(&mut holding, group.catalog.followed(id).is_none())
+            .await?;
+        let base = Bases::number_for_rebuild(epoch.next());
+        holding.bases.push(base);
+        group.set_setting(None, &id.to_string(), Some(&holding)).await?;
+        Ok((holding, base))
+    }
+
+    async fn log_copy(&self, id: DatabaseId, offer: Offer, is_leaving: bool) -> Result<(), StepError> {
+        let update = CopyUpdate {
+            offer,
+            changes: None,
+            is_leaving,
+        };
+        let steps = vec![step(id, FollowAction::Update(Box::new(update)))];
+        Ok(log(&self.hosted.group, steps, None).await?)
+    }
+
+    /// Keeps turning the databases that move from this group to its source into copies, also if the source is lost.
+    pub(super) async fn adopt_departures(&self) {
+        let (group, catalog) = (&self.hosted.group, &self.hosted.group.catalog);
+        let mut changes = catalog.placement_changes();
+        loop {
+            let mut is_done = true;
+            let ids = catalog.setting_names::<KeptCopy>().into_iter();
+            for own in ids
+                .filter_map(|id| catalog.get(id.parse().ok()?))
+                .filter(|it| !it.holds_name())
+            {
+                let _one = self.locks.begin(&own.name).await;
+                match self.adopt(own.id).await {
+                    Ok(is_adopted) => self.state.lock().ended.extend(is_adopted.then_some(own.id)),
+                    Err(error) => {
+                        let error = orion_core::error_chain::text(&error);
+                        tracing::warn!(group = %group.name, database = %own.name, error, "cannot keep a copy of a database that has moved to the source; retrying");
+                        is_done = false;
+                    }
+                }
+            }
+            let _ = timeout(if is_done { SWEEP } else { ADOPT_WAIT }, changes.changed()).await;
+        }
+    }
+
+    /// Makes a copy from this group's own last version of a database that has just moved to the source. Returns
+    /// whether it has. The caller holds the lock of the name.
+    async fn adopt(&self, id: DatabaseId) -> Result<bool, StepError> {
+        let (group, catalog) = (&self.hosted.group, &self.hosted.group.catalog);
+        let kept = catalog.kept_copy(id).filter(|it| it.kept_by == group.name);
+        let Some(own) = catalog
+            .get(id)
+            .filter(|own| kept.is_some_and(|it| it.epoch == own.epoch))
+        else {
+            return Ok(false);
+        };
+        // The source may serve the database before this group has logged the end of the move.
+        let _ = timeout(ADOPT_WAIT, group.wait_applied(|| own.state() != State::Released)).await;
+        let Some(destination) = own
+            .destination
+            .load_full()
+            .filter(|_| catalog.followed(id).is_none())
+        else {
+            return Ok(false);
+        };
+        let (snapshot, epoch) = (own.published.load_full(), own.epoch.next());
+        let fenced = catalog
+            .kept_copy(id)
+            .and_then(|it| catalog.moves.get(it.operation));
+        if fenced.and_then(|it| it.describe(&group.name).fenced_version) != Some(snapshot.version) {
+            return Ok(false);
+        }
+        let (_, base) = self.add_base(id, &own.name, epoch).await?;
+        if reserve_name(&self.hosted, (id, &own.name), &destination.group, epoch)
+            .await?
+            .is_err()
+        {
+            return Ok(false);
+        }
+        let offer = catalog.offer_at(&snapshot, None, &own, None);
+        let mut offer = offer.ok_or(StepError::State("the group has no secret yet"))?;
+        offer.create.iter_mut().for_each(|create| create.epoch = epoch.0);
+        let checkpoint = match &snapshot.checkpoint {
+            Some(at) => Some(clone_exactly(&group.pages.bases, at, base).await?),
+            None => None,
+        };
+        self.log_copy(id, relocated(offer, base, checkpoint), false)
+            .await?;
+        Ok(true)
     }
 
     /// Every server creates a default database. If it was never written to, it makes way for the source's.
@@ -408,18 +504,24 @@ impl Copies {
             && let _one = self.locks.begin(&name).await
             && let Some(mut holding) = group.catalog.holding(id).filter(|_| is_unused())
         {
+            let owner = chains.current(id).await?;
+            // After a move between two sources, another standby in this root may have the name and the key.
+            let is_of_other = owner.as_ref().is_some_and(|owner| {
+                group
+                    .catalog
+                    .following()
+                    .is_some_and(|it| it.group.name != owner.group)
+            });
             let is_foreign = group.catalog.moves.arrival_of(id).is_none()
-                && chains
-                    .current(id)
-                    .await?
-                    .is_none_or(|it| it.cause == Cause::OtherRoot);
+                && !is_of_other
+                && owner.is_none_or(|it| it.cause == Cause::OtherRoot);
             if is_foreign {
                 chains.release_name(&name, id, Uuid::new_v4()).await?;
             }
             self.delete_unused(&mut holding, true).await?;
             if is_foreign && is_dropped {
-                group.pages.bases.destroy_key(id).await?;
                 group.pages.bases.purge(id).await?;
+                group.pages.bases.destroy_key(id).await?;
             }
             group.set_setting::<Holding>(None, &key, None).await?;
         }

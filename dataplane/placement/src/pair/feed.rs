@@ -6,15 +6,16 @@ use crate::copy::{json, open_records};
 use crate::{Error, Placement, failed, shortened};
 use bytes::Bytes;
 use futures::future::join_all;
-use orion_api::admin::Successor;
+use orion_api::admin::{Durability, Successor};
 use orion_api::{Code, DatabaseId, Epoch, Version};
 use orion_core::clock::{Boottime, now_ms};
 use orion_core::follow::{Held, Reply, Request, Task, Update, Wanted};
 use orion_core::transfer::{Batch, from_text, to_reply};
 use orion_engine::node::Hosted;
 use orion_group::group::pair::{Phase, Witnessed};
-use orion_group::group::{self, Database, Group};
+use orion_group::group::{self, Confirmation, Database, Group};
 use orion_storage::overlay::{Cursor, Pull};
+use orion_storage::owner::GroupHistory;
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -73,6 +74,8 @@ pub(super) struct Session {
     replied: Option<(u64, Boottime)>,
     /// Whether the last reply has left nothing out.
     was_complete: bool,
+    /// What the standby confirms with its next request, by which it has logged the last reply.
+    unconfirmed: Option<Confirmation>,
 }
 
 impl Feed {
@@ -84,19 +87,29 @@ impl Feed {
             .or(of_witness.map(|why| shortened(format!("the witness cannot be used: {why}"))))
     }
 
-    /// Waits until the standby would not take over this database by itself.
+    /// Waits until the standby would not take over this database by itself. At the durability `standby`, it then
+    /// has the fenced version too.
     ///
     /// INVARIANT: a witnessed source releases a database only after this. Otherwise the move's target and
     /// the standby could both serve it. Tested by `a_database_that_is_leaving_is_taken_over_only_by_force`.
     pub(crate) async fn await_leaving(&self, hosted: &Hosted, database: &Database) {
+        let (group, catalog) = (&hosted.group, &hosted.group.catalog);
         let is_confirmed = || {
             let (term, leaving) = &*self.leaving.lock();
-            Some(*term) == hosted.group.serving_term() && leaving.contains(&(database.id, database.epoch))
+            Some(*term) == group.serving_term() && leaving.contains(&(database.id, database.epoch))
         };
-        while hosted.group.catalog.witnessed().is_some() && !is_confirmed() {
+        let is_covered =
+            || catalog.has_remote_standby() && group.durability_of(database) == Durability::Standby;
+        while (catalog.witnessed().is_some() || is_covered()) && !is_confirmed() {
             sleep(Duration::from_millis(5)).await;
         }
     }
+}
+
+/// The last version that a copy shares with its source, if the copy has later ones. The source has `kept` of the
+/// copy's epoch, or all of it.
+fn lost_after(held: &Held, kept: Option<Version>) -> Option<u64> {
+    kept.map(|it| it.0).filter(|kept| *kept < held.version)
 }
 
 /// One request of the standby.
@@ -154,7 +167,7 @@ impl Round<'_> {
             group.renew_witnessed(index, sent);
         }
         request.held.into_iter().for_each(|held| self.note(held));
-        group.note_standby();
+        group.note_standby(self.session.unconfirmed.take());
         *self.feed.standby_problem.lock() = shortened(request.problem);
         if let Ok(successor) = serde_json::from_slice(&request.offers) {
             self.hand_over(&successor).await?;
@@ -175,6 +188,8 @@ impl Round<'_> {
             }
         }
         // The terms cannot change meanwhile, because this request holds the session.
+        // What the entries up to this index have changed is touched by now.
+        let applied = group.applied_index().0;
         let (at_ms, sent, described) = (now_ms(), group.now(), self.placement.source_group(self.hosted));
         let is_replaced = catalog.replaced_by().is_some();
         confirm_leader(group).await?;
@@ -192,6 +207,15 @@ impl Round<'_> {
             .min()
             .copied();
         session.was_complete = is_swept && behind.is_none();
+        session.unconfirmed = (is_swept && !request.is_listing).then(|| Confirmation {
+            below: applied + 1,
+            except: session
+                .due
+                .keys()
+                .chain(session.pulling.keys())
+                .copied()
+                .collect(),
+        });
         Ok(Reply {
             updates,
             complete_until_ms: if is_swept {
@@ -213,7 +237,9 @@ impl Round<'_> {
         };
         let (epoch, is_usable) = (Epoch(held.epoch), !held.is_copying && !held.is_damaged);
         if let Some(database) = self.hosted.group.catalog.get(id) {
-            database.set_at_standby((is_usable && database.epoch == epoch).then_some(Version(held.version)));
+            let version = Version(held.version);
+            let is_of_history = database.epoch == epoch && version <= database.published.load().version;
+            database.set_at_standby((is_usable && is_of_history).then_some(version));
         }
         if held.is_leaving && !held.is_copying {
             self.feed.leaving.lock().1.insert((id, epoch));
@@ -335,19 +361,51 @@ impl Round<'_> {
         0
     }
 
+    /// The removal of the copy of a database that this group does not serve. `None` while the copy must stay.
+    async fn removal(&self, id: DatabaseId, held: &Held) -> Option<Update> {
+        let (group, catalog) = (&self.hosted.group, &self.hosted.group.catalog);
+        let is_arriving = catalog.moves.arrival_of(id).is_some();
+        let (is_dropped, kept) = match catalog.get(id) {
+            _ if is_arriving || catalog.kept_copy(id).is_some() => return None,
+            // It has arrived just now, and is compared again.
+            Some(database) if database.holds_name() => return None,
+            Some(database) if database.is_dropped() => (true, None),
+            // A move keeps the last version. A takeover may have lost some.
+            Some(moved) if held.is_leaving || moved.epoch != Epoch(held.epoch) => (false, None),
+            Some(moved) => (false, Some(moved.published.load().version)),
+            None if group.incarnation == GroupHistory::First.incarnation() => (true, None),
+            // A database that a recovery has lost still has its owner. After a failure, a later session asks again.
+            None => match timeout(READ_TIMEOUT, self.hosted.chains.current(id))
+                .await
+                .ok()?
+                .ok()?
+            {
+                Some(owner) if !owner.is_dropped() => (false, Some(Version(0))),
+                _ => (true, None),
+            },
+        };
+        Some(Update {
+            database: Bytes::copy_from_slice(id.as_bytes()),
+            is_leaving: false,
+            task: Some(Task::Remove(is_dropped)),
+            shared_version: lost_after(held, kept),
+        })
+    }
+
     /// What the standby must do to have the database as it is now.
     async fn compare(&self, id: DatabaseId, at_ms: u64) -> Option<Update> {
         let (database, known) = (self.hosted.group.catalog.get(id), self.session.known.get(&id));
+        // The state is read last, because a drop changes it before it empties the version.
+        let newest = database.as_ref().map(|it| it.published.load_full());
+        let (Some(database), Some(newest)) = (database.as_ref().filter(|it| it.holds_name()), newest) else {
+            return self.removal(id, &known?.0).await;
+        };
+        let shared = known.and_then(|(held, _)| lost_after(held, database.kept_of(Epoch(held.epoch))));
         let update = |is_leaving, task| Update {
             database: Bytes::copy_from_slice(id.as_bytes()),
             is_leaving,
             task: Some(task),
-        };
-        // The state is read last, because a drop changes it before it empties the version.
-        let newest = database.as_ref().map(|it| it.published.load_full());
-        let (Some(database), Some(newest)) = (database.as_ref().filter(|it| it.holds_name()), newest) else {
-            let is_dropped = database.is_none_or(|it| it.is_dropped());
-            return known.map(|_| update(false, Task::Remove(is_dropped)));
+            shared_version: shared,
         };
         let is_leaving = database.is_leaving();
         let wanted = Wanted {
@@ -365,8 +423,13 @@ impl Round<'_> {
         let Some((held, held_ms)) = known.filter(continues) else {
             return Some(update(is_leaving, Task::Pull(wanted)));
         };
-        if (held.version, held.settings, held.is_leaving)
-            == (newest.version.0, database.settings_hash(), is_leaving)
+        if (held.version, held.settings, held.usage, held.is_leaving)
+            == (
+                newest.version.0,
+                database.settings_hash(),
+                database.usage_hash(),
+                is_leaving,
+            )
         {
             return None;
         }

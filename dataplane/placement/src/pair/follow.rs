@@ -3,7 +3,7 @@
 
 use super::copies::Copies;
 use super::takeover::Watch;
-use super::{Reporter, confirm_leader, id_of, log, rejoin, step};
+use super::{Reporter, confirm_leader, divergence, id_of, log, rejoin, step};
 use crate::copy::{Remote, json};
 use crate::driver::StepError;
 use crate::{Placement, shortened};
@@ -81,7 +81,13 @@ pub(crate) async fn run(placement: Arc<Placement>, hosted: Arc<Hosted>) {
                         watch: &watch,
                         probed: None,
                     };
-                    tokio::join!(poller.run(&following), copies.tidy(), watch.run());
+                    divergence::report(&placement, &hosted);
+                    tokio::join!(
+                        poller.run(&following),
+                        copies.tidy(),
+                        copies.adopt_departures(),
+                        watch.run()
+                    );
                     return Ok(());
                 }
             }
@@ -176,7 +182,8 @@ impl Poller<'_> {
             unreported.extend(self.copies.take_ended());
             unreported.extend(applied);
             pairs.report(&group.name, Reporter::Poll, None);
-            let problem = [Reporter::Copy, Reporter::Failover].map(|it| pairs.error(&group.name, it));
+            let problem = [Reporter::Copy, Reporter::Failover, Reporter::Divergence]
+                .map(|it| pairs.error(&group.name, it));
             request.problem = problem.into_iter().flatten().next().unwrap_or_default();
             if is_handed_over {
                 self.watch.accept_handover(&now).await?;
@@ -223,9 +230,15 @@ impl Poller<'_> {
     async fn apply(&self, reply: Reply) -> Result<Vec<DatabaseId>, StepError> {
         let group = &self.hosted.group;
         let (mut steps, mut bytes, mut applied, mut gone) = (Vec::new(), 0, Vec::new(), Vec::new());
+        let has_divergence = reply.updates.iter().any(|it| it.shared_version.is_some());
         for update in reply.updates {
             let malformed = StepError::State("a reply of the source is malformed");
             let (id, task) = id_of(&update.database).zip(update.task).ok_or(malformed)?;
+            if let Some(shared) = update.shared_version
+                && divergence::holds_copy(self.hosted, id, Version(shared)).await?
+            {
+                continue;
+            }
             match task {
                 Task::Pull(wanted) => self.copies.start(id, &wanted, update.is_leaving)?,
                 Task::Remove(is_dropped) => {
@@ -252,6 +265,9 @@ impl Poller<'_> {
         };
         log(group, steps, Some(progress)).await?;
         self.copies.note_gone(gone);
+        if has_divergence {
+            divergence::report(self.placement, self.hosted);
+        }
         Ok(applied)
     }
 

@@ -23,8 +23,25 @@ pub(super) const YIELD_MAX: Duration = Duration::from_secs(5);
 /// The longest interval between two renewals, and the time that the witness has for a request of an admin.
 const INTERVAL_MAX: Duration = Duration::from_secs(3);
 
+/// How often the standby's progress is logged while databases above `quorum` are written.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Runs for as long as the group has a standby in another root and was not replaced.
 pub(crate) async fn run(placement: Arc<Placement>, hosted: Arc<Hosted>) {
+    let log_progress = async {
+        loop {
+            sleep(PROGRESS_INTERVAL).await;
+            // After a failure, the next round tries again.
+            let _ = hosted.group.log_standby_progress().await;
+        }
+    };
+    tokio::select! {
+        () = keep_lease(Arc::clone(&placement), Arc::clone(&hosted)) => {}
+        () = log_progress => {}
+    }
+}
+
+async fn keep_lease(placement: Arc<Placement>, hosted: Arc<Hosted>) {
     let (group, catalog) = (&hosted.group, &hosted.group.catalog);
     let (mut changes, mut seen) = (catalog.placement_changes(), None);
     let feed = placement.pairs.feed(&group.name);
@@ -55,11 +72,13 @@ pub(crate) async fn run(placement: Arc<Placement>, hosted: Arc<Hosted>) {
         }
         let is_settled =
             || catalog.witnessed() == terms && terms.map(|it| it.1) == next_terms(&placement, &hosted);
-        while is_settled()
-            && tokio::time::timeout_at(began + interval, changes.changed())
-                .await
-                .is_ok()
-        {}
+        while is_settled() {
+            tokio::select! {
+                _ = changes.changed() => {}
+                () = group.wants_to_go_ahead() => break,
+                () = tokio::time::sleep_until(began + interval) => break,
+            }
+        }
         // This bounds the rate of retries after a failed write.
         sleep(Duration::from_millis(5)).await;
     }
@@ -105,7 +124,10 @@ async fn renew(
         // A leader without a quorum must not keep the standby from taking over.
         confirm_leader(group).await?;
         let sent = group.now();
+        let is_ahead = group.must_be_ahead(before.renewal.is_ahead);
         let renewal = Renewal {
+            is_ahead,
+            max_staleness_ms: Some(terms.max_staleness_ms),
             lease_ms: terms.lease_ms,
             at_ms: now_ms(),
             is_off: terms.phase == Phase::Ending,
@@ -114,6 +136,9 @@ async fn renew(
         *seen = witness.replace(&before, renewal).await?;
         if seen.is_some() {
             group.renew_witnessed(index, sent);
+            if is_ahead {
+                group.permit_going_ahead();
+            }
             return Ok(());
         }
     }
@@ -130,6 +155,29 @@ pub(super) async fn note_replaced(group: &Group, successor: &Successor) -> Resul
         tracing::error!(group = %group.name, successor = %successor.group, "the standby in another root has taken over; forwarding all clients there");
     }
     Ok(())
+}
+
+/// Waits briefly until the witness or the standby has the terms that the settings ask for, if they ask for any.
+///
+/// INVARIANT: no write is acknowledged under earlier terms after this, because new terms void the lease. Tested by
+/// `a_standby_that_is_too_far_behind_waits_for_a_person`.
+pub(crate) async fn await_terms(hosted: &Hosted) {
+    let group = &hosted.group;
+    let is_renewed = || match (
+        Witnessed::of(&hosted.placement().failover),
+        group.catalog.witnessed(),
+    ) {
+        (None, _) => true,
+        (wanted, logged) => {
+            logged.is_some_and(|(index, terms)| wanted == Some(terms) && group.has_renewed(index))
+        }
+    };
+    let renewed = async {
+        while !is_renewed() {
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
+    let _ = timeout(INTERVAL_MAX, renewed).await;
 }
 
 /// Waits briefly for the end of automatic failover. Returns whether it has ended.

@@ -7,6 +7,9 @@
 //! background (`copies.rs`). The source compares versions and keeps no log for the standby, so the standby
 //! may be away for any time.
 //!
+//! A copy goes only when its replacement is whole (`replacement.rs`), and never goes back silently
+//! (`divergence.rs`).
+//!
 //! # The lease
 //! With automatic failover, the source serves only under a lease (`lease.rs`), which has two origins:
 //! - a conditional write to the pair's object at the [witness](orion_storage::owner::Witness);
@@ -25,15 +28,21 @@
 //! administrator makes it the standby of its successor (`rejoin.rs`).
 
 mod copies;
+mod divergence;
 mod feed;
 mod follow;
 mod lease;
 mod rejoin;
+mod replacement;
 mod takeover;
 
+pub(super) use divergence::log_divergence;
 pub(super) use feed::Feed;
 pub(super) use follow::run as follow;
-pub(super) use lease::run as keep_lease;
+pub(super) use lease::{await_terms, run as keep_lease};
+pub(super) use replacement::{
+    check_has_copy, has_replacements, keep_copy, owe_copy, release_copy, run as settle_replacements,
+};
 
 use super::copy::Remote;
 use super::promotion::Obstacle;
@@ -61,7 +70,7 @@ use uuid::Uuid;
 pub(super) struct Pairs {
     feeds: Mutex<HashMap<GroupName, Arc<Feed>>>,
     /// Why each standby that this node leads does not follow or take over, by the task that found it.
-    errors: Mutex<HashMap<GroupName, [Option<String>; 3]>>,
+    errors: Mutex<HashMap<GroupName, [Option<String>; 4]>>,
     /// How often each standby has failed to reach its source.
     failures: Mutex<HashMap<GroupName, usize>>,
 }
@@ -72,6 +81,7 @@ enum Reporter {
     Failover,
     Poll,
     Copy,
+    Divergence,
 }
 
 impl Pairs {
@@ -163,6 +173,8 @@ impl Placement {
             profile: self.client_profile(),
             is_encrypted: hosted.group.catalog.is_encrypted(),
             terms: hosted.group.catalog.witnessed().map(|(_, terms)| terms),
+            durability: hosted.group.offered_durability().default,
+            other_copies: hosted.group.catalog.other_copies(),
         }
     }
 
@@ -329,7 +341,7 @@ impl Placement {
             group: described.group,
             own,
             is_ending: false,
-            discards: replaced.is_some(),
+            discards: request.discard,
         };
         let set = async {
             if is_new {
@@ -406,6 +418,8 @@ impl Placement {
                 StandbyState::Failed,
                 Some("the source was removed, and the copies are being deleted".to_owned()),
             );
+        } else if let Some(held) = catalog.worst_divergence().filter(|it| it.is_held) {
+            (state, error) = (StandbyState::Failed, held.message());
         } else if state != StandbyState::Seeding && !obstacles.is_empty() {
             (state, error) = (StandbyState::Failed, Some(Obstacle::join(&obstacles)));
         } else if group.serves() {

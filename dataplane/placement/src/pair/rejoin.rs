@@ -19,7 +19,7 @@ use uuid::Uuid;
 /// LIMIT: the databases that are given up at the same time.
 const AT_ONCE: usize = 32;
 
-/// Gives up all databases, and then the group's part as a source.
+/// Gives up all databases of a replaced group, and then its part as a source. Lets held copies go back too.
 pub(super) async fn discard(placement: &Placement, hosted: &Hosted) -> Result<(), StepError> {
     let group = &hosted.group;
     if let Some(successor) = group.catalog.replaced_by() {
@@ -41,6 +41,7 @@ pub(super) async fn discard(placement: &Placement, hosted: &Hosted) -> Result<()
         unpair(hosted, kept.unwrap_or_default()).await?;
         group.set_setting::<Successor>(None, "", None).await?;
     }
+    super::divergence::release_all(hosted).await?;
     let _one = placement.reserving.lock().await;
     let following = group.catalog.following().map(|it| Following {
         discards: false,

@@ -7,6 +7,7 @@
 //! 4. Keep telling the source that it was replaced, until it has heard that.
 
 use super::copies::Copies;
+use super::replacement::not_copied;
 use super::{Reporter, log, step};
 use crate::copy::{Remote, reserve_name};
 use crate::driver::StepError;
@@ -14,11 +15,12 @@ use crate::promotion::{Obstacle, damage, refused};
 use crate::{Error, Placement, failed, shortened};
 use futures::future::join_all;
 use orion_api::admin::{
-    Operation, OperationId, OperationStatus, RemoteSource, StartPromotion, Takeover, TransferRequest,
+    Durability, Operation, OperationId, OperationStatus, RemoteSource, StartPromotion, Takeover,
+    TransferRequest,
 };
-use orion_api::{Code, DatabaseName, Kind};
+use orion_api::{Code, DatabaseName, Epoch, Kind};
 use orion_core::clock::now_ms;
-use orion_core::entry::{self, FollowAction, FollowStep, MoveStep, keys_at_target};
+use orion_core::entry::{self, CopyPromotion, FollowAction, FollowStep, MoveStep, keys_at_target};
 use orion_engine::node::Hosted;
 use orion_group::group::copies::Mirror;
 use orion_group::group::moves::Stage;
@@ -73,6 +75,7 @@ fn new_record(id: OperationId, target: &Hosted, following: &Following) -> Takeov
                 .filter(|at_ms| *at_ms > 0),
             databases: 0,
             reason: None,
+            may_lose: None,
             created_at_ms: now_ms(),
             updated_at_ms: now_ms(),
         },
@@ -82,6 +85,7 @@ fn new_record(id: OperationId, target: &Hosted, following: &Following) -> Takeov
             pair: following.pair,
             is_decided: false,
             is_separate: false,
+            complete_from: None,
         }),
     }
 }
@@ -93,12 +97,27 @@ impl Placement {
         let mut obstacles = self.lack_of_room(target, catalog.followed_count());
         obstacles.extend(self.differences(target, &source.name, source.is_encrypted, Some(&source.profile)));
         obstacles.extend(damage(catalog, |id| Some(catalog.followed(id)?.name.clone())));
+        let held = catalog.worst_divergence().filter(|it| it.is_held);
+        obstacles.extend(held.and_then(|it| it.message()).map(Obstacle::forcible));
         if target.group.follow_progress().complete_until_ms == 0 {
             obstacles.push(Obstacle::forcible(
                 "the standby has not copied all databases yet".to_owned(),
             ));
         }
         obstacles
+    }
+
+    /// Says so if the source's archive may have writes that `target` lacks, and that the durability `archive` covers.
+    async fn archive_is_better(&self, target: &Hosted, following: &Following) -> Option<Obstacle> {
+        let catalog = &target.group.catalog;
+        let names = catalog.names_at(Durability::Archive, &catalog.all_followed())?;
+        if let Some(witness) = self.node.witness(following.pair)
+            && let Ok(Some(seen)) = in_time(witness.read()).await
+            && has_archive_writes(following, &seen.renewal)
+        {
+            return None;
+        }
+        Some(better_archive(following, &names))
     }
 
     /// Promotes a copy of a whole group's standby. From a healthy source that is a move of this database.
@@ -123,6 +142,11 @@ impl Placement {
             return Err(again());
         }
         let mut obstacles = self.remote_obstacles(target, &following);
+        obstacles.extend(
+            better_standby(target, &following, copy)
+                .await
+                .map_err(|why| failed(target, why))?,
+        );
         if earlier.is_none() {
             let request = StartPromotion {
                 target_url: request
@@ -153,6 +177,7 @@ impl Placement {
                     .error(&target.group.name, Reporter::Copy)
                     .map(Obstacle::forcible),
             );
+            obstacles.extend(self.archive_is_better(target, &following).await);
             if following.group.terms.is_none() {
                 obstacles.push(Obstacle::forcible(
                     "without a witness, nothing stops the source until this group reaches it again"
@@ -164,9 +189,9 @@ impl Placement {
                 "the takeover of group \"{source}\" has left it out, because another group may serve it"
             )));
         }
-        Obstacle::refuse(obstacles, name, request.force)?;
+        let may_lose = Obstacle::refuse(obstacles, name, request.force)?;
         let mut record = new_record(id, target, &following);
-        record.takeover.automatic = false;
+        (record.takeover.automatic, record.takeover.may_lose) = (false, may_lose);
         (record.force, record.requested) = (true, Some((name.clone(), copy.id, copy.epoch)));
         record.remote = earlier.and_then(|it| it.remote).or(record.remote);
         match self.record_takeover(target, &record).await? {
@@ -174,6 +199,50 @@ impl Placement {
             false => Err(again()),
         }
     }
+}
+
+/// Whether the standby has every write at the durability `archive`, given the last record at the witness.
+fn has_archive_writes(following: &Following, renewal: &Renewal) -> bool {
+    // A source that does not record its limit does not wait for its standby either.
+    following.group.terms.is_some()
+        && renewal.max_staleness_ms.is_some()
+        && !renewal.is_off
+        && !renewal.is_ahead
+}
+
+fn better_archive(following: &Following, names: &str) -> Obstacle {
+    Obstacle::better_copy(format!(
+        "the standby may lack acknowledged writes of the databases with the durability `archive` ({names}), and the \
+         log archive of group \"{}\" is a more complete copy; if its bucket still exists, use `orion recover` there",
+        following.group.name
+    ))
+}
+
+/// Says so if a database has moved on, and the standby of its new group may have later writes than `copy`.
+async fn better_standby(
+    target: &Hosted,
+    following: &Following,
+    copy: &Database,
+) -> Result<Option<Obstacle>, orion_storage::owner::Error> {
+    let own = &target.group.name;
+    let whole = target.chains.whole_copy(copy.id, copy.epoch.next()).await?;
+    if let Some(other) = whole.filter(|other| other != own) {
+        return Ok(Some(Obstacle::absolute(format!(
+            "it has moved, and group \"{other}\" has a more complete copy, so promote it there; if that group is lost, \
+             export this copy and import it"
+        ))));
+    }
+    let is_leaving = copy.state() == State::Standby { is_leaving: true };
+    let other = following
+        .group
+        .other_copies
+        .get(&copy.name)
+        .filter(|other| is_leaving && *other != own);
+    Ok(other.map(|other| {
+        Obstacle::better_copy(format!(
+            "it was moving, and group \"{other}\" may have a more complete copy, so try to promote it there first"
+        ))
+    }))
 }
 
 /// The mirror through which a move would bring the database here.
@@ -304,11 +373,23 @@ impl<'a> Watch<'a> {
             .at_ms
             .max(progress.heard_ms)
             .saturating_sub(progress.complete_until_ms);
-        if behind_ms > terms.max_staleness_ms && progress.complete_until_ms > 0 {
+        // The source may have lowered the limit while this standby was away.
+        let limit_ms = renewal
+            .max_staleness_ms
+            .unwrap_or(u64::MAX)
+            .min(terms.max_staleness_ms);
+        if behind_ms > limit_ms && progress.complete_until_ms > 0 {
             obstacles.push(Obstacle::forcible(format!(
-                "the standby lacks the last {behind_ms} ms of the source, which is more than the max_staleness_ms of {}",
-                terms.max_staleness_ms
+                "the standby lacks the last {behind_ms} ms of the source, which is more than the max_staleness_ms of {limit_ms}"
             )));
+        }
+        if renewal.is_ahead {
+            let catalog = &self.hosted.group.catalog;
+            let names = catalog.names_at(Durability::Archive, &catalog.all_followed());
+            obstacles.push(better_archive(
+                following,
+                names.as_deref().unwrap_or("not copied yet"),
+            ));
         }
         if !obstacles.is_empty() {
             // A database that cannot be copied is a common cause of the others.
@@ -333,6 +414,7 @@ impl<'a> Watch<'a> {
         let mut record = new_record(OperationId::new_v4(), self.hosted, following);
         record.remote = record.remote.map(|it| RemoteTakeover {
             is_decided: true,
+            complete_from: Some(Durability::Quorum),
             ..it
         });
         let recorded = self.placement.record_takeover(self.hosted, &record).await;
@@ -389,6 +471,8 @@ impl<'a> Watch<'a> {
             record.remote = Some(RemoteTakeover {
                 is_decided: true,
                 is_separate: !is_stopped,
+                complete_from: (is_stopped && self.has_archive_writes(following))
+                    .then_some(Durability::Archive),
                 ..remote
             });
             self.save(record).await?;
@@ -403,6 +487,11 @@ impl<'a> Watch<'a> {
             ))
         });
         Ok(())
+    }
+
+    fn has_archive_writes(&self, following: &Following) -> bool {
+        let seen = self.seen.lock();
+        (seen.as_ref()).is_some_and(|(seen, _)| has_archive_writes(following, &seen.renewal))
     }
 
     /// Step 2. Returns whether a lease has stopped the source, or `None` if the source is alive.
@@ -422,7 +511,8 @@ impl<'a> Watch<'a> {
                 let is_leased = following.group.terms.is_some() && !renewal.is_off;
                 let is_claimed = renewal.successor.is_some();
                 if !is_claimed
-                    && (*first.get_or_insert(renewal.id) != renewal.id || (renewal.is_off && !force))
+                    && (*first.get_or_insert(renewal.id) != renewal.id
+                        || ((renewal.is_off || renewal.is_ahead) && !force))
                 {
                     return Ok(Some(None));
                 }
@@ -461,7 +551,17 @@ impl<'a> Watch<'a> {
     ) -> Result<Vec<(DatabaseName, String)>, StepError> {
         let (group, wanted) = (&self.hosted.group, &self.placement.node.databases.standbys.wanted);
         let mut waiting = BTreeMap::from_iter(group.catalog.all_followed().into_iter().map(|it| (it.id, it)));
-        let mut left_out = Vec::new();
+        let is_missing = |name: &DatabaseName| {
+            group.catalog.followed_named(name.as_str()).is_none()
+                && group.catalog.find(name.as_str()).is_none()
+        };
+        let arriving = following
+            .group
+            .other_copies
+            .iter()
+            .filter(|(name, _)| is_missing(name));
+        let mut left_out =
+            Vec::from_iter(arriving.map(|(name, keeper)| (name.clone(), not_copied(&group.name, keeper))));
         while !waiting.is_empty() {
             let first = Vec::from_iter(wanted.borrow().iter().copied());
             let mut some = Vec::from_iter(first.iter().filter_map(|id| waiting.remove(id)).take(AT_ONCE));
@@ -525,9 +625,23 @@ impl<'a> Watch<'a> {
                 "it was moving, so another group may serve it; force its promotion if none does".to_owned(),
             ));
         }
+        if !is_named && group.catalog.divergence(copy.id).is_some_and(|it| it.is_held) {
+            let why = "its source went on without its last versions; force its promotion to serve those";
+            return Ok(Err(why.to_owned()));
+        }
+        let is_level_7 = group.catalog.format_level() >= entry::COPY_SAFETY_FORMAT;
+        // The standby of the database's next group may have begun a copy in this root, and recorded its epoch.
+        let last_epoch = match is_named && is_level_7 {
+            true => match chains.current(copy.id).await? {
+                Some(owner) if owner.cause == Cause::OtherRoot => owner.epoch.max(copy.epoch),
+                Some(owner) if owner.group == group.name => Epoch(owner.epoch.0 - 1).max(copy.epoch),
+                _ => copy.epoch,
+            },
+            false => copy.epoch,
+        };
         let next = Owner {
             database: copy.id,
-            epoch: copy.epoch.next(),
+            epoch: last_epoch.next(),
             group: group.name.clone(),
             incarnation: group.incarnation,
             start_version: snapshot.version,
@@ -548,7 +662,7 @@ impl<'a> Watch<'a> {
             self.hosted,
             (copy.id, &copy.name),
             &following.group.name,
-            copy.epoch,
+            last_epoch,
         )
         .await?;
         let owner = match reserved {
@@ -579,7 +693,17 @@ impl<'a> Watch<'a> {
             &following.group.profile.token_keys,
             &own_keys,
         );
-        Ok(Ok(step(copy.id, FollowAction::Promote(keys.unwrap_or_default()))))
+        let keys = keys.unwrap_or_default();
+        if !is_level_7 {
+            return Ok(Ok(step(copy.id, FollowAction::Promote(keys))));
+        }
+        let complete_from = record.remote.and_then(|it| it.complete_from);
+        let promotion = CopyPromotion {
+            keys,
+            epoch: next.epoch.0,
+            is_lossy: group.durability_of(copy) < complete_from.unwrap_or(Durability::Standby),
+        };
+        Ok(Ok(step(copy.id, FollowAction::PromoteAs(promotion))))
     }
 
     /// Step 4. Returns when the pair has no purpose left.

@@ -154,6 +154,9 @@ pub(super) async fn ask(
                 );
             };
             format.print(&operation, promotion_table, out)?;
+            if operation.promotion.is_some() && operation.status == OperationStatus::Completed {
+                show_losses(holder, &operation).await;
+            }
             if operation.promotion.is_some_and(|it| it.separate)
                 && operation.status == OperationStatus::Completed
             {
@@ -306,6 +309,20 @@ async fn promote(
         // Automatic failover, or another promotion, was faster.
         Err(_) if is_there().await => Ok(None),
         Err(error) => Err(error.into()),
+    }
+}
+
+/// Says which covered writes a takeover may have lost, and which databases it has left out.
+async fn show_losses(target: &Client, operation: &Operation) {
+    let group = target.get_group(&operation.target_group).await;
+    let takeovers = group.map(|it| it.takeovers).unwrap_or_default();
+    for takeover in takeovers.iter().filter(|it| it.id == operation.id) {
+        if let Some(writes) = &takeover.may_lose {
+            eprintln!("Warning: the takeover was forced although {writes}.");
+        }
+        if let Some(reason) = &takeover.reason {
+            eprintln!("Warning: {reason}.");
+        }
     }
 }
 

@@ -22,6 +22,7 @@ fn sample() -> Database {
         created_at_ms: 5,
         deleted_at_ms: None,
         purged_at_ms: None,
+        not_durable: None,
         limits: Limits::default(),
         token_keys: TokenKeys::default(),
         read_policy: ReadPolicy::Strong,

@@ -8,6 +8,7 @@
 //! groups/<group>/successor/…        the group that takes over from a lost one; see `failover`
 //! groups/<group>/forgotten/<id>     a database that the group had, and whose tombstone has left its catalog
 //! revocations/<name>/<n>            tokens for the name that stay revoked; see `revocations`
+//! standbys/<database id>/…          the copies of a database that has changed its group; see `standbys`
 //! fleets/<fleet>/<group>            the last report of a group of a fleet; see `fleets`
 //! transactions/…                    the decisions of transactions across databases; see `decisions`
 //! history/…                         the log archives of ended and lost groups; see `retained`
@@ -48,6 +49,7 @@ mod record;
 mod retained;
 mod revocations;
 mod sequence;
+mod standbys;
 mod witness;
 
 use crate::store;

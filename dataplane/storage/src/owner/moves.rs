@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `announcement` | source | In a fleet: the target, and what it needs to know to expect the database. |
 //! | `answer` | target | It expects or refuses the database. Reading this proves a shared root. |
+//! | `copied` | target | Its standby in another root has the database, so the source's standby may drop its copy. |
 //! | `offer` | source | It has released the database. This is the state that the next owner starts from. |
 //! | `start` | a takeover | With a plan on demand: the checkpoint that the next epoch starts from. |
 //! | `withdrawn` | either | It has given up, so the other group need not wait for its own deadline. |
@@ -12,7 +13,6 @@
 
 use super::{Chains, Error, record};
 use crate::base::Checkpoint;
-use crate::store::PutOutcome;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use object_store::path::Path;
@@ -39,6 +39,9 @@ pub enum Answer {
         group: String,
         /// The public keys that it checks tokens with (url-safe base64).
         token_keys: Vec<String>,
+        /// Its standby in another root.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        standby: Option<GroupName>,
     },
     /// It cannot take the database, for this reason.
     Refused(String),
@@ -100,6 +103,16 @@ impl Mailbox {
         Ok(self.get("start").await?.map(|[start]: [_; 1]| start))
     }
 
+    /// Tells the source that the target's standby has the database.
+    pub async fn put_copied(&self) -> Result<(), Error> {
+        self.put("copied", &true).await.map(drop)
+    }
+
+    /// Whether the target's standby has the database.
+    pub async fn is_copied(&self) -> Result<bool, Error> {
+        Ok(self.get("copied").await?.unwrap_or(false))
+    }
+
     /// Tells the other group that this one has given up.
     pub async fn withdraw(&self, reason: &str) -> Result<(), Error> {
         self.put("withdrawn", &reason.to_owned()).await.map(drop)
@@ -127,17 +140,10 @@ impl Mailbox {
         name: &str,
         content: &T,
     ) -> Result<Option<T>, Error> {
-        let path = self.folder.clone().join(name);
-        let content = record::encode(&path, content);
-        match self.chains.store().put_if_absent(&path, content).await? {
-            PutOutcome::Created | PutOutcome::Ours => Ok(None),
-            PutOutcome::Exists(found) => record::decode(&path, &found).map(Some),
-        }
+        record::put_once(self.chains.store(), &self.folder.clone().join(name), content).await
     }
 
     async fn get<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Error> {
-        let path = self.folder.clone().join(name);
-        let found = self.chains.store().get(&path).await?;
-        found.map(|found| record::decode(&path, &found)).transpose()
+        record::get(self.chains.store(), &self.folder.clone().join(name)).await
     }
 }

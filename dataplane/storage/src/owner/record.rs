@@ -1,6 +1,7 @@
 //! The JSON envelope of a chain entry, which holds a format version, the content and a checksum.
 
 use super::Error;
+use crate::store::{PutOutcome, Store};
 use bytes::Bytes;
 use object_store::path::Path;
 use serde::de::DeserializeOwned;
@@ -49,6 +50,23 @@ pub(super) fn decode<T: DeserializeOwned>(path: &Path, text: &[u8]) -> Result<T,
         return Err(damaged());
     }
     serde_json::from_str(envelope.content.get()).map_err(|_| damaged())
+}
+
+/// Writes an entry unless there is one. Returns the content that was there before, if it differs.
+pub(super) async fn put_once<T: Serialize + DeserializeOwned>(
+    store: &Store,
+    path: &Path,
+    content: &T,
+) -> Result<Option<T>, Error> {
+    match store.put_if_absent(path, encode(path, content)).await? {
+        PutOutcome::Created | PutOutcome::Ours => Ok(None),
+        PutOutcome::Exists(found) => decode(path, &found).map(Some),
+    }
+}
+
+pub(super) async fn get<T: DeserializeOwned>(store: &Store, path: &Path) -> Result<Option<T>, Error> {
+    let found = store.get(path).await?;
+    found.map(|found| decode(path, &found)).transpose()
 }
 
 /// The path is covered: an entry copied under another epoch or name does not pass.

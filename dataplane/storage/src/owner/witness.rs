@@ -27,6 +27,12 @@ pub struct Renewal {
     pub at_ms: u64,
     /// The source has turned automatic failover off, and serves without a lease.
     pub is_off: bool,
+    /// How far the standby may be behind for a takeover. The standby may know only an earlier limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_staleness_ms: Option<u64>,
+    /// The source may have acknowledged writes at the durability `archive` that the standby lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_ahead: bool,
     /// The standby that has taken over. The object never changes after this.
     pub successor: Option<Successor>,
 }

@@ -24,6 +24,9 @@ impl Database {
         if options.read_policy.is_linearizable() && self.entry.prepared().is_some() {
             Box::pin(self.wait_for_decision()).await?;
         }
+        if options.read_policy.is_linearizable() && self.entry.awaits_level() {
+            Box::pin(self.prepare_durable_read(options)).await?;
+        }
         self.check_not_superseded()?;
         if self.entry.has_left() {
             return Err(Error::moving());

@@ -15,6 +15,7 @@ mod standby;
 mod watchers;
 mod write;
 
+use super::backend::Sees;
 use super::counters::Counters;
 use super::hints::Hints;
 use super::lane::Lane;
@@ -236,8 +237,8 @@ impl Database {
         }
     }
 
-    /// Completes once this node has a newer version than at this call, or the database is dropped or starts
-    /// to leave. It may also complete without such a change.
+    /// Completes once this node has a newer version or a newer durable version than at this call, or the
+    /// database is dropped or starts to leave. It may also complete without such a change.
     pub fn changed(&self) -> tokio::sync::futures::Notified<'_> {
         self.entry.changed.notified()
     }
@@ -333,8 +334,12 @@ impl Database {
             ));
         }
         if options.idempotency.is_none() && reads {
-            match self.read(work, unit).await? {
+            match self.read(work, unit, Sees::of(options)).await? {
                 Read::Done(finished, version) => {
+                    if let Some(version) = version.filter(|_| self.entry.awaits_level()) {
+                        self.wait_to_show(version, options).await?;
+                    }
+                    let version = version.unwrap_or_else(|| self.position().version);
                     let seen = Position {
                         version,
                         ..self.position()

@@ -1,6 +1,7 @@
 //! Runs a unit on one of the database's read-only connections (`readers`).
 
 use super::{Database, stopped};
+use crate::database::backend::Sees;
 use crate::database::hints::Unit;
 use crate::database::inline::run_inline;
 use crate::database::interrupt::interruptible;
@@ -18,7 +19,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How a read on a reader ended.
 pub(super) enum Read<W> {
-    Done(W, Version),
+    /// With the version that it has read, if it has read any.
+    Done(W, Option<Version>),
     Writes(W),
 }
 
@@ -32,12 +34,13 @@ impl Database {
     /// INVARIANT: a transaction reads a single version. SQLite ends a transaction when a page cannot be read,
     /// so the unit cannot simply continue. Tested by
     /// `a_transaction_that_needs_a_page_of_the_base_reads_one_version`.
-    pub(super) async fn read<W: Work>(&self, mut work: W, unit: Unit) -> Result<Read<W>, Error> {
+    pub(super) async fn read<W: Work>(&self, mut work: W, unit: Unit, sees: Sees) -> Result<Read<W>, Error> {
         self.queue.throttle.note_request();
         if self.hints.is_inline(unit)
             && let Some(until) = self.queue.inline_until()
             && let Some(mut reader) = self.readers.take()
         {
+            reader.backend.set_sees(sees);
             let run = |connection: &mut Connection| resume(connection, &mut work);
             let progress = run_inline(&mut reader.connection, &reader.backend, until, run);
             let version = reader.backend.read_version();
@@ -60,6 +63,7 @@ impl Database {
         let submitted = self.threads.submit_awaited(&self.read_lane, move || {
             runs_on.get_or_init(|| std::thread::current().id());
             let result = readers.take_or_open(tables.as_ref()).map(|mut reader| {
+                reader.backend.set_sees(sees);
                 let is_awaited = || !reply.is_closed();
                 let run = |connection: &mut Connection| {
                     (reader.backend).run(connection, work.time(), |it| resume(it, &mut work))
@@ -129,7 +133,7 @@ impl Database {
             return Read::Writes(work);
         }
         self.counters.reads.fetch_add(1, Ordering::Relaxed);
-        Read::Done(work, version.unwrap_or_else(|| self.position().version))
+        Read::Done(work, version)
     }
 }
 

@@ -7,8 +7,8 @@ use super::Database;
 use crate::database::{Error, RequestOptions};
 use orion_api::{DatabaseId, Epoch, Version};
 use orion_core::page::PageNo;
-use orion_group::group;
-use orion_storage::overlay::{Pages, Snapshot};
+use orion_group::group::{self, Group};
+use orion_storage::overlay::Snapshot;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -54,9 +54,10 @@ impl ReadSet {
     }
 }
 
-/// The newest version of a database with its schema cookie, if page 1 is in memory.
-fn newest(entry: &group::Database, pages: &Pages) -> (Arc<Snapshot>, Option<u32>) {
-    let snapshot = entry.published.load_full();
+/// The version that a strong read would see, with its schema cookie if page 1 is in memory.
+fn newest(entry: &group::Database, group: &Group) -> (Arc<Snapshot>, Option<u32>) {
+    let snapshot = (group.durable_snapshot(entry)).unwrap_or_else(|| entry.published.load_full());
+    let pages = &group.pages;
     let cookie = |first: &[u8]| Some(u32::from_be_bytes(*first.get(SCHEMA_COOKIE..)?.first_chunk()?));
     let schema = pages
         .in_memory(&snapshot, PageNo::FIRST)
@@ -71,12 +72,12 @@ type Waiter = (ReadSet, oneshot::Sender<()>);
 pub(super) struct Watchers(Mutex<Option<Vec<Waiter>>>);
 
 impl Watchers {
-    async fn run(self: Arc<Self>, entry: Arc<group::Database>, pages: Arc<Pages>) {
+    async fn run(self: Arc<Self>, entry: Arc<group::Database>, group: Arc<Group>) {
         loop {
             let (changed, began) = (entry.changed.notified(), Instant::now());
             {
                 let waiters = &mut *self.0.lock();
-                let (snapshot, schema) = newest(&entry, &pages);
+                let (snapshot, schema) = newest(&entry, &group);
                 let is_gone = entry.has_left() || entry.is_dropped();
                 // Dropping its sender wakes a waiter.
                 let keeps = |(read, sender): &Waiter| {
@@ -108,13 +109,13 @@ impl Database {
         let (sender, woken) = oneshot::channel();
         {
             let waiters = &mut *self.watchers.0.lock();
-            let (snapshot, schema) = newest(&self.entry, &self.group.pages);
+            let (snapshot, schema) = newest(&self.entry, &self.group);
             if read.is_outdated(&snapshot, schema) {
                 return Ok(true);
             }
             let start = || {
-                let (entry, pages) = (Arc::clone(&self.entry), Arc::clone(&self.group.pages));
-                tokio::spawn(Arc::clone(&self.watchers).run(entry, pages));
+                let watchers = Arc::clone(&self.watchers);
+                tokio::spawn(watchers.run(Arc::clone(&self.entry), Arc::clone(&self.group)));
                 Vec::new()
             };
             waiters.get_or_insert_with(start).push((read, sender));

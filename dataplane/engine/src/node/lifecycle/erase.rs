@@ -5,12 +5,12 @@
 
 use super::{LifecycleError, Meant};
 use crate::node::{Hosted, Node};
-use orion_api::DatabaseId;
 use orion_api::admin::{Erasure, Remainder, RemainderKind};
+use orion_api::{DatabaseId, GroupName};
 use orion_core::entry::ENCRYPTION_FORMAT;
 use orion_core::error_chain;
 use orion_group::group::copies::GrantRecord;
-use orion_group::group::{Database, ErasureRecord};
+use orion_group::group::{Database, ErasureRecord, STANDBY_WAIT};
 use orion_storage::base;
 use orion_storage::keys::Coverage;
 use std::collections::HashSet;
@@ -40,6 +40,10 @@ impl Node {
             Some(record) => record,
             None => hosted.record_erasure(id).await?,
         };
+        let mut standbys = hosted.chains.former_standbys(id, database.epoch).await?;
+        if !standbys.is_empty() {
+            hosted.chains.note_erased(id).await?;
+        }
         fail::fail_point!("lifecycle::before_erase");
         if database.purged_at_ms().is_none()
             && let Err(error) = hosted.purge(&database).await
@@ -55,12 +59,18 @@ impl Node {
         hosted.try_to_archive().await;
         let coverage = bases.keys().coverage(id).await.map_err(base::Error::from)?;
         tracing::info!(database = %database.name, %id, "erased a database");
+        let mut remains = self.remains(hosted, &database, &record, coverage);
+        let present = group.catalog.standbys_of(id);
+        standbys.retain(|standby| !present.contains(standby));
+        let of_standbys = hosted.remainder_at_standby(id).await.into_iter();
+        let of_standbys = of_standbys.chain(standbys.iter().map(remainder_at_former_standby));
+        remains.splice(..0, of_standbys);
         Ok(Erasure {
             database: database.name.clone(),
             database_id: id,
             erased_at_ms: record.at_ms,
             key_destroyed: coverage.is_some(),
-            remains: self.remains(hosted, &database, &record, coverage),
+            remains,
         })
     }
 
@@ -157,7 +167,8 @@ impl Node {
         if let Some(group) = &record.came_from {
             let message = format!(
                 "It came from group {group} in another object-store root, which keeps its objects for the retention \
-                 period of a dropped database, and its changes for that of the log archive."
+                 period of a dropped database, and its changes for that of the log archive. Standbys that it had \
+                 there keep their copies."
             );
             add(RemainderKind::OtherRoot, message, None);
         }
@@ -168,7 +179,35 @@ impl Node {
     }
 }
 
+fn remainder_at_former_standby(standby: &GroupName) -> Remainder {
+    let message = format!(
+        "It had a standby in group {standby} before it changed its group. A standby of this database alone erases \
+         itself at its next refresh, if the former group still runs; `orion db standbys` there shows whether it has. \
+         The root of a whole group's standby keeps the key, and the changes for the retention period of its log archive."
+    );
+    Remainder {
+        kind: RemainderKind::Standby,
+        message,
+        until_ms: None,
+    }
+}
+
 impl Hosted {
+    /// Waits briefly for the standby of the whole group, and reports it if it has not heard of the drop.
+    async fn remainder_at_standby(&self, id: DatabaseId) -> Option<Remainder> {
+        let standby = self.group.catalog.remote_standby()?.group;
+        let told = tokio::time::timeout(STANDBY_WAIT, self.group.wait_for_standby(Some(id)));
+        let message = format!(
+            "The standby in group {standby} has not confirmed the erasure yet. It erases its copy when it is connected \
+             again. A takeover before that would bring the database back."
+        );
+        told.await.err().map(|_| Remainder {
+            kind: RemainderKind::Standby,
+            message,
+            until_ms: None,
+        })
+    }
+
     fn in_log_until_ms(&self, erasure: &ErasureRecord) -> u64 {
         erasure.at_ms.saturating_add(self.log_kept_for.as_millis() as u64)
     }

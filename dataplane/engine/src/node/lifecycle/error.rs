@@ -80,6 +80,12 @@ pub enum LifecycleError {
     /// An erasure is recorded, and has not ended.
     #[error("the database is dropped, but not erased yet; repeat the request: {0}")]
     NotErased(String),
+    /// The group cannot reach the durability that an operation would have to wait for.
+    #[error("nothing was done, because {0}; try again, or lower the durability")]
+    LevelUnreachable(&'static str),
+    /// An operation is applied, and has not reached its database's durability in time.
+    #[error("{0}")]
+    NotDurable(String),
     /// The group's format level is too low for the feature.
     #[error(
         "the group writes format level {level}, but {what} needs {needs}; the level is raised when all members support it, or by `orion db groups set-format-level`"
@@ -143,6 +149,8 @@ impl LifecycleError {
             | LifecycleError::Replaced(..)
             | LifecycleError::OtherStore(_) => Code::MembershipConflict,
             LifecycleError::NotDeleted(_) | LifecycleError::NotErased(_) => Code::Unavailable,
+            LifecycleError::LevelUnreachable(_) => Code::Unavailable,
+            LifecycleError::NotDurable(_) => Code::CommitUnknown,
             LifecycleError::Format { .. } => Code::FormatPending,
             LifecycleError::Owner(_) | LifecycleError::Base(_) | LifecycleError::Encryption(_) => {
                 Code::Unavailable

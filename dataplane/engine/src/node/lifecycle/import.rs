@@ -122,6 +122,7 @@ impl Node {
             return Err(LifecycleError::Exists(name.clone()));
         }
         hosted.check_takes_database()?;
+        hosted.check_reaches_default().await?;
         hosted.check_store().await
     }
 
@@ -160,12 +161,12 @@ impl Node {
         let _urgent = Urgent::new();
         let marked = hosted.group.mark_base(import.id, &import.name, None).await;
         let marker = marked.map_err(LifecycleError::from)?;
-        let Err(error) = self.store_and_create(hosted, import, &marker, progress).await else {
-            return Ok(());
-        };
-        hosted.abandon_import(&marker).await;
-        // The entry may have been applied although its outcome was not known.
-        hosted.group.catalog.get(import.id).map(drop).ok_or(error)
+        if let Err(error) = self.store_and_create(hosted, import, &marker, progress).await {
+            hosted.abandon_import(&marker).await;
+            // The entry may have been applied although its outcome was not known.
+            hosted.group.catalog.get(import.id).ok_or(error)?;
+        }
+        Ok(hosted.wait_for_level(import.id).await?)
     }
 
     async fn store_and_create(

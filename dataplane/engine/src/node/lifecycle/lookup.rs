@@ -183,9 +183,15 @@ impl Hosted {
         self.group.barrier().await?;
         self.group.wait_for_lease().await?;
         let database = self.find_owned(name)?;
-        let snapshot = database
-            .newest()
-            .ok_or_else(|| LifecycleError::NotFound(name.to_owned()))?;
+        let durable = self.group.wait_for_durable_snapshot(&database);
+        let snapshot = tokio::time::timeout(group::STANDBY_WAIT, durable)
+            .await
+            .map_err(|_| {
+                LifecycleError::LevelUnreachable("the database's last writes have not reached its durability")
+            })?;
+        if !database.has_been(&snapshot) {
+            return Err(LifecycleError::NotFound(name.to_owned()));
+        }
         Ok((Walk::new(&self.group.pages, &snapshot), snapshot.extent.bytes()))
     }
 

@@ -5,6 +5,7 @@
 
 mod create;
 mod drop;
+mod durability;
 mod erase;
 mod error;
 mod import;

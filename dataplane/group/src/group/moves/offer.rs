@@ -63,6 +63,7 @@ impl Catalog {
                 object: object.json.clone(),
             }),
             replicas: Vec::new(),
+            kept_by: None,
         })
     }
 }

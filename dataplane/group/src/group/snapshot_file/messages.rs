@@ -104,6 +104,9 @@ pub(super) struct DatabaseMessage {
     /// Present in the copy of another root's database: whether it is leaving. Since level 6.
     #[prost(bool, optional, tag = "25")]
     pub(in crate::group) standby: Option<bool>,
+    /// The index and the durability of its newest commit, if that was above `quorum`. Since level 7.
+    #[prost(uint64, tag = "26")]
+    pub(in crate::group) last_commit: u64,
 }
 
 /// Where a database went, and when.

@@ -88,6 +88,7 @@ pub(super) struct CapturedDatabase {
     controls: Option<Arc<orion_api::admin::Controls>>,
     usage: Option<Arc<entry::Usage>>,
     replicas: super::Replicas,
+    last_commit: u64,
     snapshot: Arc<Snapshot>,
     parts: Vec<entry::Pages>,
 }

@@ -221,7 +221,10 @@ impl Frames<'_> {
 fn restore(message: DatabaseMessage) -> Option<Database> {
     let create = message.create?;
     let id = DatabaseId::from_bytes(create.database.as_ref().try_into().ok()?);
-    let database = Database::new(&create, id, create.name.parse().ok()?);
+    let database = Database {
+        last_commit: message.last_commit.into(),
+        ..Database::new(&create, id, create.name.parse().ok()?)
+    };
     database.set_token_keys(message.token_keys);
     database.set_policy(message.policy);
     database.last.store(message.last.map(Arc::new));

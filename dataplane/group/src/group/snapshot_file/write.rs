@@ -42,6 +42,10 @@ impl Captured {
             controls: database.controls.load_full(),
             usage: database.usage.load_full(),
             replicas: database.replicas(),
+            last_commit: match database.awaits_level() {
+                true => database.last_commit.load(std::sync::atomic::Ordering::Relaxed),
+                false => 0,
+            },
             snapshot: database.published.load_full(),
             parts: database.parts.lock().arrived().to_vec(),
             database: Arc::clone(database),
@@ -275,6 +279,7 @@ impl CapturedDatabase {
             is_released: self.state == State::Released,
             moved,
             replicas: self.replicas.to_vec(),
+            last_commit: self.last_commit,
             last: None,
         }
     }

@@ -52,6 +52,7 @@ impl Admin for Map {
             created_at_ms: 1,
             deleted_at_ms: None,
             purged_at_ms: None,
+            not_durable: None,
             limits: wish.limits,
             token_keys: TokenKeys::default(),
             read_policy: ReadPolicy::Strong,

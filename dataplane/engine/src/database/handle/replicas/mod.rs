@@ -89,7 +89,7 @@ impl Database {
         Ok(Pull::End(at.generation))
     }
 
-    /// Returns a version with every acknowledged write.
+    /// Returns a durable version with every acknowledged write.
     async fn snapshot_for_replica(&self, options: &RequestOptions) -> Result<Arc<Snapshot>, Error> {
         self.touch();
         self.check_served()?;
@@ -107,7 +107,7 @@ impl Database {
         self.wait_for_policy(&options).await?;
         self.check_reads(&options)?;
         options.check_all_tables(&[orion_api::permissions::Action::DataRead])?;
-        let snapshot = self.entry.published.load_full();
+        let snapshot = self.durable_snapshot(&options).await?;
         self.check_served()?;
         if self.group.catalog.format_level() < replica::FORMAT {
             let message = format!(
