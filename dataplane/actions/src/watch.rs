@@ -45,6 +45,10 @@ type Table = (Vec<String>, Vec<Vec<Argument>>);
 impl Step {
     pub async fn answer(self, request: &mut Authorized) -> Result<String, Error> {
         let database = Arc::clone(request.database());
+        if !database.durability().is_quorum() && !request.options().read_policy.is_linearizable() {
+            // Only a strong read is sure to show nothing that a takeover could lose.
+            request.options().read_policy = orion_api::hrana::ReadPolicy::Strong;
+        }
         let job = match self {
             Step::Wait(read) => {
                 return Ok(encode(

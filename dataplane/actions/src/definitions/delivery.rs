@@ -177,8 +177,7 @@ impl Sender {
     async fn deliver(&mut self) -> Result<bool, Failure> {
         let server = Arc::clone(&self.server);
         let _turn = server.deliveries.acquire().await;
-        if self.row.restored != Some(super::restored(&self.database)) {
-            let why = "the database was restored in place, so the receiver may have changes that are undone";
+        if let Some(why) = super::History::of(&self.database).break_since(self.row.restored) {
             return Err(Failure::Lasting(why.to_owned()));
         }
         let webhook: Webhook = decode(&self.row.definition).map_err(HttpError::from)?;

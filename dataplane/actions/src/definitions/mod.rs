@@ -4,6 +4,7 @@
 //! rows are paused without a write. The table is part of format level 6.
 
 mod delivery;
+mod history;
 mod procedures;
 mod routes;
 pub(crate) mod schedules;
@@ -14,8 +15,10 @@ pub(crate) use delivery::{Sender, Targets};
 pub(crate) use routes::router;
 
 use crate::now_ms;
+pub(crate) use history::History;
+
 use crate::rows::{self, select, text};
-use orion_api::{Code, DatabaseId, Value, Version};
+use orion_api::{Code, DatabaseId, Value};
 use orion_engine::database::{Access, Database};
 use orion_session::{Abort, Job, Transaction};
 use serde::de::DeserializeOwned;
@@ -101,7 +104,7 @@ pub(crate) struct Row {
     /// How far a webhook has delivered the change feed.
     pub position: Option<String>,
     /// The database's last restore in place when a webhook got its first position.
-    pub restored: Option<Version>,
+    pub restored: Option<History>,
     /// Why its last attempt has failed.
     pub error: Option<String>,
 }
@@ -182,10 +185,16 @@ impl Row {
         &mut self,
         transaction: &mut Transaction<'_>,
         since_ms: Option<i64>,
-        restored: Version,
+        restored: History,
     ) -> Result<(), Abort> {
-        if self.database_id != transaction.database || self.state == State::Stopped {
+        let is_stopped = self.state == State::Stopped;
+        // The position was stored in the database, so what a takeover has kept follows it.
+        let keeps_position =
+            (self.restored).is_some_and(|before| restored.has_only_lost_writes_since(before));
+        if self.database_id != transaction.database || (is_stopped && !keeps_position) {
             (self.position, self.last_ms) = (None, None);
+        } else if is_stopped {
+            self.restored = Some(restored);
         }
         (self.database_id, self.state, self.error) = (transaction.database, State::Active, None);
         match self.kind {
@@ -204,14 +213,12 @@ pub(crate) fn has_copies(transaction: &mut Transaction<'_>) -> Result<bool, Abor
     Ok(!Row::all(transaction, &format!("{COPIES} LIMIT 1"), [database])?.is_empty())
 }
 
-/// The version of a database's last restore in place.
-pub(crate) fn restored(database: &Database) -> Version {
-    database.entry().policy().restored()
-}
-
 /// Starts the rows that a database has copied from its template.
 pub(crate) fn start_copies(database: &Database) -> Job<()> {
-    let (created_ms, restored) = (database.entry().created_at_ms.cast_signed(), restored(database));
+    let (created_ms, restored) = (
+        database.entry().created_at_ms.cast_signed(),
+        History::of(database),
+    );
     job("actions: start copies", Access::Write, move |transaction| {
         let database = text(transaction.database);
         for mut row in Row::all(transaction, COPIES, [database])? {

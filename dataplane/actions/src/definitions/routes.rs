@@ -92,7 +92,7 @@ async fn define(Extension(kind): Extension<Kind>, mut request: Request) -> Reply
         request.name.clone(),
         request.authorized.database().name().to_owned(),
     );
-    let restored = super::restored(request.authorized.database());
+    let restored = super::History::of(request.authorized.database());
     let job = job("actions: define", Access::Write, move |transaction| {
         let mut row = match Row::find(transaction, kind, &name)? {
             Some(row) if row.definition == definition => return describe(&row, transaction),
@@ -167,7 +167,7 @@ async fn resume(Extension(kind): Extension<Kind>, mut request: Request) -> Reply
     check_writes(&mut request.authorized)?;
     keeper::set_alarm(&request.server, request.authorized.database()).await?;
     let name = request.name.clone();
-    let restored = super::restored(request.authorized.database());
+    let restored = super::History::of(request.authorized.database());
     let job = job("actions: resume", Access::Write, move |transaction| {
         let mut row = Row::get(transaction, kind, &name)?;
         if matches!(row.state_in(transaction.database), State::Paused | State::Stopped) {

@@ -6,7 +6,7 @@ use crate::rows::{abort, integer, select};
 use crate::{Server, invalid, now_ms};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use orion_api::{Code, Value, Version};
+use orion_api::{Code, Value};
 use orion_engine::database::{Access, Database, ViewScope};
 use orion_feed::Start;
 use orion_http::http::allow_list;
@@ -112,7 +112,7 @@ pub(super) fn place(
     row: &mut Row,
     transaction: &mut Transaction<'_>,
     since_ms: Option<i64>,
-    restored: Version,
+    restored: super::History,
 ) -> Result<(), Abort> {
     if row.position.is_none() {
         (row.position, row.restored) = (position(transaction, since_ms)?, Some(restored));

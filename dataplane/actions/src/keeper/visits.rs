@@ -89,7 +89,9 @@ impl Keeper {
     /// Returns when the database has left the group or has no alarm.
     pub async fn run(mut self) {
         let (entry, new_backoff) = (Arc::clone(&self.entry), || Backoff::up_to(Duration::from_secs(5)));
-        let stored = entry.policy().alarm().and_then(|it| {
+        // After a takeover that may have lost writes, the webhooks must stop although nothing has changed.
+        let alarm = (entry.policy().alarm()).filter(|_| entry.policy().lossy_epoch() != entry.epoch);
+        let stored = alarm.and_then(|it| {
             let due_ms = it.due_ms.map(u64::cast_signed);
             Some(Known {
                 version: it.version?,
@@ -189,7 +191,7 @@ impl Keeper {
         for row in &look.webhooks {
             let has_backlog = row.position.is_none()
                 || row.position != look.feed_end
-                || row.restored != Some(definitions::restored(database));
+                || row.restored != Some(definitions::History::of(database));
             keep(
                 format!("webhook {} {}", row.salt, row.definition),
                 has_backlog,
