@@ -72,6 +72,7 @@ fn template(context: &Context<'_>) -> Value {
     let dropped = context.group.spec.bootstrap.drop_lost.iter();
     if let Some(args) = args.as_array_mut() {
         args.extend(dropped.flat_map(|name| [json!("--drop-lost"), json!(name)]));
+        args.extend(context.group.spec.bootstrap.force.then(|| json!("--force")));
     }
     if let Some(labels) = pod["metadata"]["labels"].as_object_mut() {
         labels.retain(|label, _| ![names::MEMBER, names::SET].contains(&label.as_str()));
