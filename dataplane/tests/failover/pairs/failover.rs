@@ -166,12 +166,12 @@ async fn the_loss_of_the_witness_or_of_the_standby_alone_stops_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_that_is_too_far_behind_waits_for_a_person() {
     let mut pair = Pair::witnessed((1, 1)).await;
+    // Only the witness learns of the new limit.
+    pair.dr.kill();
     pair.us
         .db("groups set-failover us --max-staleness-ms 2000")
         .await
         .expect("set");
-    caught_up(&pair.dr).await;
-    pair.dr.kill();
     sleep(Duration::from_secs(4)).await;
     pair.us.insert("app", 1).await;
     pair.us.kill();

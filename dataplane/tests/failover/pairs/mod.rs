@@ -1,8 +1,10 @@
 //! The standby of a whole group in another root, with an S3 server for each group and one for the witness.
 
+mod copies;
 mod durability;
 mod failover;
 mod following;
+mod readers;
 mod scale;
 
 use crate::partition::PROMOTE_AFTER_MS;
