@@ -64,7 +64,7 @@ pub use failover::Handover;
 pub use fleets::Reports;
 pub use groups::{Founded, Founding, GroupHistory, Plan, Recovered, RecoveryRequest, Taking};
 pub use moves::{Answer, Mailbox};
-pub use names::{NameClaim, NameRelease};
+pub use names::{LastClaim, NameClaim, NameRelease};
 pub use orion_core::incarnation::Incarnation;
 pub use owners::{Cause, Claim, Owner};
 #[cfg(any(test, feature = "testing"))]

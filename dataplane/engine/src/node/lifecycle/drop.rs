@@ -52,17 +52,8 @@ pub(in crate::node) enum Undrop {
 }
 
 impl Hosted {
-    /// Drops a database for its erasure.
-    pub(super) async fn drop_database(
-        &self,
-        meant: Meant<'_>,
-        databases: &Databases,
-    ) -> Result<DatabaseInfo, LifecycleError> {
-        self.drop_with(meant, databases, Undrop::Excluded).await
-    }
-
     /// See [`Node::drop_database`](crate::node::Node::drop_database).
-    pub(in crate::node) async fn drop_with(
+    pub(in crate::node) async fn drop_database(
         &self,
         meant: Meant<'_>,
         databases: &Databases,

@@ -3,6 +3,7 @@
 //!
 //! CRASH: once the [`ErasureRecord`] is logged, any leader completes the purge within a minute.
 
+use super::drop::Undrop;
 use super::{LifecycleError, Meant};
 use crate::node::{Hosted, Node};
 use orion_api::admin::{Erasure, Remainder, RemainderKind};
@@ -34,7 +35,9 @@ impl Node {
         }
         if !database.is_dropped() {
             let meant = Meant::new(database.name.as_str(), Some(id));
-            hosted.drop_database(meant, &self.databases).await?;
+            hosted
+                .drop_database(meant, &self.databases, Undrop::Excluded)
+                .await?;
         }
         let record = match group.catalog.erasure(id) {
             Some(record) => record,

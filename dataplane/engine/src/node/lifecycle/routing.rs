@@ -157,7 +157,7 @@ impl Node {
     ) -> Result<DatabaseInfo, LifecycleError> {
         let meant = database.into();
         self.of(meant.name)
-            .drop_with(meant, &self.databases, super::drop::Undrop::Possible)
+            .drop_database(meant, &self.databases, super::drop::Undrop::Possible)
             .await
     }
 
