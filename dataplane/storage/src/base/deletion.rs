@@ -109,6 +109,10 @@ impl Bases {
                 break;
             }
         }
+        // The decision about the key then needs no listing, even if an earlier release has made the branches.
+        if visited != gone {
+            self.note_shared(database, &visited - &gone).await?;
+        }
         self.chains().delete_owners(database).await?;
         if self.shared(database).await?.is_some() && !self.has_bases(database).await? {
             self.store()

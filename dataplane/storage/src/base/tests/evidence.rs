@@ -132,6 +132,17 @@ async fn no_incomplete_listing_costs_a_live_database_anything() {
 }
 
 #[tokio::test]
+async fn a_purge_records_the_bases_that_an_earlier_release_has_shared() {
+    let family = Family::new().await;
+    let (bases, parent) = (&family.bases, family.current.database);
+    let record = Bases::shared_path(parent);
+    family.store.put(&record, Bytes::new()).await.expect("emptied");
+    bases.purge(parent).await.expect("purged");
+    *family.objects.unlisted.lock() = Some(Bases::path(parent, EPOCH).to_string());
+    assert!(!bases.destroy_key(parent).await.expect("read"));
+}
+
+#[tokio::test]
 async fn a_purge_that_is_shown_nothing_fails_and_keeps_the_owner_chain() {
     let family = Family::new().await;
     let (bases, parent) = (&family.bases, family.current.database);
