@@ -29,6 +29,8 @@ pub struct DatabaseFile {
     pub extent: Extent,
     /// The idempotency records by key, if they were asked for.
     pub records: Option<BTreeMap<Bytes, Record>>,
+    /// Records that have expired at this Unix time in milliseconds are left out.
+    pub(super) expired_ms: u64,
     /// The database's key, if it has one.
     key: Option<Arc<Key>>,
 }
@@ -61,6 +63,7 @@ impl DatabaseFile {
             chain: snapshot.chain,
             extent: snapshot.extent,
             records: None,
+            expired_ms: 0,
             key,
         })
     }
@@ -94,7 +97,7 @@ impl DatabaseFile {
     /// Adds, replaces or deletes a record, if the file keeps records.
     pub(super) fn keep(&mut self, record: &Record) {
         let Some(records) = &mut self.records else { return };
-        let is_over = (1..=orion_core::clock::now_ms()).contains(&record.expires_at_ms);
+        let is_over = (1..=self.expired_ms).contains(&record.expires_at_ms);
         if record.value.is_empty() || is_over {
             records.remove(&record.key);
             return;

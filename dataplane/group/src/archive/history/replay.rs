@@ -237,7 +237,8 @@ impl Reconstruction<'_> {
         file: &mut DatabaseFile,
     ) -> Result<(), orion_storage::base::Error> {
         file.records = Some(BTreeMap::new());
-        let mut after = Some((orion_core::clock::now_ms(), bytes::Bytes::new()));
+        file.expired_ms = self.history.pages.bases.clock().earliest_ms();
+        let mut after = Some((file.expired_ms, bytes::Bytes::new()));
         while let (Some(checkpoint), Some((at_ms, key))) = (&snapshot.checkpoint, &after) {
             let bases = &self.history.pages.bases;
             let some = bases.records(checkpoint, (*at_ms, key), RECORDS_AT_ONCE).await?;
