@@ -40,7 +40,6 @@ use crate::materialize;
 use futures::future::OptionFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
-use orion_core::clock::now_ms;
 use orion_core::error_chain;
 use orion_storage::base::{Bases, Checkpoint};
 use orion_storage::overlay::{Pages, Snapshot};
@@ -566,7 +565,9 @@ impl Recovery {
             Some(owner) if owner.group != self.group => {
                 return Err(Error::OwnedByOtherGroup(Box::new(owner)));
             }
-            Some(owner) if owner.is_dropped() => return Ok(database.as_dropped(now_ms())),
+            Some(owner) if owner.is_dropped() => {
+                return Ok(database.as_dropped(self.store.clock().latest_ms()));
+            }
             // The database was purged, so none of its objects remain.
             None if self.is_purged(database).await? => return Ok(database.as_dropped(0)),
             None => {
@@ -604,7 +605,7 @@ impl Recovery {
         match self.chains.claim(&next).await? {
             Claim::Won => self.carried(database, epoch, stored).await,
             Claim::AlreadyOurs(owner) | Claim::Lost(owner) if owner.is_dropped() => {
-                Ok(database.as_dropped(now_ms()))
+                Ok(database.as_dropped(self.store.clock().latest_ms()))
             }
             Claim::AlreadyOurs(owner) => self.carried(database, epoch, owner.checkpoint).await,
             Claim::Lost(owner) => Err(Error::OwnedByOtherGroup(Box::new(owner))),
@@ -625,7 +626,7 @@ impl Recovery {
             // wins, the new incarnation completes the drop like any other.
             Claim::AlreadyOurs(owner) if !owner.is_dropped() => {
                 let carried = database.in_epoch(owner.epoch, Snapshot::empty(database.id, owner.epoch));
-                return Ok(carried.as_dropped(now_ms()));
+                return Ok(carried.as_dropped(self.store.clock().latest_ms()));
             }
             Claim::Lost(owner) if !owner.is_dropped() => {
                 return Err(Error::OwnedByOtherGroup(Box::new(owner)));
@@ -640,7 +641,7 @@ impl Recovery {
         self.chains
             .release_name(&database.name, database.id, operation)
             .await?;
-        Ok(database.as_dropped(now_ms()))
+        Ok(database.as_dropped(self.store.clock().latest_ms()))
     }
 
     /// Rebases the replayed state of a database onto the chosen checkpoint.
@@ -739,7 +740,7 @@ impl Recovery {
         let index = replayed.next - 1;
         let file = self.dir.join("seed");
         replayed.state.write_seed(index, databases, &file)?;
-        let (archive_id, taken_at_ms) = (self.chain(new).archive_id, now_ms());
+        let (archive_id, taken_at_ms) = (self.chain(new).archive_id, self.store.clock().latest_ms());
         let upload = async || {
             let file = File::open(&file).map_err(Error::io("open the seed"))?;
             snapshots::upload(&self.store, &archive_id, file, index, taken_at_ms).await
