@@ -1,7 +1,7 @@
 //! The copies that the standby of a whole group keeps of its source's databases. Since level 6.
 //!
-//! A copy is a [`Database`] in the state [`State::Standby`], with the epoch, the versions and the chain of its
-//! source, and with bases of its own. The catalog keeps copies apart from its databases, so that only the
+//! A copy is a [`Database`] in the state [`State::Standby`], with the epoch, the versions and the chain of
+//! its source, and with bases of its own. The catalog keeps copies apart from its databases, so that only the
 //! materializer, snapshots and standby reads see them.
 //!
 //! LIMIT: a recovery of the standby keeps no copies, so it copies the source again.
@@ -182,7 +182,13 @@ impl Catalog {
         {
             let before = self.follow_progress();
             let is_continued = before.incarnation == progress.incarnation && progress.heard_ms > 0;
-            let floor = if is_continued { before.complete_until_ms } else { 0 };
+            // A time that the source has not reached came from a clock that was ahead, and must not stay.
+            let is_outdated = before.complete_until_ms > progress.heard_ms && progress.complete_until_ms > 0;
+            let floor = if is_continued && !is_outdated {
+                before.complete_until_ms
+            } else {
+                0
+            };
             let numbers = [
                 progress.complete_until_ms.max(floor),
                 progress.heard_ms,
