@@ -12,7 +12,7 @@ use crate::pairs::fail_over;
 use crate::site::Root;
 use futures::future::join_all;
 use orion_api::DatabaseId;
-use orion_api::admin::{Durability, Group, OperationStatus, StandbyState};
+use orion_api::admin::{Durability, Group, OperationStatus};
 use orion_core::clock::now_ms;
 use rand::RngExt;
 use std::time::Duration;
@@ -136,10 +136,7 @@ pub async fn take_over_by_witness(clouds: &mut Clouds) {
             takeover.created_at_ms > armed_ms && takeover.status == OperationStatus::Completed
         })
     };
-    let waits = |group: &Group| {
-        let mut errors = group.following.iter().flat_map(|source| &source.error);
-        errors.any(|error| error.contains("waits for an administrator"))
-    };
+    let waits = |group: &Group| reports(group, "waits for an administrator");
     let site = &clouds.servers[standby].site;
     let group = site
         .until("the standby decides", |group| {
@@ -200,15 +197,10 @@ async fn rows_at_standby(clouds: &Clouds, source: usize) -> Vec<(Database, Vec<i
     copies
 }
 
-/// A standby that follows a recovered source has lost no row, or else it has stopped following.
+/// The standby of a recovered source keeps its rows. Below the level `standby`, it may lose some if it says
+/// so.
 async fn check_standby_after_recovery(clouds: &Clouds, source: usize, copies: Vec<(Database, Vec<i64>)>) {
     let (standby, recovered_ms) = (standby_of(source), Some(now_ms()));
-    let has_failed = |group: &Group| {
-        group
-            .following
-            .iter()
-            .any(|source| source.state == StandbyState::Failed)
-    };
     let follows = |group: &Group| {
         group
             .following
@@ -216,25 +208,28 @@ async fn check_standby_after_recovery(clouds: &Clouds, source: usize, copies: Ve
             .any(|source| source.complete_until_ms > recovered_ms)
     };
     let site = &clouds.servers[standby].site;
-    let group = site
-        .until("the standby decides", |group| has_failed(group) || follows(group))
-        .await;
+    site.until("the standby follows again", follows).await;
     for (database, before) in copies {
         let after = clouds.servers[standby].rows(&database.name).await;
         let lost = Vec::from_iter(before.iter().filter(|row| !after.contains(row)));
-        assert!(
-            lost.is_empty(),
-            "the standby of {database} has gone back, and lost {lost:?}"
-        );
+        if !lost.is_empty() {
+            let what = format!("the standby of {database} has lost {lost:?}");
+            assert!(clouds.level_of(&database) < Durability::Standby, "{what}");
+            site.until(&format!("{what}, and says so"), |group| {
+                reports(group, "went back")
+            })
+            .await;
+        }
     }
     clouds
         .configure(source, "set-failover", "--automatic=false")
         .await;
-    if has_failed(&group) {
-        clouds.remove_standby(source).await;
-        clouds.remove_source(standby).await;
-        clouds.pair(source, standby, "").await;
-    }
+}
+
+/// Whether a standby shows a problem with these words.
+fn reports(standby: &Group, words: &str) -> bool {
+    let mut errors = standby.following.iter().flat_map(|source| &source.error);
+    errors.any(|error| error.contains(words))
 }
 
 /// Follows the manual's way back after a takeover by the standby. The cloud may be lost after the last move.
@@ -243,12 +238,29 @@ async fn fail_back(clouds: &mut Clouds, source: usize) {
     clouds
         .journal
         .note(format_args!("fail back to {}", clouds.group(source)));
+    // A takeover leaves out a database that has just arrived, whose only copy may be at its former standby.
+    let standbys = SOURCES.map(standby_of);
+    for database in clouds.model.live_on(source) {
+        if holders(clouds, database, &standbys).await.is_empty() {
+            rescue(clouds, database, Rescue::At(standby), &standbys.map(Rescue::At)).await;
+        }
+    }
     let site = &mut clouds.servers[source].site;
     site.start().await;
     site.until("it learns of the takeover", |group| group.replaced_by.is_some())
         .await;
     clouds.pair(standby, source, " --discard").await;
-    check_survivors(clouds, Loss::Disks, source, &[standby]).await;
+    let former = standby_of(sibling_of(source));
+    for database in Vec::from_iter(clouds.model.live_on(source).cloned()) {
+        if holders(clouds, &database, &standbys).await == [former] {
+            let place = clouds.place(former);
+            let database = Database { place, ..database };
+            clouds.move_to(&database, standby).await;
+            // It is checked with the others of its source.
+            clouds.model.get_mut(database.id).place = clouds.place(source);
+        }
+    }
+    check_survivors(clouds, Loss::Disks, source, &standbys).await;
     clouds.aim_writers(|_| true).await;
     clouds.pair(source, standby, "").await;
 
