@@ -74,6 +74,7 @@ pub struct Catalog {
     pub(super) loaded_index: AtomicU64,
     pub(super) pair: arc_swap::ArcSwap<super::pair::Pair>,
     pub(super) copies: super::followed::Copies,
+    pub(super) archive_level: super::levels::ArchiveLevel,
     pub(super) pending: super::pending::Pending,
     pub(super) touched: super::touched::Touched,
     pub(super) acting: super::acting::Acting,

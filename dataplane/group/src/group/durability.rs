@@ -5,7 +5,7 @@
 //! see the database's *durable version* meanwhile (`pending.rs`).
 //!
 //! INVARIANT: a commit above `quorum` also waits for every place that may take over by itself. At `standby`,
-//! that is the archive if the group has automatic failover in its own root. At `archive`, it is the standby of
+//! that is the archive if the group has automatic failover in its own root (see also `levels.rs`). At `archive`, it is the standby of
 //! a witnessed pair, unless the witness has recorded that the source is ahead. Tested by
 //! `a_takeover_in_the_own_root_loses_no_write_at_standby_durability` and
 //! `a_witness_starts_no_takeover_that_loses_a_write_at_archive_durability`.
@@ -53,7 +53,11 @@ impl Catalog {
 
     /// Whether the log archive has every acknowledged write of a database at this level.
     fn archives_at(&self, level: Durability) -> bool {
-        level == Durability::Archive || (level == Durability::Standby && self.lease_length().is_some())
+        match level {
+            Durability::Quorum => false,
+            Durability::Archive => true,
+            Durability::Standby => self.lease_length().is_some() || self.uses_archive_level(),
+        }
     }
 
     /// Names those of `databases` that have this level, for a message. `None` if there are none.
@@ -140,19 +144,27 @@ impl Group {
         }
     }
 
+    fn archive_has(&self, index: u64) -> bool {
+        let confirmed = self.waits.archived_below.load(Ordering::Acquire);
+        !self.has_archive() || confirmed.max(self.archived_below()) > index
+    }
+
+    /// A recovery judges by the archived settings, so commits wait as before until the archive has the change.
+    fn waits_for_archive_at(&self, level: Durability) -> bool {
+        let ended_at = self.catalog.archive_level_ended_at();
+        self.catalog.archives_at(level) || (ended_at > 0 && !self.archive_has(ended_at))
+    }
+
     /// Whether the entry at `index` has reached `level`. `is_followed` tells whether the standby has it.
     fn has_reached(&self, level: Durability, index: u64, is_followed: impl Fn() -> bool) -> bool {
-        let is_archived = || {
-            let confirmed = self.waits.archived_below.load(Ordering::Acquire);
-            !self.has_archive() || confirmed.max(self.archived_below()) > index
-        };
+        let is_archived = || self.archive_has(index);
         match level {
             Durability::Quorum => true,
             Durability::Archive => {
                 is_archived()
                     && (self.catalog.witnessed().is_none() || is_followed() || self.goes_ahead(index))
             }
-            Durability::Standby => is_followed() && (!self.catalog.archives_at(level) || is_archived()),
+            Durability::Standby => is_followed() && (!self.waits_for_archive_at(level) || is_archived()),
         }
     }
 
@@ -180,7 +192,7 @@ impl Group {
                 return;
             }
             let level = self.durability_of(database);
-            if self.catalog.archives_at(level) && !std::mem::replace(&mut has_woken, true) {
+            if self.waits_for_archive_at(level) && !std::mem::replace(&mut has_woken, true) {
                 self.hurry_archive();
             }
             let is_late = began.elapsed() >= STANDBY_PATIENCE || !self.hears_standby();

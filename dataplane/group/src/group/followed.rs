@@ -254,6 +254,7 @@ impl Catalog {
                 pages.release(&database.published.load());
                 let endpoint = Some(endpoint.clone());
                 self.mark_moved(&database, Destination { group, endpoint }, at_ms);
+                self.note_levels(Some(id), index);
                 Ok(())
             }
         }
@@ -349,6 +350,7 @@ impl Catalog {
         }
         database.stored_below.store(index + 1, Ordering::Relaxed);
         self.attach_database(database);
+        self.note_levels(Some(copy.id), index);
         self.mark(copy.id, is_dirty);
         // Earlier bases are numbered for the new epoch, so they are thinned like any others.
         self.put_object(key(Holding::KIND, copy.id.to_string()), Bytes::new(), index);

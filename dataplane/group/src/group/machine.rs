@@ -117,6 +117,7 @@ impl Machine {
         self.last = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.catalog.note_placement_change();
+        self.catalog.load_levels(index);
     }
 
     /// The newest applied membership.
@@ -150,7 +151,7 @@ impl Machine {
             }
             EntryPayload::Normal(proposal) => {
                 let applied = self.apply_command(proposal);
-                (proposal.command.kind.iter()).for_each(|kind| self.catalog.touch_for(kind));
+                (proposal.command.kind.iter()).for_each(|kind| self.catalog.touch_for(kind, id.index));
                 applied.map_or_else(Applied::Refused, Applied::Done)
             }
         };
@@ -290,6 +291,7 @@ impl Machine {
         if settings::affects_placement(&set.kind) {
             self.catalog.derive_lease(self.index());
             self.catalog.note_placement_change();
+            self.catalog.note_levels(None, self.index());
         } else if set.kind == Followed::KIND {
             self.catalog.load_pair();
         }

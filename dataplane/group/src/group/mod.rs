@@ -28,6 +28,7 @@ mod hung_disk;
 mod imports;
 mod leadership;
 mod lease;
+mod levels;
 mod machine;
 mod member;
 mod membership;

@@ -24,11 +24,13 @@ impl Catalog {
         }
     }
 
-    /// Touches the database of an applied command. Publishing a version does that by itself.
-    pub(super) fn touch_for(&self, kind: &Kind) {
+    /// Touches the database of the command at `index`, and notes its level. Publishing a version touches a database
+    /// by itself.
+    pub(super) fn touch_for(&self, kind: &Kind, index: u64) {
         let id = match kind {
             Kind::Create(create) => &create.database,
             Kind::Import(import) => &import.create.database,
+            Kind::Drop(drop) => &drop.database,
             Kind::Move(step) => &step.database,
             Kind::SetLimits(set) => &set.database,
             Kind::SetTokenKeys(set) => &set.database,
@@ -38,6 +40,7 @@ impl Catalog {
         };
         if let Ok(id) = id.as_ref().try_into() {
             self.touch(DatabaseId::from_bytes(id));
+            self.note_levels(Some(DatabaseId::from_bytes(id)), index);
         }
     }
 

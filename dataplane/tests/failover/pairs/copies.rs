@@ -254,6 +254,24 @@ async fn a_takeover_in_the_own_root_loses_no_write_at_standby_durability() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_archive_has_every_covered_write_of_a_group_with_both_levels() {
+    let mut pair = Pair::start((1, 1), |_| "archive: {interval_ms: 60000}\n".to_owned()).await;
+    follow_at_standby_level(&pair.us, &pair.dr).await;
+    tokio::join!(pair.us.create("app", 1), pair.us.create("other", 1));
+    pair.us
+        .db("set-policy other --durability archive")
+        .await
+        .expect("set");
+    pair.us.insert("other", 1).await;
+    pair.us.insert("app", 5).await;
+    pair.us.destroy();
+    recover(&pair.us, &[]).await.expect("recovered");
+    pair.us.start().await;
+    has_rows(&pair.us, "app", 6).await;
+    pair.us.owns("other", 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_witness_starts_no_takeover_that_loses_a_write_at_archive_durability() {
     let mut pair = Pair::witnessed((1, 1)).await;
     pair.us.db("groups set-durability us archive").await.expect("set");

@@ -86,7 +86,7 @@ async fn no_reader_sees_a_write_before_it_is_durable() {
         opened.expect(path)
     };
     let mut live = open("live?sql=SELECT+filler+FROM+t").await;
-    let mut feed = open("changes?since=now").await;
+    let mut feed = open("changes?after=now").await;
     site.sql("app", &insert("first")).await.expect("acknowledged");
     tokio::join!(
         receiver.gets("first"),
@@ -212,7 +212,11 @@ async fn creates_and_drops_wait_for_the_level_and_revocations_report_it() {
             .is_ok_and(|it| it.contains("group dr has not confirmed")),
         "{erased:?}"
     );
-    let refusals = tokio::join!(us.db("create late"), us.db("branch app late2"), us.db("drop app"));
+    let refusals = tokio::join!(
+        us.db("create late"),
+        us.db("create late2 --template app"),
+        us.db("drop app")
+    );
     for refused in <[_; 3]>::from(refusals) {
         assert!(
             refused
