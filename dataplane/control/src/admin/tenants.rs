@@ -154,7 +154,7 @@ impl TenantAdmin for NodeAdmin {
         };
         if let Some(made) = self.find(&spec.name, is_of_key) {
             return match made.dropped_at_ms {
-                None => Ok(Created::Existing(self.database(made))),
+                None => self.when_durable(Created::Existing(self.database(made))).await,
                 Some(_) => Err(self.error(&spec.name, LifecycleError::NotFound(spec.name.to_string()))),
             };
         }
@@ -171,7 +171,10 @@ impl TenantAdmin for NodeAdmin {
             && existing.limits == limits::over(&spec.limits, &existing.limits)
             && spec.is_met_by(&existing.controls);
         match is_same {
-            true => Ok(Created::Existing(self.database(existing))),
+            true => {
+                self.when_durable(Created::Existing(self.database(existing)))
+                    .await
+            }
             false => Err(self.error(&spec.name, LifecycleError::Exists(spec.name.clone()))),
         }
     }

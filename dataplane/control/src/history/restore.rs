@@ -69,6 +69,7 @@ impl Histories {
                 return Err(Error::new(Code::DatabaseNotFound, message));
             }
             Some(made) => {
+                (hosted.wait_for_level(made.id).await).map_err(|why| error(&group.name, why))?;
                 return Ok(Job {
                     phase: JobPhase::Completed,
                     total_bytes: made.size_bytes,

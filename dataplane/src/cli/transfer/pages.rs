@@ -126,7 +126,11 @@ pub(super) async fn import(
         let is_lost = |code| matches!(code, Code::NotFound | Code::NotLeader | Code::CommitUnknown);
         if cause.and_then(Error::code).is_some_and(is_lost) {
             match created_by(client, &import, database).await? {
-                Some(made) => return Ok(Outcome::Imported(made)),
+                Some(made) if is_at_quorum(client, &made).await? => return Ok(Outcome::Imported(made)),
+                Some(_) => {
+                    let doubt = "the database exists, but is not known to have reached its durability";
+                    return Err(error.context(doubt));
+                }
                 None if starts < STARTS => continue,
                 None => return Err(error),
             }
@@ -197,6 +201,13 @@ async fn cancel(client: &Client, import: &Import, database: &CreateDatabase) -> 
         repeated(async || client.drop_database_by_id(&database.name, import.id).await).await?;
     }
     Ok(())
+}
+
+/// Whether a database is durable as soon as it exists.
+async fn is_at_quorum(client: &Client, database: &Database) -> Result<bool, Error> {
+    let group = repeated(async || client.get_group(&database.group).await).await?;
+    let level = database.durability.or(group.placement.map(|it| it.durability));
+    Ok(level.is_none_or(|it| it.is_quorum()))
 }
 
 /// The database of the import, if it exists.
