@@ -229,6 +229,11 @@ spec:
                     maxItems: 100
                     type: array
                     x-kubernetes-list-type: atomic
+                  force:
+                    description: |-
+                      With `policy: Recover`: recover even if the log archive may lack writes that a database's durability covers.
+                      This also skips the check that the old members are gone.
+                    type: boolean
                   policy:
                     default: New
                     description: |-
