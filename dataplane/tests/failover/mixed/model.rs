@@ -22,6 +22,8 @@ pub struct Database {
     pub state: State,
     /// The earliest time to which it can be restored and has its table.
     pub restorable_from_ms: u64,
+    /// Whether a wrong clock has dated some of its commits. A restore to a time may then stop anywhere.
+    pub has_wrong_times: bool,
     pub ledger: Arc<Ledger>,
     pub labels: BTreeMap<String, String>,
     /// Its own level, which overrides that of its group.
@@ -54,6 +56,7 @@ impl Model {
             restorable_from_ms: (created.created_at_ms + 1)
                 .next_multiple_of(1000)
                 .max(now_ms() + 1),
+            has_wrong_times: false,
             ledger: Arc::new(ledger),
             labels: created.controls.labels,
             durability: created.durability,

@@ -245,12 +245,19 @@ async fn fail_back(clouds: &mut Clouds, source: usize) {
             rescue(clouds, database, Rescue::At(standby), &standbys.map(Rescue::At)).await;
         }
     }
+    let former = standby_of(sibling_of(source));
+    for database in clouds.model.live_on(sibling_of(source)) {
+        let holders = holders(clouds, database, &[former]).await;
+        assert!(
+            holders.is_empty(),
+            "{database} was taken over, although its group is healthy"
+        );
+    }
     let site = &mut clouds.servers[source].site;
     site.start().await;
     site.until("it learns of the takeover", |group| group.replaced_by.is_some())
         .await;
     clouds.pair(standby, source, " --discard").await;
-    let former = standby_of(sibling_of(source));
     for database in Vec::from_iter(clouds.model.live_on(source).cloned()) {
         if holders(clouds, &database, &standbys).await == [former] {
             let place = clouds.place(former);

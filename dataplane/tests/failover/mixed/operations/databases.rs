@@ -264,7 +264,7 @@ pub async fn control(world: &mut World) {
 
 /// Restores a live or dropped database to any time of its life.
 pub async fn restore(world: &mut World) {
-    let Some(database) = world.pick(|it| it.state != State::Purged) else {
+    let Some(database) = world.pick(|it| it.state != State::Purged && !it.has_wrong_times) else {
         return;
     };
     let (from_ms, share) = (database.restorable_from_ms, world.rng.random_range(0..=100));

@@ -60,6 +60,9 @@ pub async fn jump_clock(world: &mut World) {
     let (server, days) = (dropped.place.server, world.rng.random_range(8..400));
     let days = if world.rng.random_ratio(1, 4) { -days } else { days };
     world.note(format_args!("shift the clock of server {server} by {days} days"));
+    for database in &mut world.model.databases {
+        database.has_wrong_times |= database.is_live() && database.place.server == server;
+    }
     let file = world.files.path().join(format!("clocks{server}"));
     let set_clock = |offset_ms: i64| {
         std::fs::write(file.with_extension("new"), format!("0 {offset_ms}")).expect("written");

@@ -13,7 +13,9 @@ use rand::RngExt;
 /// then reach the old one, through any server of a fleet.
 pub async fn reuse(world: &mut World) {
     let is_fleet = world.is_fleet;
-    let is_restorable = |database: &Database| database.is_live() && database.restorable_from_ms < now_ms();
+    let is_restorable = |database: &Database| {
+        database.is_live() && !database.has_wrong_times && database.restorable_from_ms < now_ms()
+    };
     let Some(old) = world.pick(|it| is_restorable(it) && (is_fleet || it.place.server == PAIRED)) else {
         return;
     };
