@@ -8,7 +8,7 @@
 
 use super::copies::Copies;
 use super::replacement::not_copied;
-use super::{Reporter, log, step};
+use super::{Description, Reporter, log, step};
 use crate::copy::{Remote, reserve_name};
 use crate::driver::StepError;
 use crate::promotion::{Obstacle, damage, refused};
@@ -107,7 +107,8 @@ impl Placement {
         obstacles
     }
 
-    /// Says so if the source's archive may have writes that `target` lacks, and that the durability `archive` covers.
+    /// Says so if the source's archive may have writes that `target` lacks, and that the durability `archive`
+    /// covers.
     async fn archive_is_better(&self, target: &Hosted, following: &Following) -> Option<Obstacle> {
         let catalog = &target.group.catalog;
         let names = catalog.names_at(Durability::Archive, &catalog.all_followed())?;
@@ -118,6 +119,30 @@ impl Placement {
             return None;
         }
         Some(better_archive(following, &names))
+    }
+
+    /// Refuses a takeover for the sake of a database that has left a source that still answers. That source
+    /// has lost nothing, and the takeover would take all its other databases.
+    async fn spare_living_source(
+        &self,
+        target: &Hosted,
+        following: &Following,
+        copy: &Database,
+    ) -> Result<(), Error> {
+        let source = self.pairs.source(&target.group.name, following);
+        let describe = async {
+            let remote = Remote::to(target, &source, following.pair)?;
+            remote.probe::<Description>(&TransferRequest::DescribeGroup).await
+        };
+        if copy.state() != (State::Standby { is_leaving: true }) || describe.await.is_err() {
+            return Ok(());
+        }
+        let why = format!(
+            "it is leaving or has left group \"{}\", which is alive and keeps its other databases; if its new \
+             group is lost, recover that group, or export this copy and import it",
+            following.group.name
+        );
+        Err(refused(&copy.name, &why))
     }
 
     /// Promotes a copy of a whole group's standby. From a healthy source that is a move of this database.
@@ -165,6 +190,7 @@ impl Placement {
                 Ok(operation) => return Ok(operation),
                 Err(why) => why,
             };
+            self.spare_living_source(target, &following, copy).await?;
             let seconds = now_ms()
                 .saturating_sub(target.group.follow_progress().complete_until_ms)
                 .div_ceil(1000);
@@ -178,6 +204,7 @@ impl Placement {
                     .map(Obstacle::forcible),
             );
             obstacles.extend(self.archive_is_better(target, &following).await);
+            obstacles.extend(uncopied_arrivals(target, &following));
             if following.group.terms.is_none() {
                 obstacles.push(Obstacle::forcible(
                     "without a witness, nothing stops the source until this group reaches it again"
@@ -216,6 +243,17 @@ fn better_archive(following: &Following, names: &str) -> Obstacle {
          log archive of group \"{}\" is a more complete copy; if its bucket still exists, use `orion recover` there",
         following.group.name
     ))
+}
+
+/// Says so if databases have just moved to the source, and `target` has no copies of them yet.
+fn uncopied_arrivals(target: &Hosted, following: &Following) -> Option<Obstacle> {
+    let mut names = following.group.other_copies.keys();
+    let name = names.find(|name| target.group.catalog.find(name.as_str()).is_none())?;
+    Some(Obstacle::forcible(format!(
+        "the standby has no copy of database \"{name}\" yet, and the log archive of group \"{}\" is a more complete \
+         copy; if its bucket still exists, use `orion recover` there",
+        following.group.name
+    )))
 }
 
 /// Says so if a database has moved on, and the standby of its new group may have later writes than `copy`.
@@ -543,7 +581,8 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Step 3. The copies that requests wait for go first. Returns those that were left out, with the reasons.
+    /// Step 3. The copies that requests wait for go first. Returns those that were left out, with the
+    /// reasons.
     async fn promote_all(
         &self,
         following: &Following,
@@ -630,7 +669,8 @@ impl<'a> Watch<'a> {
             return Ok(Err(why.to_owned()));
         }
         let is_level_7 = group.catalog.format_level() >= entry::COPY_SAFETY_FORMAT;
-        // The standby of the database's next group may have begun a copy in this root, and recorded its epoch.
+        // The standby of the database's next group may have begun a copy in this root, and recorded its
+        // epoch.
         let last_epoch = match is_named && is_level_7 {
             true => match chains.current(copy.id).await? {
                 Some(owner) if owner.cause == Cause::OtherRoot => owner.epoch.max(copy.epoch),
