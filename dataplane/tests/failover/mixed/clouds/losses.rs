@@ -5,8 +5,9 @@ use super::preludes::{Prelude, end_faults, slow_down};
 use super::rescue::{Rescue, rescue};
 use super::{Clouds, SOURCES, sibling_of, standby_of};
 use crate::mixed::deck::is_enabled;
+use crate::mixed::ledger;
 use crate::mixed::listings::Way;
-use crate::mixed::model::Database;
+use crate::mixed::model::{Database, State};
 use crate::mixed::readers::Readers;
 use crate::pairs::fail_over;
 use crate::site::Root;
@@ -107,7 +108,7 @@ pub async fn take_over_in_own_root(clouds: &mut Clouds) {
     clouds.configure(sibling, "set-failover", &follow).await;
     plan.strike(clouds).await;
     let sibling_group = clouds.group(sibling).to_owned();
-    rescue_group(clouds, plan.victim, Rescue::At(sibling)).await;
+    rescue_group(clouds, &plan, Rescue::At(sibling)).await;
     // A failback may have ended in the loss of this cloud.
     if clouds.group(sibling) == sibling_group {
         clouds.configure(sibling, "set-failover", "--standby-for").await;
@@ -121,7 +122,7 @@ pub async fn take_over_in_other_root(clouds: &mut Clouds) {
 async fn lose_disks(clouds: &mut Clouds, first: fn(usize) -> Rescue) {
     let plan = Plan::new(clouds, Loss::Disks);
     plan.strike(clouds).await;
-    rescue_group(clouds, plan.victim, first(plan.victim)).await;
+    rescue_group(clouds, &plan, first(plan.victim)).await;
 }
 
 pub async fn take_over_by_witness(clouds: &mut Clouds) {
@@ -145,19 +146,26 @@ pub async fn take_over_by_witness(clouds: &mut Clouds) {
         .await;
     match has_taken_over(&group) {
         true => fail_back(clouds, victim).await,
-        false => rescue_group(clouds, victim, Rescue::At(standby)).await,
+        false => rescue_group(clouds, &plan, Rescue::At(standby)).await,
     }
 }
 
 /// Gets the databases of a source back that has lost its disks, checks them, and rebuilds the pair.
-async fn rescue_group(clouds: &mut Clouds, victim: usize, first: Rescue) {
+async fn rescue_group(clouds: &mut Clouds, plan: &Plan, first: Rescue) {
+    let victim = plan.victim;
     let (standby, sibling) = (standby_of(victim), sibling_of(victim));
     // Only the failback gets the disk back, after another group has taken over.
     let disk = clouds.servers[victim].site.nodes[0].data.clone();
     let aside = disk.with_extension(now_ms().to_string());
     std::fs::rename(&disk, &aside).expect("the disk is removed");
 
-    let database = clouds.model.live_on(victim).next().expect("a database").clone();
+    // The promotion names a database that was there before the prelude.
+    let has_arrived = |database: &Database| plan.prelude == Prelude::Move && database.id == plan.database.id;
+    let database = clouds
+        .model
+        .live_on(victim)
+        .find(|database| !has_arrived(database));
+    let database = database.expect("a database").clone();
     let copies = rows_at_standby(clouds, victim).await;
     match rescue(clouds, &database, first, &[Rescue::Recovery, Rescue::At(standby)]).await {
         Rescue::Recovery => {
@@ -175,8 +183,11 @@ async fn rescue_group(clouds: &mut Clouds, victim: usize, first: Rescue) {
         Rescue::At(_) => {
             std::fs::remove_dir_all(&disk).ok();
             std::fs::rename(&aside, &disk).expect("the disk is back");
-            fail_back(clouds, victim).await;
+            return fail_back(clouds, victim).await;
         }
+    }
+    if plan.prelude == Prelude::Move {
+        pair_again(clouds, sibling).await;
     }
 }
 
@@ -208,7 +219,11 @@ async fn check_standby_after_recovery(clouds: &Clouds, source: usize, copies: Ve
             .any(|source| source.complete_until_ms > recovered_ms)
     };
     let site = &clouds.servers[standby].site;
-    site.until("the standby follows again", follows).await;
+    // A copy at `standby` can have a write that was not acknowledged yet. It then waits for the operator.
+    let holds_copy = |group: &Group| reports(group, "--discard");
+    let group = site
+        .until("the standby decides", |group| follows(group) || holds_copy(group))
+        .await;
     for (database, before) in copies {
         let after = clouds.servers[standby].rows(&database.name).await;
         let lost = Vec::from_iter(before.iter().filter(|row| !after.contains(row)));
@@ -216,7 +231,7 @@ async fn check_standby_after_recovery(clouds: &Clouds, source: usize, copies: Ve
             let what = format!("the standby of {database} has lost {lost:?}");
             assert!(clouds.level_of(&database) < Durability::Standby, "{what}");
             site.until(&format!("{what}, and says so"), |group| {
-                reports(group, "went back")
+                reports(group, "has lost the versions")
             })
             .await;
         }
@@ -224,6 +239,9 @@ async fn check_standby_after_recovery(clouds: &Clouds, source: usize, copies: Ve
     clouds
         .configure(source, "set-failover", "--automatic=false")
         .await;
+    if holds_copy(&group) {
+        clouds.pair(source, standby, " --discard").await;
+    }
 }
 
 /// Whether a standby shows a problem with these words.
@@ -238,36 +256,17 @@ async fn fail_back(clouds: &mut Clouds, source: usize) {
     clouds
         .journal
         .note(format_args!("fail back to {}", clouds.group(source)));
-    // A takeover leaves out a database that has just arrived, whose only copy may be at its former standby.
-    let standbys = SOURCES.map(standby_of);
-    for database in clouds.model.live_on(source) {
-        if holders(clouds, database, &standbys).await.is_empty() {
-            rescue(clouds, database, Rescue::At(standby), &standbys.map(Rescue::At)).await;
+    for database in Vec::from_iter(clouds.model.live_on(source).cloned()) {
+        if holders(clouds, &database, &[standby]).await.is_empty() {
+            export_from_former_standby(clouds, &database).await;
         }
-    }
-    let former = standby_of(sibling_of(source));
-    for database in clouds.model.live_on(sibling_of(source)) {
-        let holders = holders(clouds, database, &[former]).await;
-        assert!(
-            holders.is_empty(),
-            "{database} was taken over, although its group is healthy"
-        );
     }
     let site = &mut clouds.servers[source].site;
     site.start().await;
     site.until("it learns of the takeover", |group| group.replaced_by.is_some())
         .await;
     clouds.pair(standby, source, " --discard").await;
-    for database in Vec::from_iter(clouds.model.live_on(source).cloned()) {
-        if holders(clouds, &database, &standbys).await == [former] {
-            let place = clouds.place(former);
-            let database = Database { place, ..database };
-            clouds.move_to(&database, standby).await;
-            // It is checked with the others of its source.
-            clouds.model.get_mut(database.id).place = clouds.place(source);
-        }
-    }
-    check_survivors(clouds, Loss::Disks, source, &standbys).await;
+    check_survivors(clouds, Loss::Disks, source, &[standby]).await;
     clouds.aim_writers(|_| true).await;
     clouds.pair(source, standby, "").await;
 
@@ -288,6 +287,43 @@ async fn fail_back(clouds: &mut Clouds, source: usize) {
         clouds.remove_standby(standby).await;
         clouds.remove_source(source).await;
     }
+}
+
+/// Checks the rule for a database that a takeover has left out, because it had just arrived. Its former
+/// standby has the copy, and must not take over from its own source, which is healthy. A new database
+/// replaces it.
+async fn export_from_former_standby(clouds: &mut Clouds, database: &Database) {
+    let former = sibling_of(database.place.server);
+    let site = &clouds.servers[standby_of(former)].site;
+    clouds
+        .journal
+        .note(format_args!("export {database} from {}", site.group));
+    let promote = format!("promote {} --target-group {} --force", database.name, site.group);
+    site.db(&promote).await.expect_err("the former group is healthy");
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("export.db");
+    let exported = site
+        .db(&format!("export {} {}", database.name, file.display()))
+        .await;
+    exported.unwrap_or_else(|error| panic!("no standby has {database}: {error}"));
+    check_rule(
+        clouds,
+        Loss::Disks,
+        database,
+        &ledger::rows_in(&file).expect("an SQLite file"),
+    );
+    clouds.model.get_mut(database.id).state = State::Purged;
+    pair_again(clouds, former).await;
+    clouds.create_in(former, database.durability).await;
+}
+
+/// Makes a standby give up the copy of a database that has moved to a group which was then lost.
+///
+/// LIMIT: only the target of a move releases that copy, and a loss can make it forget to.
+async fn pair_again(clouds: &Clouds, source: usize) {
+    clouds.remove_standby(source).await;
+    clouds.remove_source(standby_of(source)).await;
+    clouds.pair(source, standby_of(source), "").await;
 }
 
 pub async fn lose_cloud(clouds: &mut Clouds) {
@@ -365,17 +401,26 @@ async fn check_survivors(clouds: &mut Clouds, loss: Loss, victim: usize, takers:
     }
 }
 
-/// Checks the rule for one database, which exactly one of the `takers` must have. Below the level that covers
-/// the loss, only the writes since the last comparison may be missing.
+/// Checks a database that exactly one of the `takers` must have.
 async fn check_survivor(clouds: &mut Clouds, loss: Loss, database: &Database, takers: &[usize]) {
-    let level = clouds.level_of(database);
-    let what = format!("after the loss of its {loss:?}, {database} at {level:?}");
     let holders = holders(clouds, database, takers).await;
-    assert_eq!(holders.len(), 1, "{what} is served by {holders:?}");
+    assert_eq!(
+        holders.len(),
+        1,
+        "after the loss of its {loss:?}, {database} is served by {holders:?}"
+    );
     let rows = clouds.servers[holders[0]].durable_rows(&database.name).await;
-    if level < loss.level() {
-        database.ledger.accept_loss(clouds.safe_until_ms, &rows);
-    }
-    database.ledger.check(&what, &rows, now_ms()..=now_ms());
+    check_rule(clouds, loss, database, &rows);
     clouds.model.get_mut(database.id).place = clouds.place(holders[0]);
+}
+
+/// Checks the rows that have survived a loss. Below the level that covers it, only the writes since the last
+/// comparison may be missing.
+fn check_rule(clouds: &Clouds, loss: Loss, database: &Database, rows: &[i64]) {
+    let level = clouds.level_of(database);
+    if level < loss.level() {
+        database.ledger.accept_loss(clouds.safe_until_ms, rows);
+    }
+    let what = format!("after the loss of its {loss:?}, {database} at {level:?}");
+    database.ledger.check(&what, rows, now_ms()..=now_ms());
 }

@@ -86,9 +86,11 @@ pub async fn round(seed: u64) {
     let mut deck = deck::of(ALL);
     deck.shuffle(&mut clouds.rng);
     for level in Durability::ALL {
+        let source = *SOURCES.choose(&mut clouds.rng).expect("a source");
         clouds
-            .create(Some(level).filter(|level| *level != clouds.level))
+            .create_in(source, Some(level).filter(|level| *level != clouds.level))
             .await;
+        clouds.aim_writers(|_| true).await;
     }
     clouds.compare().await;
     for operation in deck {
@@ -219,8 +221,7 @@ impl Clouds {
         name(&format!("db{}", self.model.databases.len()))
     }
 
-    async fn create(&mut self, durability: Option<Durability>) {
-        let source = *SOURCES.choose(&mut self.rng).expect("a source");
+    async fn create_in(&mut self, source: usize, durability: Option<Durability>) {
         let (server, name) = (&self.servers[source], self.new_name());
         let group = self.group(source);
         self.journal.note(format_args!(
@@ -241,7 +242,6 @@ impl Clouds {
         let create_table = async || server.site.sql(name.as_str(), ledger::CREATE).await;
         eventually("it takes writes", create_table).await;
         self.model.add(created, self.place(source), Ledger::default());
-        self.aim_writers(|_| true).await;
     }
 
     /// Moves a database under its writers, which keep its old URL until the next comparison.

@@ -52,6 +52,10 @@ impl Prelude {
             Prelude::Import => clouds.level >= needed,
             // A promotion names a database, so the group must keep one.
             Prelude::Drop => is_covered && clouds.model.live_on(database.place.server).count() > 1,
+            // The same holds for a standby that has no copy of the moved database yet.
+            Prelude::Move if needed < Durability::Standby => {
+                clouds.model.live_on(prelude.source_of(database)).count() > 0
+            }
             _ => true,
         };
         let mut possible = ALL.to_vec();
