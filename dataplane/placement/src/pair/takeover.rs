@@ -248,7 +248,10 @@ fn better_archive(following: &Following, names: &str) -> Obstacle {
 /// Says so if databases have just moved to the source, and `target` has no copies of them yet.
 fn uncopied_arrivals(target: &Hosted, following: &Following) -> Option<Obstacle> {
     let mut names = following.group.other_copies.keys();
-    let name = names.find(|name| target.group.catalog.find(name.as_str()).is_none())?;
+    let catalog = &target.group.catalog;
+    let name = names.find(|name| {
+        catalog.find(name.as_str()).is_none() && catalog.followed_named(name.as_str()).is_none()
+    })?;
     Some(Obstacle::forcible(format!(
         "the standby has no copy of database \"{name}\" yet, and the log archive of group \"{}\" is a more complete \
          copy; if its bucket still exists, use `orion recover` there",
