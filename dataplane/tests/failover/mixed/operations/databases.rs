@@ -446,11 +446,9 @@ async fn check_purged(world: &mut World, database: &Database, has_branches: bool
     );
 
     let mut left = world.root.files("");
-    // The record of where its standbys were outlives a purge, because an erasure can follow.
-    let standbys = world.root.object(&format!("standbys/{}", database.id));
-    left.retain(|file| *file != key && !file.starts_with(&standbys));
+    left.retain(|file| *file != key);
     left.retain(|file| file.to_string_lossy().contains(&database.id.to_string()));
-    // Its branches keep the bases that they use.
+    // Its branches keep the bases that they use, and the record of those.
     let is_of_base = |part: &std::ffi::OsStr| {
         [
             "manifest",
@@ -459,6 +457,7 @@ async fn check_purged(world: &mut World, database: &Database, has_branches: bool
             "gc",
             "committed",
             "pinned",
+            "branched",
         ]
         .iter()
         .any(|it| part == *it)
