@@ -63,6 +63,9 @@ pub struct Held {
     /// A hash of the database's recorded usage.
     #[prost(fixed64, tag = "9")]
     pub usage: u64,
+    /// The copy is ahead of the source, and takes no updates until an administrator decides.
+    #[prost(bool, tag = "10")]
+    pub is_ahead: bool,
 }
 
 /// One reply of the source.

@@ -109,11 +109,7 @@ impl Placement {
                 Vec::new()
             }
         };
-        let own_standbys = group
-            .catalog
-            .own_standbys()
-            .remove(&database.id)
-            .unwrap_or_default();
+        let own_standbys = group.catalog.standbys_of(database.id).own;
         notes.extend(own_standbys.iter().filter(|it| *it != target).map(|standby| {
             format!(
                 "the standby in group \"{standby}\" stops following; declare it again at group \"{target}\""

@@ -330,7 +330,9 @@ async fn deadline(record: &MoveRecord, fenced_since: Option<Instant>) -> String 
             sleep_until(since + PAUSE_MAX).await;
             match record.stage {
                 Stage::Fenced => {
-                    format!("the last changes did not reach the object store within {PAUSE_MAX:?}")
+                    format!(
+                        "the last changes did not reach the object store or the standby within {PAUSE_MAX:?}"
+                    )
                 }
                 _ => format!(
                     "group \"{}\" did not take the database within {PAUSE_MAX:?}",

@@ -46,7 +46,8 @@ impl Driver {
             self.await_copy(record, &database).await;
         }
         let mut standbys = self.group().catalog.standbys_of(database.id);
-        standbys.remove(&record.peer);
+        standbys.own.remove(&record.peer);
+        standbys.of_groups.remove(&record.peer);
         (self
             .hosted
             .chains

@@ -60,9 +60,9 @@ impl Placement {
         })
     }
 
-    /// Removes the declaration of a standby, if there is one. This node must lead `group`.
+    /// Removes the declaration of a standby, or a copy that a move has left behind. This node must lead `group`.
     pub fn remove_standby<'a>(
-        &'a self,
+        self: &'a std::sync::Arc<Self>,
         name: &'a DatabaseName,
         group: &'a GroupName,
     ) -> BoxFuture<'a, Result<(), Error>> {
@@ -78,6 +78,7 @@ impl Placement {
                 let removed = target.group.set_setting::<Declaration>(None, name.as_str(), None);
                 removed.await.map_err(|why| failed(&target, why))?;
             }
+            self.remove_left_behind(&target, name).await?;
             self.remove_mirror(&target, name).await
         })
     }

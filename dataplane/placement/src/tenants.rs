@@ -70,8 +70,8 @@ impl Placement {
         };
         tenants.retain(|tenant| !resting.contains(&tenant.database_id) && is_active(tenant.database_id));
         // A move that nobody has asked for must not end a standby.
-        let own_standbys = hosted.group.catalog.own_standbys();
-        tenants.retain(|tenant| !own_standbys.contains_key(&tenant.database_id));
+        let own_standbys = hosted.group.catalog.with_own_standbys();
+        tenants.retain(|tenant| !own_standbys.contains(&tenant.database_id));
         tenants.truncate(REPORTED_MAX);
         tenants
     }

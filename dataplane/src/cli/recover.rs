@@ -459,7 +459,7 @@ fn rows(report: &Report) -> Rows {
         rows.add(line("MAY LOSE", missing.clone()));
     } else if let Some(standby) = &report.standby {
         let note =
-            format!("group \"{standby}\" in another root may have later writes, which it gives up for these");
+            format!("group \"{standby}\" in another root may have later writes, or may have taken over");
         rows.add(line("standby", note));
     }
     let mut rows = rows.then(Rows::new(&["DATABASE", "VERSION", "SIZE", "CHECKSUM"]));

@@ -58,6 +58,8 @@ impl Session {
         }
         let backend = ConnectionBackend::new(Arc::clone(&database.queue));
         let connection = connect(&backend, &database.options, &limits, database.tables())?;
+        // Opening has read the schema, which is no read of the first unit.
+        backend.begin_unit();
         let generation = database.queue.generation();
         Ok(Box::new(Session {
             connection,

@@ -4,7 +4,6 @@ use super::{Hosted, LifecycleError, Node};
 use orion_api::DatabaseId;
 use orion_api::admin::{DEFAULT_MAX_STALENESS_MS, Standby, StandbyState};
 use orion_core::clock::now_ms;
-use orion_group::group::State;
 use orion_group::group::copies::{CopyState, Mirror};
 use orion_group::group::pair::{Following, Holding};
 use orion_group::group::standby::Check;
@@ -22,10 +21,9 @@ impl Node {
         }
         self.hosted().iter().find_map(|hosted| {
             let (group, copy) = (&hosted.group, hosted.group.catalog.followed_named(name)?);
-            let is_held = group.catalog.divergence(copy.id).is_some_and(|it| it.is_held);
-            let is_left_behind = is_held || copy.state() == State::Standby { is_leaving: true };
+            group.catalog.why_left_behind(&copy)?;
             let snapshot = copy.published.load_full();
-            is_left_behind.then(|| (Walk::new(&group.pages, &snapshot), snapshot.extent.bytes()))
+            Some((Walk::new(&group.pages, &snapshot), snapshot.extent.bytes()))
         })
     }
 }
@@ -88,6 +86,7 @@ impl Hosted {
                 return None;
             }
             let check = catalog.setting::<Check>(&holding.database.to_string());
+            let left_behind = copy.as_ref().and_then(|it| catalog.why_left_behind(it));
             let version = copy.map(|it| it.published.load().version);
             let (state, error) = match check.as_ref().and_then(|it| it.damage.clone()) {
                 _ if version.is_none() => (StandbyState::Seeding, None),
@@ -96,11 +95,12 @@ impl Hosted {
             };
             let (state, error) = match catalog.divergence(holding.database) {
                 Some(divergence) if divergence.is_held => (StandbyState::Failed, divergence.message()),
+                _ if left_behind.is_some() => (StandbyState::Stale, left_behind.clone()),
                 divergence => (state, error.or_else(|| divergence?.message())),
             };
             let complete_until_ms = version
                 .map(|_| progress.complete_until_ms)
-                .filter(|at_ms| *at_ms > 0);
+                .filter(|at_ms| *at_ms > 0 && left_behind.is_none());
             Some(Standby {
                 database_id: holding.database,
                 database: holding.name,

@@ -5,10 +5,11 @@
 //! `pair/replacement.rs` in `orion-placement` describes the protocol.
 
 use super::copies::GrantRecord;
-use super::{Catalog, Setting};
+use super::{Catalog, Database, Setting, State};
 use orion_api::admin::{OperationId, RemoteSource};
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName, Version};
 use orion_core::clock::now_ms;
+use orion_storage::owner::Standbys;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -107,6 +108,18 @@ impl Catalog {
         self.setting(&database.to_string())
     }
 
+    /// Why a copy does not get the changes of its database, if it does not.
+    pub fn why_left_behind(&self, copy: &Database) -> Option<String> {
+        if copy.state() == (State::Standby { is_leaving: true }) {
+            let name = &copy.name;
+            return Some(format!(
+                "database \"{name}\" is moving or has left the source, so this copy gets no further changes; if it \
+                 stays although it is not needed, delete it with `orion db refresh-standby {name} --remove`"
+            ));
+        }
+        self.divergence(copy.id).filter(|it| it.is_held)?.message()
+    }
+
     /// The [`Divergence`] to report: a held one, or else the newest.
     pub fn worst_divergence(&self) -> Option<Divergence> {
         let all = self.settings::<Divergence>().into_iter();
@@ -122,23 +135,29 @@ impl Catalog {
         owed.chain(kept).collect()
     }
 
-    /// The databases that have standbys of their own in other roots, with those groups. Such a standby does not
-    /// follow its database to another group.
-    pub fn own_standbys(&self) -> BTreeMap<DatabaseId, BTreeSet<GroupName>> {
-        let mut all = BTreeMap::<_, BTreeSet<_>>::new();
-        for grant in self.settings::<GrantRecord>() {
-            if grant.expires_at_ms.is_none() {
-                all.entry(grant.database).or_default().insert(grant.group);
-            }
-        }
-        all
+    /// The databases that have standbys of their own in other roots. Such a standby does not follow its database
+    /// to another group.
+    pub fn with_own_standbys(&self) -> BTreeSet<DatabaseId> {
+        let grants = self.settings::<GrantRecord>().into_iter();
+        grants
+            .filter(|it| it.expires_at_ms.is_none())
+            .map(|it| it.database)
+            .collect()
     }
 
     /// The groups in other roots that may have a copy of a database.
-    pub fn standbys_of(&self, database: DatabaseId) -> BTreeSet<GroupName> {
+    pub fn standbys_of(&self, database: DatabaseId) -> Standbys {
         let prefix = format!("{database}/");
-        let grants = self.setting_names::<GrantRecord>().into_iter();
-        let own = grants.filter_map(|key| key.strip_prefix(&prefix)?.parse().ok());
-        own.chain(self.remote_standby().map(|it| it.group)).collect()
+        let keys = self.setting_names::<GrantRecord>().into_iter();
+        let grants = keys
+            .filter(|key| key.starts_with(&prefix))
+            .filter_map(|key| self.setting::<GrantRecord>(&key));
+        Standbys {
+            own: grants
+                .filter(|it| it.expires_at_ms.is_none())
+                .map(|it| it.group)
+                .collect(),
+            of_groups: self.remote_standby().into_iter().map(|it| it.group).collect(),
+        }
     }
 }

@@ -10,6 +10,7 @@
 //! `a_takeover_in_the_own_root_loses_no_write_at_standby_durability` and
 //! `a_witness_starts_no_takeover_that_loses_a_write_at_archive_durability`.
 
+use super::copy_safety::OwedCopy;
 use super::pending::Commit;
 use super::standby_progress::StandbyProgress;
 use super::{Catalog, Database, Group};
@@ -79,18 +80,29 @@ impl Catalog {
         let mut databases = self.all();
         databases.retain(|it| it.holds_name());
         let has_all = defect.is_none() && self.archives_at(Durability::Standby);
+        // The archive may lack a whole database that has the group's level.
+        let names_at = |level| {
+            let new = (**self.durability.load() == level).then(|| "any that were just created".to_owned());
+            let names = Vec::from_iter(self.names_at(level, &databases).into_iter().chain(new));
+            (!names.is_empty()).then(|| names.join(", and "))
+        };
         if let Some(standby) = self.remote_standby().filter(|_| !has_all)
             && self.replaced_by().is_none()
-            && let Some(names) = self.names_at(Durability::Standby, &databases)
+            && let Some(names) = names_at(Durability::Standby)
         {
+            let moved_in = self.settings::<OwedCopy>().first().map(|owed| {
+                let (name, keeper) = (&owed.name, &owed.kept_by);
+                format!("; if it lacks {name}, which has just moved here, then this archive or the standby {keeper} has all of it")
+            });
             return Some(format!(
                 "the log archive may lack acknowledged writes of the databases with the durability `standby` \
                  ({names}), and group \"{0}\" has a more complete copy; take over there, with `orion db promote \
-                 <database> --target-group {0}`",
-                standby.group
+                 <database> --target-group {0}`{1}",
+                standby.group,
+                moved_in.unwrap_or_default()
             ));
         }
-        let (defect, names) = defect.zip(self.names_at(Durability::Archive, &databases))?;
+        let (defect, names) = defect.zip(names_at(Durability::Archive))?;
         Some(format!(
             "the databases with the durability `archive` ({names}) may lose acknowledged writes, because {defect}"
         ))

@@ -132,8 +132,10 @@ impl Machine {
             EntryPayload::Blank => {
                 // A new term has begun, so the chunks of transactions from earlier terms will never be
                 // committed.
-                block_in_place_if(self.catalog.is_large(), || self.catalog.drop_parts());
-                self.catalog.pending.clear();
+                block_in_place_if(self.catalog.is_large(), || {
+                    self.catalog.drop_parts();
+                    self.catalog.begin_term();
+                });
                 Applied::Nothing
             }
             EntryPayload::Membership(membership) => {

@@ -11,6 +11,7 @@
 use super::{Catalog, Database, Group};
 use orion_api::admin::Durability;
 use orion_api::{DatabaseId, Version};
+use orion_core::entry::COPY_SAFETY_FORMAT;
 use orion_storage::base::Checkpoint;
 use orion_storage::overlay::{Pages, Snapshot};
 use parking_lot::Mutex;
@@ -169,6 +170,17 @@ impl Catalog {
     /// Whether a commit above `quorum` may have an index from `index` on.
     pub(super) fn has_awaited_commit_from(&self, index: u64) -> bool {
         self.pending.newest_index.load(Ordering::Relaxed) >= index.max(1)
+    }
+
+    /// Called when a term begins. Below level 7, nothing in the log tells a new leader what the standby has, and
+    /// a release of that level has shown all commits anyway.
+    pub(super) fn begin_term(&self) {
+        self.pending.clear();
+        if self.format_level() < COPY_SAFETY_FORMAT && self.has_awaited_commit_from(0) {
+            for database in self.all() {
+                database.set_last_commit(database.newest_commit().1.index, Durability::Quorum);
+            }
+        }
     }
 
     /// Finds the newest commit above `quorum` after the catalog has loaded a snapshot.

@@ -142,7 +142,7 @@ impl Placement {
         let offers = Vec::from_iter(fleet.known.lock().groups.iter().map(|it| it.durability));
         // INVARIANT: the rebalancer ends no standby in another root. Tested by
         // `the_rebalancer_leaves_a_database_with_a_standby_in_another_root`.
-        let own_standbys = catalog.own_standbys();
+        let own_standbys = catalog.with_own_standbys();
         let ends_standby = catalog.has_remote_standby()
             && offers
                 .iter()
@@ -159,7 +159,7 @@ impl Placement {
             let stays = self.is_pinned(hosted, &database)
                 || !offers.iter().all(|offered| needed.is_met_by(*offered))
                 || ends_standby
-                || own_standbys.contains_key(&database.id)
+                || own_standbys.contains(&database.id)
                 || manifests.contains_key(&database.id)
                 || rebalanced(&database, REST_MS).is_some()
                 || database.is_corrupt.load(Ordering::Relaxed);

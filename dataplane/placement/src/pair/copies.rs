@@ -16,7 +16,7 @@ use orion_core::entry::{CopyUpdate, FollowAction, Offer};
 use orion_core::follow::{Held, Wanted};
 use orion_core::transfer::{Batch, to_text};
 use orion_engine::node::{Hosted, Meant};
-use orion_group::group::copy_safety::KeptCopy;
+use orion_group::group::copy_safety::{Divergence, KeptCopy};
 use orion_group::group::pair::Holding;
 use orion_group::group::standby::Check;
 use orion_group::group::{Database, NameLocks, State};
@@ -127,6 +127,12 @@ impl Copies {
             (held.epoch, held.version, held.page_count) =
                 (copy.epoch.0, snapshot.version.0, snapshot.extent.page_count);
             (held.settings, held.is_damaged) = (copy.settings_hash(), self.is_damaged(&copy));
+            held.is_ahead = self
+                .hosted
+                .group
+                .catalog
+                .divergence(id)
+                .is_some_and(|it| it.is_held);
             held.usage = copy.usage_hash();
             held.is_leaving = copy.state() == State::Standby { is_leaving: true };
         }
@@ -523,6 +529,10 @@ impl Copies {
                 group.pages.bases.purge(id).await?;
                 group.pages.bases.destroy_key(id).await?;
             }
+            if group.catalog.divergence(id).is_some_and(|it| it.is_held) {
+                group.set_setting::<Divergence>(None, &key, None).await?;
+                super::divergence::report(&self.placement, &self.hosted);
+            }
             group.set_setting::<Holding>(None, &key, None).await?;
         }
         self.state.lock().gone.remove(&id);
@@ -535,6 +545,19 @@ impl Copies {
             self.release(holding.database, false).await?;
         }
         Ok(())
+    }
+
+    /// Gives up the copy of this name, if its database has left the source.
+    pub(super) async fn remove_left_behind(&self, name: &DatabaseName) -> Result<(), StepError> {
+        let (group, copy) = (
+            &self.hosted.group,
+            self.hosted.group.catalog.followed_named(name.as_str()),
+        );
+        let Some(copy) = copy.filter(|it| it.state() == State::Standby { is_leaving: true }) else {
+            return Ok(());
+        };
+        log(group, vec![step(copy.id, FollowAction::Remove(()))], None).await?;
+        self.release(copy.id, false).await
     }
 
     /// Gives up all copies.

@@ -366,10 +366,10 @@ impl Round<'_> {
         let (group, catalog) = (&self.hosted.group, &self.hosted.group.catalog);
         let is_arriving = catalog.moves.arrival_of(id).is_some();
         let (is_dropped, kept) = match catalog.get(id) {
-            _ if is_arriving || catalog.kept_copy(id).is_some() => return None,
+            Some(database) if database.is_dropped() => (true, None),
+            _ if held.is_ahead || is_arriving || catalog.kept_copy(id).is_some() => return None,
             // It has arrived just now, and is compared again.
             Some(database) if database.holds_name() => return None,
-            Some(database) if database.is_dropped() => (true, None),
             // A move keeps the last version. A takeover may have lost some.
             Some(moved) if held.is_leaving || moved.epoch != Epoch(held.epoch) => (false, None),
             Some(moved) => (false, Some(moved.published.load().version)),
@@ -400,6 +400,9 @@ impl Round<'_> {
         let (Some(database), Some(newest)) = (database.as_ref().filter(|it| it.holds_name()), newest) else {
             return self.removal(id, &known?.0).await;
         };
+        if known.is_some_and(|(held, _)| held.is_ahead) {
+            return None;
+        }
         let shared = known.and_then(|(held, _)| lost_after(held, database.kept_of(Epoch(held.epoch))));
         let update = |is_leaving, task| Update {
             database: Bytes::copy_from_slice(id.as_bytes()),

@@ -226,7 +226,7 @@ impl Poller<'_> {
         following()
     }
 
-    /// Logs a reply, or starts the work that it asks for. Returns the databases that it has updated.
+    /// Logs a reply, or starts the work that it asks for. Returns the databases to report.
     async fn apply(&self, reply: Reply) -> Result<Vec<DatabaseId>, StepError> {
         let group = &self.hosted.group;
         let (mut steps, mut bytes, mut applied, mut gone) = (Vec::new(), 0, Vec::new(), Vec::new());
@@ -237,6 +237,7 @@ impl Poller<'_> {
             if let Some(shared) = update.shared_version
                 && divergence::holds_copy(self.hosted, id, Version(shared)).await?
             {
+                applied.push(id);
                 continue;
             }
             match task {

@@ -52,7 +52,7 @@ use orion_api::admin::{
     DISTANCE_FORMAT, Durability, FollowSource, FollowedGroup, Pairing, RemoteSource, RemoteStandby,
     StandbyState, StartMove, Successor, TransferRequest,
 };
-use orion_api::{Code, DatabaseId, GroupName, NodeId};
+use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
 use orion_core::entry::{self, FollowAction, FollowProgress, FollowStep, Kind};
 use orion_core::error_chain;
 use orion_engine::node::Hosted;
@@ -387,6 +387,16 @@ impl Placement {
         };
         let set = hosted.group.set_setting(None, "", Some(&ending));
         set.await.map_err(|why| failed(&hosted, why))
+    }
+
+    /// Deletes the copy of a database that has left the source of `standby`, if there is one.
+    pub(super) async fn remove_left_behind(
+        self: &Arc<Self>,
+        standby: &Arc<Hosted>,
+        name: &DatabaseName,
+    ) -> Result<(), Error> {
+        let removed = copies::Copies::new(self, standby).remove_left_behind(name).await;
+        removed.map_err(|why| Error::new(Code::Unavailable, error_chain::text(&why)))
     }
 
     /// The standby of a group in another root.

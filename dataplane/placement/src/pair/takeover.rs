@@ -195,7 +195,7 @@ impl Placement {
                 .saturating_sub(target.group.follow_progress().complete_until_ms)
                 .div_ceil(1000);
             obstacles.push(Obstacle::forcible(format!(
-                "{why}; all {} databases of group \"{source}\" would be taken, and may lack the writes of the last {seconds} s",
+                "{why}; all {} databases of group \"{source}\" would be taken, and those below the durability `standby` may lack the writes of the last {seconds} s",
                 catalog.followed_count()
             )));
             obstacles.extend(

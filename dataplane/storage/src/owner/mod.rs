@@ -72,6 +72,7 @@ pub use owners::{follows, outcome};
 pub use retained::{Location, Retained};
 #[cfg(any(test, feature = "testing"))]
 pub use sequence::Added;
+pub use standbys::Standbys;
 pub use witness::{Renewal, Seen, Witness};
 
 /// A chain could not be read or extended.

@@ -1,74 +1,96 @@
 //! Records where a database that has changed its group has copies, because its new group does not know.
 //!
-//! | below `standbys/<id>/` | root | meaning |
+//! | object | root | meaning |
 //! |---|---|---|
-//! | `left-<epoch>` | the source's | These groups in other roots had a copy when the database left this epoch. |
-//! | `erased` | the source's | The database was erased. Its former groups tell their standbys. |
-//! | `whole-<epoch>` | a standby's | This standby has a whole copy of the epoch, so earlier copies are outdated. |
+//! | `standbys/<id>/left-<epoch>` | the source's | These groups had a standby of it when it left this epoch. |
+//! | `standbys/<id>/erased` | the source's | It was erased. Its former groups tell those standbys. |
+//! | `db/<id>/standbys/left-<epoch>` | the source's | This was the standby of the group that it left. |
+//! | `db/<id>/standbys/whole-<epoch>` | a standby's | This standby has a whole copy, so earlier ones are outdated. |
 //!
-//! The records outlive a purge, because an erasure can follow it.
+//! The first two outlive a purge, as such a standby does, because an erasure can follow.
 
 use super::{Chains, Error, record};
 use object_store::path::Path;
 use orion_api::{DatabaseId, Epoch, GroupName};
 use std::collections::BTreeSet;
 
-fn path(database: DatabaseId, name: &str) -> Path {
-    Path::from(format!("standbys/{database}/{name}"))
+/// The groups in other roots that may have a copy of a database.
+#[derive(Clone, Debug, Default)]
+pub struct Standbys {
+    /// The standbys of this database alone.
+    pub own: BTreeSet<GroupName>,
+    /// The standbys of whole groups.
+    pub of_groups: BTreeSet<GroupName>,
 }
 
-fn of_epoch(database: DatabaseId, kind: &str, epoch: Epoch) -> Path {
-    path(database, &format!("{kind}-{:020}", epoch.0))
+fn lasting(database: DatabaseId) -> Path {
+    Path::from(format!("standbys/{database}"))
+}
+
+fn until_purge(database: DatabaseId) -> Path {
+    Path::from(format!("db/{database}/standbys"))
+}
+
+fn of_epoch(folder: Path, kind: &str, epoch: Epoch) -> Path {
+    folder.join(format!("{kind}-{:020}", epoch.0))
+}
+
+/// A move that was given up may have recorded other groups. Each further record has one more suffix.
+fn next(path: &Path) -> Path {
+    Path::from(format!("{path}-next"))
 }
 
 impl Chains {
-    /// Records the groups that have a copy of a database that is about to leave `epoch`.
+    /// Records the standbys of a database that is about to leave `epoch`.
     pub async fn note_standbys(
         &self,
         database: DatabaseId,
         epoch: Epoch,
-        groups: BTreeSet<GroupName>,
+        all: Standbys,
     ) -> Result<(), Error> {
-        if groups.is_empty() {
-            return Ok(());
-        }
-        // A move that was given up may have recorded other groups. Each further record has one more suffix.
-        let mut path = of_epoch(database, "left", epoch);
-        while let Some(earlier) = record::put_once(self.store(), &path, &groups).await? {
-            if earlier.is_superset(&groups) {
-                break;
+        for (folder, groups) in [
+            (lasting(database), all.own),
+            (until_purge(database), all.of_groups),
+        ] {
+            let mut path = of_epoch(folder, "left", epoch);
+            while !groups.is_empty()
+                && let Some(earlier) = record::put_once(self.store(), &path, &groups).await?
+                && !earlier.is_superset(&groups)
+            {
+                path = next(&path);
             }
-            path = next(&path);
         }
         Ok(())
     }
 
-    /// The groups that had a copy of the database in an epoch before `epoch`.
-    pub async fn former_standbys(
-        &self,
-        database: DatabaseId,
-        epoch: Epoch,
-    ) -> Result<BTreeSet<GroupName>, Error> {
-        let mut all = BTreeSet::new();
-        for earlier in 1..epoch.0 {
-            let mut path = of_epoch(database, "left", Epoch(earlier));
-            while let Some(groups) = record::get::<BTreeSet<GroupName>>(self.store(), &path).await? {
-                all.extend(groups);
-                path = next(&path);
+    /// The standbys that a database has had before `epoch`.
+    pub async fn former_standbys(&self, database: DatabaseId, epoch: Epoch) -> Result<Standbys, Error> {
+        let read = async |folder: Path| {
+            let mut all = BTreeSet::new();
+            for earlier in 1..epoch.0 {
+                let mut path = of_epoch(folder.clone(), "left", Epoch(earlier));
+                while let Some(groups) = record::get::<BTreeSet<GroupName>>(self.store(), &path).await? {
+                    all.extend(groups);
+                    path = next(&path);
+                }
             }
-        }
-        Ok(all)
+            Ok::<_, Error>(all)
+        };
+        Ok(Standbys {
+            own: read(lasting(database)).await?,
+            of_groups: read(until_purge(database)).await?,
+        })
     }
 
-    /// Records that a database with former standbys was erased.
+    /// Records that a database which has had standbys of its own was erased.
     pub async fn note_erased(&self, database: DatabaseId) -> Result<(), Error> {
-        let path = path(database, "erased");
+        let path = lasting(database).join("erased");
         record::put_once(self.store(), &path, &true).await.map(drop)
     }
 
     /// Whether [`Chains::note_erased`] was called.
     pub async fn was_erased(&self, database: DatabaseId) -> Result<bool, Error> {
-        let found = record::get(self.store(), &path(database, "erased")).await?;
+        let found = record::get(self.store(), &lasting(database).join("erased")).await?;
         Ok(found.unwrap_or(false))
     }
 
@@ -79,16 +101,12 @@ impl Chains {
         epoch: Epoch,
         standby: &GroupName,
     ) -> Result<(), Error> {
-        let path = of_epoch(database, "whole", epoch);
+        let path = of_epoch(until_purge(database), "whole", epoch);
         record::put_once(self.store(), &path, standby).await.map(drop)
     }
 
     /// The group that [`Chains::note_whole_copy`] has recorded.
     pub async fn whole_copy(&self, database: DatabaseId, epoch: Epoch) -> Result<Option<GroupName>, Error> {
-        record::get(self.store(), &of_epoch(database, "whole", epoch)).await
+        record::get(self.store(), &of_epoch(until_purge(database), "whole", epoch)).await
     }
-}
-
-fn next(path: &Path) -> Path {
-    Path::from(format!("{path}-next"))
 }

@@ -7,6 +7,7 @@ use crate::roots::to;
 use crate::site::{Root, Site, eventually, name, output, until};
 use orion_api::Value;
 use orion_api::admin::{Fleet, Group, StandbyState};
+use orion_core::clock::now_ms;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
@@ -133,6 +134,74 @@ async fn a_failback_keeps_the_database_in_both_clouds() {
     pair.dr.db("verify app").await.expect("sound");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_is_left_behind_is_stale_and_accepts_no_token() {
+    let (first, second) = tokio::join!(Root::new(), Root::new());
+    let token = "the-long-admin-token";
+    let auth = format!("auth: {{tokens: [{{token: {token}, admin: true}}]}}\n");
+    let site = async |root: &Root, group| root.site_with(group, 1, &auth, Some(token.to_owned())).await;
+    let (us, eu, us_dr, mut eu_dr) = tokio::join!(
+        site(&first, "us"),
+        site(&first, "eu"),
+        site(&second, "us-dr"),
+        site(&second, "eu-dr")
+    );
+    let with_token = format!(" --target-token {token}");
+    tokio::join!(follow(&us, &us_dr, &with_token), follow(&eu, &eu_dr, &with_token));
+    us.create("app", 3).await;
+    has_rows(&us_dr, "app", 3).await;
+    eu_dr.kill();
+    us.db(&format!("move app {}{with_token}", to(&eu)))
+        .await
+        .expect("moved");
+    caught_up(&us_dr).await;
+
+    let refused = us_dr
+        .sql("app", COUNT)
+        .await
+        .expect_err("it hears of no revocation");
+    assert!(
+        refused.to_string().contains("gets no further changes"),
+        "{refused}"
+    );
+    let standbys = async || {
+        us_dr
+            .admin()
+            .list_standbys(&name("app"))
+            .await
+            .expect("listed")
+            .standbys
+    };
+    assert_eq!(
+        (standbys().await[0].state, standbys().await[0].lag_ms),
+        (StandbyState::Stale, None)
+    );
+    us_dr
+        .db("refresh-standby app --target-group us-dr --remove")
+        .await
+        .expect("removed");
+    assert_eq!(standbys().await, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_names_the_standby_for_a_database_that_the_archive_lacks() {
+    let mut pair = Pair::start((1, 1), |_| "archive: {interval_ms: 60000}\n".to_owned()).await;
+    follow_at_standby_level(&pair.us, &pair.dr).await;
+    pair.us.create("new", 5).await;
+    pair.us.destroy();
+    let refused = recover(&pair.us, &[]).await.expect_err("the standby has more");
+    assert!(
+        refused.contains("group \"dr\" has a more complete copy"),
+        "{refused}"
+    );
+    recover(&pair.us, &["--force"]).await.expect("recovered");
+    pair.us.start().await;
+    pair.dr
+        .until("it holds its copy", reports("keeps its more complete copy"))
+        .await;
+    assert_eq!(pair.dr.sql("new", COUNT).await.expect("read"), Value::Integer(5));
+}
+
 /// `us` has lost its disks, and its archive lacks 5 of the 6 rows that `dr` has.
 async fn lose_unarchived_rows(level: &str) -> Pair {
     let mut pair = Pair::start((1, 1), |_| String::new()).await;
@@ -157,12 +226,12 @@ async fn a_recovery_names_the_standby_which_keeps_what_a_forced_one_loses() {
     let mut pair = lose_unarchived_rows("standby").await;
     let refused = recover(&pair.us, &[]).await.expect_err("the standby has more");
     assert!(
-        refused.contains("(app), and group \"dr\" has a more complete copy"),
+        refused.contains("(app, and any that were just created), and group \"dr\" has a more complete copy"),
         "{refused}"
     );
     let report = recover(&pair.us, &["--force"]).await.expect("recovered");
     assert!(
-        report.contains("MAY LOSE") && report.contains("(app)"),
+        report.contains("MAY LOSE") && report.contains("(app, "),
         "{report}"
     );
     pair.us.start().await;
@@ -172,6 +241,7 @@ async fn a_recovery_names_the_standby_which_keeps_what_a_forced_one_loses() {
         .until("it holds its copy", reports("keeps its more complete copy"))
         .await;
     assert_eq!(held.following[0].state, StandbyState::Failed);
+    assert_eq!(pair.dr.sql("app", COUNT).await.expect("read"), Value::Integer(6));
     assert_eq!(pair.us.sql("app", COUNT).await.expect("read"), Value::Integer(1));
     let refused = pair.dr.db("promote app --target-group dr --force").await;
     assert!(
@@ -188,6 +258,14 @@ async fn a_recovery_names_the_standby_which_keeps_what_a_forced_one_loses() {
         .await
         .expect("imported");
     pair.us.owns("rescued", 6).await;
+    let (other, now) = (
+        async || pair.dr.admin().list_standbys(&name("rescued")).await,
+        Some(now_ms()),
+    );
+    until("the other copy stays fresh", other, |it| {
+        it.standbys[0].complete_until_ms > now
+    })
+    .await;
 
     follow(&pair.us, &pair.dr, " --discard").await;
     pair.us.owns("app", 1).await;
@@ -233,7 +311,7 @@ async fn a_manual_takeover_in_the_own_root_names_the_standby() {
         .expect("forced");
     let may_lose = eu.took_over().await.may_lose;
     assert!(
-        may_lose.as_ref().is_some_and(|it| it.contains("(app)")),
+        may_lose.as_ref().is_some_and(|it| it.contains("(app, ")),
         "{may_lose:?}"
     );
 }

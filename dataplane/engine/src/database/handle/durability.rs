@@ -38,7 +38,8 @@ impl Database {
             if Box::pin(followed).await.is_err() {
                 self.check_leads()?;
                 return refused(
-                    "its durability is `standby`, and the standby is unreachable or still copying it",
+                    "its durability is `standby`, and the standby is unreachable, is still copying it, or has a problem \
+                     that `orion db groups get` shows",
                 );
             }
         }

@@ -41,6 +41,7 @@ impl Database {
             && let Some(mut reader) = self.readers.take()
         {
             reader.backend.set_sees(sees);
+            reader.backend.begin_unit();
             let run = |connection: &mut Connection| resume(connection, &mut work);
             let progress = run_inline(&mut reader.connection, &reader.backend, until, run);
             let version = reader.backend.read_version();
@@ -64,6 +65,7 @@ impl Database {
             runs_on.get_or_init(|| std::thread::current().id());
             let result = readers.take_or_open(tables.as_ref()).map(|mut reader| {
                 reader.backend.set_sees(sees);
+                reader.backend.begin_unit();
                 let is_awaited = || !reply.is_closed();
                 let run = |connection: &mut Connection| {
                     (reader.backend).run(connection, work.time(), |it| resume(it, &mut work))

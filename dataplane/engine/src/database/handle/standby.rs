@@ -65,10 +65,22 @@ impl Readable {
         if options.read_policy.is_linearizable() {
             return Err(self.refusal());
         }
+        let catalog = &self.group.catalog;
+        let left_behind = || (self.replayed.is_none()).then(|| catalog.why_left_behind(&self.entry))?;
+        // INVARIANT: a copy that hears of no revocation accepts no token. Tested by
+        // `a_copy_that_is_left_behind_is_stale_and_accepts_no_token`.
+        if catalog
+            .following()
+            .is_some_and(|it| it.group.profile.requires_tokens)
+            && let Some(why) = left_behind()
+        {
+            return Err(Error::new(Code::Moved, why));
+        }
         let staleness = || {
             let Some((source, follower)) = &self.replayed else {
                 return match self.group.follow_progress().complete_until_ms {
                     0 => Duration::MAX,
+                    _ if left_behind().is_some() => Duration::MAX,
                     at_ms => Duration::from_millis(now_ms().saturating_sub(at_ms)),
                 };
             };

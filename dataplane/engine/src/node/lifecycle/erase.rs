@@ -43,8 +43,8 @@ impl Node {
             Some(record) => record,
             None => hosted.record_erasure(id).await?,
         };
-        let mut standbys = hosted.chains.former_standbys(id, database.epoch).await?;
-        if !standbys.is_empty() {
+        let former = hosted.chains.former_standbys(id, database.epoch).await?;
+        if !former.own.is_empty() {
             hosted.chains.note_erased(id).await?;
         }
         fail::fail_point!("lifecycle::before_erase");
@@ -64,9 +64,19 @@ impl Node {
         tracing::info!(database = %database.name, %id, "erased a database");
         let mut remains = self.remains(hosted, &database, &record, coverage);
         let present = group.catalog.standbys_of(id);
-        standbys.retain(|standby| !present.contains(standby));
-        let of_standbys = hosted.remainder_at_standby(id).await.into_iter();
-        let of_standbys = of_standbys.chain(standbys.iter().map(remainder_at_former_standby));
+        let of_standbys = (hosted.remainder_at_standby(id).await.into_iter())
+            .chain(
+                former
+                    .own
+                    .difference(&present.own)
+                    .map(remainder_at_former_standby),
+            )
+            .chain(
+                former
+                    .of_groups
+                    .difference(&present.of_groups)
+                    .map(remainder_at_former_pair),
+            );
         remains.splice(..0, of_standbys);
         Ok(Erasure {
             database: database.name.clone(),
@@ -182,17 +192,27 @@ impl Node {
     }
 }
 
-fn remainder_at_former_standby(standby: &GroupName) -> Remainder {
-    let message = format!(
-        "It had a standby in group {standby} before it changed its group. A standby of this database alone erases \
-         itself at its next refresh, if the former group still runs; `orion db standbys` there shows whether it has. \
-         The root of a whole group's standby keeps the key, and the changes for the retention period of its log archive."
-    );
+fn at_standby(message: String) -> Remainder {
     Remainder {
         kind: RemainderKind::Standby,
         message,
         until_ms: None,
     }
+}
+
+fn remainder_at_former_standby(standby: &GroupName) -> Remainder {
+    at_standby(format!(
+        "It had a standby in group {standby} before it changed its group. That standby erases itself at its next \
+         refresh, if the former group still runs. Check with `orion db standbys` there."
+    ))
+}
+
+fn remainder_at_former_pair(standby: &GroupName) -> Remainder {
+    at_standby(format!(
+        "It was in a group whose standby is group {standby}. That group's root may keep its key, and keeps its \
+         changes for the retention period of the log archive. If `orion db standbys` there still lists the database, \
+         delete that copy with `orion db refresh-standby --remove`."
+    ))
 }
 
 impl Hosted {
@@ -204,11 +224,7 @@ impl Hosted {
             "The standby in group {standby} has not confirmed the erasure yet. It erases its copy when it is connected \
              again. A takeover before that would bring the database back."
         );
-        told.await.err().map(|_| Remainder {
-            kind: RemainderKind::Standby,
-            message,
-            until_ms: None,
-        })
+        told.await.err().map(|_| at_standby(message))
     }
 
     fn in_log_until_ms(&self, erasure: &ErasureRecord) -> u64 {

@@ -846,7 +846,12 @@ async fn a_recovered_group_equals_the_original() {
                 false => None,
             };
             let version = database.published.load().version;
-            let keys = (database.token_keys.load_full(), database.policy());
+            // At `quorum`, a recovery marks each database as one that may have lost writes.
+            let policy = match database.holds_name() {
+                true => database.policy().with_lossy_epoch(database.epoch.next()),
+                false => database.policy(),
+            };
+            let keys = (database.token_keys.load_full(), policy);
             expected.push((database.id, database.name.clone(), version, keys, sum));
         }
         expected.sort_by_key(|(id, ..)| *id);
