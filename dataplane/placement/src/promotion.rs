@@ -134,6 +134,7 @@ impl Placement {
                 return Ok(started);
             }
             let target = self.hosted(&request.target_group)?;
+            super::pair::await_own_copies(&target).await;
             let copy = target.group.catalog.followed_named(name.as_str());
             if let Some(copy) = copy.filter(|it| request.database_id.is_none_or(|id| id == it.id)) {
                 return self.promote_followed(&target, (&copy, id), request).await;

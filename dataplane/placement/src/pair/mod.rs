@@ -41,7 +41,8 @@ pub(super) use feed::Feed;
 pub(super) use follow::run as follow;
 pub(super) use lease::{await_terms, run as keep_lease};
 pub(super) use replacement::{
-    check_has_copy, has_replacements, keep_copy, owe_copy, release_copy, run as settle_replacements,
+    await_own_copies, check_has_copy, has_replacements, keep_copy, owe_copy, release_copy,
+    run as settle_replacements,
 };
 
 use super::copy::Remote;

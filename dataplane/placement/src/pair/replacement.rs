@@ -10,8 +10,8 @@
 //! In a failback, the source is itself the target's standby. It then turns its own last version into the copy
 //! (`copies.rs`). Each standby knows the other from its source's description, and names it in a takeover.
 //!
-//! INVARIANT: at the durability `standby`, one of the two standbys has every acknowledged write at all times. The
-//! target acknowledges none until its own standby is whole. Tested by
+//! INVARIANT: at the durability `standby`, one of the two standbys has every acknowledged write at all times.
+//! The target acknowledges none until its own standby is whole. Tested by
 //! `a_move_between_paired_groups_always_leaves_a_copy_in_the_other_cloud` and
 //! `a_failback_keeps_the_database_in_both_clouds`.
 
@@ -38,6 +38,9 @@ const PAUSE: [Duration; 2] = [Duration::from_millis(20), Duration::from_secs(60)
 
 /// How long a move, whose writes are paused, waits for the target's standby to hear of it.
 const TELL_STANDBY: Duration = Duration::from_secs(1);
+
+/// How long a takeover waits for the copies of databases that have just left this group.
+const OWN_COPIES: Duration = Duration::from_secs(12);
 
 /// At the source, before the fence: arranges that a copy stays, if the target has a standby to replace it.
 pub(crate) async fn keep_copy(
@@ -112,6 +115,30 @@ pub(crate) async fn release_copy(
     Ok(())
 }
 
+/// Waits until this group has made the copies of the databases that have just moved from it to its source. It
+/// can log no copy once its takeover has begun.
+pub(crate) async fn await_own_copies(standby: &Hosted) {
+    let (group, catalog) = (&standby.group, &standby.group.catalog);
+    let is_missing = |id: DatabaseId| {
+        let kept = catalog.kept_copy(id).filter(|it| it.kept_by == group.name);
+        let has_left = |kept: KeptCopy| {
+            catalog
+                .get(id)
+                .is_some_and(|it| it.epoch == kept.epoch && it.has_left())
+        };
+        kept.is_some_and(has_left) && catalog.followed(id).is_none()
+    };
+    let is_done = || {
+        let mut ids = catalog
+            .setting_names::<KeptCopy>()
+            .into_iter()
+            .filter_map(|id| id.parse().ok());
+        catalog.remote_takeover().is_some() || !ids.any(is_missing)
+    };
+    // A copy that cannot be made must not prevent the takeover of the others.
+    let _ = timeout(OWN_COPIES, group.wait_applied(is_done)).await;
+}
+
 /// Refuses the promotion of a database that has arrived at this standby's source, and is not copied yet.
 pub(crate) fn check_has_copy(standby: &Hosted, name: &DatabaseName) -> Result<(), Error> {
     let catalog = &standby.group.catalog;
@@ -127,9 +154,7 @@ pub(crate) fn check_has_copy(standby: &Hosted, name: &DatabaseName) -> Result<()
 /// Why `standby` does not have a database that has just moved.
 pub(super) fn not_copied(standby: &GroupName, keeper: &GroupName) -> String {
     match standby == keeper {
-        true => {
-            "it has just moved away from this group, which is still making its copy; try again".to_owned()
-        }
+        true => "it has just moved away from this group, which has not been able to make its copy".to_owned(),
         false => format!(
             "it has just moved, and this standby has no whole copy yet; group \"{keeper}\" has a more complete copy, so \
              promote it there"

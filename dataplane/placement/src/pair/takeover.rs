@@ -444,6 +444,7 @@ impl<'a> Watch<'a> {
                 Obstacle::join(&obstacles)
             )));
         }
+        super::await_own_copies(self.hosted).await;
         let record = new_record(OperationId::new_v4(), self.hosted, following);
         // After a failure, the next round tries again.
         let _ = self.placement.record_takeover(self.hosted, &record).await;

@@ -122,8 +122,10 @@ async fn a_failback_keeps_the_database_in_both_clouds() {
         .expect("moved");
     pair.us.destroy();
     pair.roots[0].delete_bucket().await;
-    let promote = async || pair.dr.db("promote app --target-group dr --force").await;
-    eventually("it is promoted", promote).await;
+    pair.dr
+        .db("promote app --target-group dr --force")
+        .await
+        .expect("promoted");
     pair.dr.took_over().await;
     pair.dr
         .db("groups set-durability dr quorum")
