@@ -5,7 +5,7 @@
 //! ([`orion_storage::owner`]), so at most one group serves a database of a given name.
 
 use super::moves::Destination;
-use super::{Database, Group};
+use super::{Database, Group, State};
 use arc_swap::ArcSwap;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, future};
@@ -71,7 +71,19 @@ impl Groups {
         let all = self.all.load();
         let named = all.iter().flat_map(|group| group.catalog.named(name));
         let last = named.max_by_key(|database| database.recency())?;
-        let destination = last.destination.load_full()?;
+        let recorded = last.destination.load_full()?;
+        // The database may have moved on from a group that is gone, to the source of a standby on this node.
+        let followed = all.iter().find_map(|group| {
+            let following = group
+                .catalog
+                .following()
+                .filter(|it| it.group.name != recorded.group)?;
+            let copy = group.catalog.followed(last.id)?;
+            let is_later =
+                copy.epoch > last.epoch.next() && copy.state() == State::Standby { is_leaving: false };
+            is_later.then(|| Arc::new(following.as_destination()))
+        });
+        let destination = followed.unwrap_or(recorded);
         self.is_elsewhere(&destination).then_some((last.id, destination))
     }
 

@@ -3,6 +3,7 @@
 //!
 //! `pair` in `orion-placement` describes the protocol.
 
+use super::moves::Destination;
 use super::standby::{Profile, TakeoverRecord};
 use super::standby_progress::Followed;
 use super::{Catalog, ObjectKey, Setting};
@@ -10,6 +11,7 @@ use orion_api::admin::{
     DEFAULT_MAX_STALENESS_MS, Durability, FailoverSettings, OperationStatus, RemoteSource, Successor,
 };
 use orion_api::{DatabaseId, DatabaseName, Epoch, GroupName};
+use orion_core::entry::Endpoint;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -115,12 +117,24 @@ pub struct Following {
     pub own: Successor,
     /// An administrator has removed the source, and the copies are being deleted.
     pub is_ending: bool,
-    /// This group first gives up what the source lacks: its own databases if it was replaced, and copies that are
-    /// ahead of the source.
+    /// This group first gives up what the source lacks: its own databases if it was replaced, and copies that
+    /// are ahead of the source.
     pub discards: bool,
 }
 
 impl Following {
+    /// The source, as the place to which clients are forwarded.
+    pub(super) fn as_destination(&self) -> Destination {
+        Destination {
+            group: self.group.name.clone(),
+            endpoint: Some(Endpoint {
+                url: self.source.url.clone(),
+                ca: self.source.ca.clone(),
+                in_other_root: true,
+            }),
+        }
+    }
+
     /// How to reach the source after so many failures. Its URLs take turns.
     pub fn source_after(&self, failures: usize) -> RemoteSource {
         let mut source = self.source.clone();
