@@ -56,7 +56,12 @@ impl Model {
             restorable_from_ms: (created.created_at_ms + 1)
                 .next_multiple_of(1000)
                 .max(now_ms() + 1),
-            has_wrong_times: false,
+            // A branch continues the times of its parent's base.
+            has_wrong_times: (created.parent.as_ref()).is_some_and(|parent| {
+                self.databases
+                    .iter()
+                    .any(|it| it.id == parent.id && it.has_wrong_times)
+            }),
             ledger: Arc::new(ledger),
             labels: created.controls.labels,
             durability: created.durability,
