@@ -231,8 +231,8 @@ spec:
                     x-kubernetes-list-type: atomic
                   force:
                     description: |-
-                      With `policy: Recover`: recover even if the log archive may lack writes that a database's durability covers.
-                      This also skips the check that the old members are gone.
+                      With `policy: Recover`: recover even if the log archive may lack writes that a database's durability
+                      covers. This also skips the check that the old members are gone.
                     type: boolean
                   policy:
                     default: New

@@ -21,8 +21,8 @@ pub struct Bootstrap {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), inner(length(min = 1, max = 253)))]
     pub drop_lost: Vec<String>,
-    /// With `policy: Recover`: recover even if the log archive may lack writes that a database's durability covers.
-    /// This also skips the check that the old members are gone.
+    /// With `policy: Recover`: recover even if the log archive may lack writes that a database's durability
+    /// covers. This also skips the check that the old members are gone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }

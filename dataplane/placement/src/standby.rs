@@ -60,7 +60,8 @@ impl Placement {
         })
     }
 
-    /// Removes the declaration of a standby, or a copy that a move has left behind. This node must lead `group`.
+    /// Removes the declaration of a standby, or a copy that a move has left behind. This node must lead
+    /// `group`.
     pub fn remove_standby<'a>(
         self: &'a std::sync::Arc<Self>,
         name: &'a DatabaseName,

@@ -50,7 +50,8 @@ const SUCCESSORS_MAX: usize = 4;
 /// LIMIT: the epochs in other roots that a lookup skips to find the group that a database has left.
 const FOREIGN_EPOCHS_MAX: usize = 16;
 
-/// A group that forwards to another root relays every request, which casts doubt on its route only this often.
+/// A group that forwards to another root relays every request, which casts doubt on its route only this
+/// often.
 const FORWARDER_RECHECK: Duration = Duration::from_secs(60);
 
 /// Whose budget pays for a lookup that finds nothing new.
@@ -347,7 +348,8 @@ impl Directory {
         self.limited(asker, read).await
     }
 
-    /// The last owner in this root of a database that is in another one. A standby of it may never have had any.
+    /// The last owner in this root of a database that is in another one. A standby of it may never have had
+    /// any.
     async fn last_owner_before(&self, foreign: &Owner) -> Result<Option<Owner>, owner::Error> {
         for epoch in (1..foreign.epoch.0).rev().take(FOREIGN_EPOCHS_MAX) {
             let owner = self.chains.owner_in(foreign.database, Epoch(epoch)).await?;

@@ -105,8 +105,8 @@ impl Transaction<'_> {
         &self.connection.options().clock
     }
 
-    /// The time before which a row has been kept for `kept_ms`, and may be deleted. While the clocks disagree,
-    /// it precedes all rows.
+    /// The time before which a row has been kept for `kept_ms`, and may be deleted. While the clocks
+    /// disagree, it precedes all rows.
     pub fn expired_before_ms(&self, kept_ms: i64) -> i64 {
         let agreed_ms = self.clock().agreed_ms();
         agreed_ms.map_or(i64::MIN, |now_ms| now_ms.cast_signed() - kept_ms)

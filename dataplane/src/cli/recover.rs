@@ -73,9 +73,9 @@ pub(super) struct Options {
     /// Without this option nothing is changed.
     #[arg(long)]
     group_is_lost: bool,
-    /// Skip the safety checks: recover even if an old member may be alive, the data directory has a log, or the
-    /// archive may lack writes that a database's durability covers. Those writes are lost, and so are writes that
-    /// only the old members have or that they acknowledge later.
+    /// Skip the safety checks: recover even if an old member may be alive, the data directory has a log, or
+    /// the archive may lack writes that a database's durability covers. Those writes are lost, and so are
+    /// writes that only the old members have or that they acknowledge later.
     #[arg(long, requires = "group_is_lost")]
     force: bool,
     /// Give up this database if the object store no longer has its pages. May be repeated. A lost database

@@ -46,8 +46,8 @@ impl Selection {
     }
 }
 
-/// Whether a request has failed because its database was dropped after it was listed. "Not found" alone does not
-/// show that, since the database may have moved to other servers.
+/// Whether a request has failed because its database was dropped after it was listed. "Not found" alone does
+/// not show that, since the database may have moved to other servers.
 pub(super) async fn was_dropped(client: &Client, name: &DatabaseName, error: Option<&Error>) -> bool {
     if error.and_then(Error::code) != Some(Code::DatabaseNotFound) {
         return false;

@@ -268,7 +268,8 @@ async fn every_node_forwards_to_a_database_in_another_root() {
     );
     assert_eq!(b.database("app").await.group.as_str(), "far");
 
-    // The source frees the name when it deletes its pages. A node that has never seen the database still finds it.
+    // The source frees the name when it deletes its pages. A node that has never seen the database still
+    // finds it.
     let chains = root.chains();
     let released = chains.release_name(&name("app"), id, uuid::Uuid::new_v4()).await;
     released.expect("released");

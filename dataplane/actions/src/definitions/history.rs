@@ -8,7 +8,8 @@ const VERSION_BITS: u32 = 48;
 
 /// The last restore in place of a database, and its last recovery or takeover that may have lost writes.
 ///
-/// It is stored as one integer. The low bits are the restore's version, and the bits above them the epoch of the loss.
+/// It is stored as one integer. The low bits are the restore's version, and the bits above them the epoch of
+/// the loss.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct History(u64);

@@ -1,7 +1,7 @@
 //! A [`Ttl`] deletes the rows of a table some time after the time in one of their columns. Its name is the table's.
 //!
-//! INVARIANT: a row expires only if its value is a plausible time in the definition's format. A value in another
-//! unit or from another epoch would look decades old, and so would a placeholder for "never"
+//! INVARIANT: a row expires only if its value is a plausible time in the definition's format. A value in
+//! another unit or from another epoch would look decades old, and so would a placeholder for "never"
 //! (`only_rows_with_a_time_that_has_passed_expire`).
 
 use super::{Row, job};
@@ -20,12 +20,12 @@ const BATCH_ROWS: u32 = 1000;
 /// A look for the next row to expire covers this time, so that an index on the column bounds it.
 const HORIZON_MS: i64 = 24 * 3600 * 1000;
 
-/// The plausible numbers, as seconds: the years 2000 to 2286. Julian days, dates such as 20270104, seconds since
-/// 2001 and times in another unit all lie outside.
+/// The plausible numbers, as seconds: the years 2000 to 2286. Julian days, dates such as 20270104, seconds
+/// since 2001 and times in another unit all lie outside.
 const NUMBER_SECONDS: Range<i64> = 946_684_800..10_000_000_000;
 
-/// The start of 1981, which is the earliest plausible text. Programs write an unset time as the start of their
-/// calendar, in the year 1, 1601, 1753, 1899, 1900, 1970 or 1980.
+/// The start of 1981, which is the earliest plausible text. Programs write an unset time as the start of
+/// their calendar, in the year 1, 1601, 1753, 1899, 1900, 1970 or 1980.
 const TEXT_SECONDS_MIN: i64 = 347_155_200;
 
 /// LIMIT: the values that a new definition is checked against.
@@ -158,8 +158,9 @@ pub(super) fn check(row: &Row, transaction: &mut Transaction<'_>) -> Result<(), 
     }
 }
 
-/// Counts the rows that are kept because their value is not a plausible time. NULL, 0 and -1 mean "never", and do
-/// not count. Returns `None` if the table is missing, the token may not read it, or the count takes too long.
+/// Counts the rows that are kept because their value is not a plausible time. NULL, 0 and -1 mean "never",
+/// and do not count. Returns `None` if the table is missing, the token may not read it, or the count takes
+/// too long.
 pub(super) fn kept_rows(row: &Row, transaction: &mut Transaction<'_>) -> Option<i64> {
     let Terms {
         table,

@@ -6,8 +6,8 @@
 //! INVARIANT: the archive has a saga before its first step, and its turn before its first compensation. Tested by
 //! `transfers_keep_their_sum_through_kills_moves_and_a_takeover`.
 //!
-//! INVARIANT: a step is skipped only if its database is known to be dropped. A database that is merely not found
-//! may live on other servers. Tested by `a_saga_skips_only_a_database_that_was_dropped`.
+//! INVARIANT: a step is skipped only if its database is known to be dropped. A database that is merely not
+//! found may live on other servers. Tested by `a_saga_skips_only_a_database_that_was_dropped`.
 
 use super::{Definition, KEPT_MS, Saga, State, Step, job};
 use crate::calls::Call;
@@ -153,8 +153,9 @@ async fn check_dropped(
     Err(Error::new(Code::DatabaseNotFound, message))
 }
 
-/// Whether a database without an owner chain was purged. The chain of its name outlasts a purge. A standby that
-/// was removed leaves the same traces, but only in a root that the saga's home has come to from another one.
+/// Whether a database without an owner chain was purged. The chain of its name outlasts a purge. A standby
+/// that was removed leaves the same traces, but only in a root that the saga's home has come to from another
+/// one.
 async fn was_purged(
     chains: &Chains,
     home: &Database,

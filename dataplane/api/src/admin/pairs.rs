@@ -64,8 +64,8 @@ pub struct FollowSource {
     /// Additional CA certificates (PEM) that the source trusts for `url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// Gives up the writes that this group has and the source lacks: the databases of a replaced group, and the
-    /// copies that are ahead of a recovered source.
+    /// Gives up the writes that this group has and the source lacks: the databases of a replaced group, and
+    /// the copies that are ahead of a recovered source.
     #[serde(default)]
     pub discard: bool,
 }

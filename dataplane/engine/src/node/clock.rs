@@ -45,7 +45,8 @@ fn last_logged_ms(options: &Options) -> Option<u64> {
     newest.as_millis().try_into().ok()
 }
 
-/// Continues the clock from `saved`. It saves at once, because the log is about to get the wall clock's times.
+/// Continues the clock from `saved`. It saves at once, because the log is about to get the wall clock's
+/// times.
 pub(super) fn resume(options: &Options, clock: &CheckedClock, saved: Option<Saved>) {
     if let Some(saved) = saved {
         clock.resume(saved);

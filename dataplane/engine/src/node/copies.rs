@@ -13,8 +13,8 @@ use orion_storage::overlay::Walk;
 pub const IDLE_REFRESH_MS: u64 = 30_000;
 
 impl Node {
-    /// Like [`Node::copy`], for a standby's copy that its source no longer updates. It may have writes that exist
-    /// nowhere else.
+    /// Like [`Node::copy`], for a standby's copy that its source no longer updates. It may have writes that
+    /// exist nowhere else.
     pub fn copy_of_standby(&self, name: &str) -> Option<(Walk, u64)> {
         if self.groups.find(name).is_some() {
             return None;

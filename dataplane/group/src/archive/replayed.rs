@@ -58,7 +58,8 @@ pub enum End {
 }
 
 impl Replayed {
-    /// The acknowledged writes that this state may lack although their durability covers them, and where they are.
+    /// The acknowledged writes that this state may lack although their durability covers them, and where they
+    /// are.
     pub fn missing_writes(&self) -> Option<String> {
         self.state
             .catalog()

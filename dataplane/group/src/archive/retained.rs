@@ -54,11 +54,12 @@ async fn copy_all(from: &Store, to: &Store, prefix: &Path) -> Result<(), Error> 
     copy_each(from, to, paths).await
 }
 
-/// Deletes the objects below `prefix` of a group that has ended, except for `stays`, and returns their number.
-/// `copy` is the folder of the retained copy, if those objects need one.
+/// Deletes the objects below `prefix` of a group that has ended, except for `stays`, and returns their
+/// number. `copy` is the folder of the retained copy, if those objects need one.
 ///
 /// INVARIANT: an object is deleted only once its copy has been seen or written, because the listing from
-/// which the copy was made may have lacked it. Tested by `an_object_that_the_copy_lacks_is_copied_before_it_goes`.
+/// which the copy was made may have lacked it. Tested by
+/// `an_object_that_the_copy_lacks_is_copied_before_it_goes`.
 pub async fn delete_originals(
     store: &Store,
     prefix: &Path,

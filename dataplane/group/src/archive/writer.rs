@@ -669,8 +669,8 @@ impl Archiver {
             return Ok(());
         }
         if lead.bytes == 0 {
-            // The snapshot follows this entry, so that it has a new index and the newest object has no data. If
-            // the proposal is lost, the next poll repeats it.
+            // The snapshot follows this entry, so that it has a new index and the newest object has no data.
+            // If the proposal is lost, the next poll repeats it.
             let _ = self.group.propose(Proposal::new(Kind::Heartbeat(())), |_| ());
             return Ok(());
         }

@@ -1,7 +1,7 @@
 //! The settings that keep a standby in another root from giving up a copy too early. Since level 7.
 //!
-//! In a move, the source has a [`KeptCopy`] and the target an [`OwedCopy`], until the target's standby has the
-//! database. A standby has a [`Divergence`] for each copy with versions that its source has lost.
+//! In a move, the source has a [`KeptCopy`] and the target an [`OwedCopy`], until the target's standby has
+//! the database. A standby has a [`Divergence`] for each copy with versions that its source has lost.
 //! `pair/replacement.rs` in `orion-placement` describes the protocol.
 
 use super::copies::GrantRecord;
@@ -39,8 +39,8 @@ impl Setting for KeptCopy {
     const KIND: &str = "_kept_copies";
 }
 
-/// At the target of a move: the source waits to hear that this group's standby has the database. Its name is the
-/// id of the move.
+/// At the target of a move: the source waits to hear that this group's standby has the database. Its name is
+/// the id of the move.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwedCopy {
     /// The id of the database.
@@ -135,8 +135,8 @@ impl Catalog {
         owed.chain(kept).collect()
     }
 
-    /// The databases that have standbys of their own in other roots. Such a standby does not follow its database
-    /// to another group.
+    /// The databases that have standbys of their own in other roots. Such a standby does not follow its
+    /// database to another group.
     pub fn with_own_standbys(&self) -> BTreeSet<DatabaseId> {
         let grants = self.settings::<GrantRecord>().into_iter();
         grants

@@ -100,7 +100,8 @@ pub struct Database {
     pub stored_below: AtomicU64,
     /// The index and the durability of its newest commit. See [`Database::newest_commit`].
     pub(super) last_commit: AtomicU64,
-    /// On the leader: the version after the newest one that the group's standby in another root has confirmed.
+    /// On the leader: the version after the newest one that the group's standby in another root has
+    /// confirmed.
     pub(super) standby_below: AtomicU64,
     /// On the leader: whether that standby follows its commits, and is not copying it.
     pub(super) is_followed: AtomicBool,

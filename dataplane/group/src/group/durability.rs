@@ -5,9 +5,9 @@
 //! see the database's *durable version* meanwhile (`pending.rs`).
 //!
 //! INVARIANT: a commit above `quorum` also waits for every place that may take over by itself. At `standby`,
-//! that is the archive if the group has automatic failover in its own root (see also `levels.rs`). At `archive`, it is the standby of
-//! a witnessed pair, unless the witness has recorded that the source is ahead. Tested by
-//! `a_takeover_in_the_own_root_loses_no_write_at_standby_durability` and
+//! that is the archive if the group has automatic failover in its own root (see also `levels.rs`). At
+//! `archive`, it is the standby of a witnessed pair, unless the witness has recorded that the source is
+//! ahead. Tested by `a_takeover_in_the_own_root_loses_no_write_at_standby_durability` and
 //! `a_witness_starts_no_takeover_that_loses_a_write_at_archive_durability`.
 
 use super::copy_safety::OwedCopy;
@@ -43,7 +43,8 @@ pub(super) struct Waits {
 }
 
 impl Catalog {
-    /// Where a write to the database must be before it is acknowledged. For a copy, that is its source's level.
+    /// Where a write to the database must be before it is acknowledged. For a copy, that is its source's
+    /// level.
     pub fn durability_of(&self, database: &Database) -> Durability {
         let own = database.policy().durability();
         own.unwrap_or_else(|| match database.is_standby() {
@@ -74,8 +75,9 @@ impl Catalog {
         (!names.is_empty()).then(|| names.join(", ") + &more)
     }
 
-    /// For a catalog that was replayed from the archive: the acknowledged writes that it may lack although their
-    /// durability covers them, and where they are. `defect` is the gap or the damage at which the replay ended.
+    /// For a catalog that was replayed from the archive: the acknowledged writes that it may lack although
+    /// their durability covers them, and where they are. `defect` is the gap or the damage at which the
+    /// replay ended.
     pub fn missing_from_archive(&self, defect: Option<&str>) -> Option<String> {
         let mut databases = self.all();
         databases.retain(|it| it.holds_name());
@@ -108,8 +110,8 @@ impl Catalog {
         ))
     }
 
-    /// For a catalog that was replayed from the archive: records in the policy of a recovered database whether it
-    /// may lack acknowledged writes.
+    /// For a catalog that was replayed from the archive: records in the policy of a recovered database
+    /// whether it may lack acknowledged writes.
     pub(crate) fn note_recovered(&self, database: &Database, defect: Option<&str>) {
         let is_complete = defect.is_none() && self.archives_at(self.durability_of(database));
         if !is_complete && self.format_level() >= orion_core::entry::COPY_SAFETY_FORMAT {
@@ -161,7 +163,8 @@ impl Group {
         !self.has_archive() || confirmed.max(self.archived_below()) > index
     }
 
-    /// A recovery judges by the archived settings, so commits wait as before until the archive has the change.
+    /// A recovery judges by the archived settings, so commits wait as before until the archive has the
+    /// change.
     fn waits_for_archive_at(&self, level: Durability) -> bool {
         let ended_at = self.catalog.archive_level_ended_at();
         self.catalog.archives_at(level) || (ended_at > 0 && !self.archive_has(ended_at))
@@ -180,7 +183,8 @@ impl Group {
         }
     }
 
-    /// A level that was raised after a commit does not apply to that commit, which may be acknowledged already.
+    /// A level that was raised after a commit does not apply to that commit, which may be acknowledged
+    /// already.
     fn level_of(&self, database: &Database, commit: Commit) -> Durability {
         match commit.level {
             Durability::Quorum => Durability::Quorum,
@@ -247,8 +251,8 @@ impl Group {
         newest
     }
 
-    /// On the leader: waits until everything that is applied now about the database has reached its level. That
-    /// includes its creation, its settings and its drop.
+    /// On the leader: waits until everything that is applied now about the database has reached its level.
+    /// That includes its creation, its settings and its drop.
     pub async fn wait_until_changes_are_durable(&self, database: &Database) {
         let index = self.applied_index().0;
         self.catalog.touch(database.id);

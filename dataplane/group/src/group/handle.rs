@@ -101,7 +101,8 @@ pub struct Group {
     pub reads_format: u32,
     /// Lets the archiver hold back materializations.
     pub fencing: FencingCheck,
-    /// The bases of large commits whose merge is wanted or running on this leader (`materialize/clone_chain.rs`).
+    /// The bases of large commits whose merge is wanted or running on this leader
+    /// (`materialize/clone_chain.rs`).
     pub(crate) deep_bases: parking_lot::Mutex<HashMap<DatabaseId, orion_api::Epoch>>,
     /// Databases whose bases this node may have written to after their purge, with the time of the last such
     /// write (`materialize/orphans.rs`).

@@ -1,7 +1,8 @@
 //! Tracks whether a group has databases at the durability `archive`.
 //!
-//! If it has, its commits at `standby` wait for the archive too. Otherwise neither the archive nor the standby would
-//! have all covered writes after a loss of the group's disks, and no recovery or takeover would be safe.
+//! If it has, its commits at `standby` wait for the archive too. Otherwise neither the archive nor the
+//! standby would have all covered writes after a loss of the group's disks, and no recovery or takeover would
+//! be safe.
 
 use super::{Catalog, Database};
 use orion_api::DatabaseId;

@@ -5,8 +5,8 @@
 //! only if it has kept that one, or if the newest is durable. Otherwise a strong read has to wait.
 //!
 //! INVARIANT: the durable version never goes back, and includes every acknowledged write. A new leader cannot
-//! know what its predecessor has acknowledged, so it keeps versions only from its own first commit on. Tested by
-//! `strong_reads_see_the_durable_version_while_the_standby_is_down`.
+//! know what its predecessor has acknowledged, so it keeps versions only from its own first commit on. Tested
+//! by `strong_reads_see_the_durable_version_while_the_standby_is_down`.
 
 use super::{Catalog, Database, Group};
 use orion_api::admin::Durability;
@@ -29,7 +29,8 @@ const LEVEL_BITS: u32 = 2;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Commit {
     pub(super) version: Version,
-    /// The entry's index. 0 for a commit at `quorum` that a snapshot covers, or for a version from another group.
+    /// The entry's index. 0 for a commit at `quorum` that a snapshot covers, or for a version from another
+    /// group.
     pub(super) index: u64,
     /// The database's level at that entry.
     pub(super) level: Durability,
@@ -99,12 +100,14 @@ impl Database {
             .is_multiple_of(1 << LEVEL_BITS)
     }
 
-    /// The level at which its newest commit was made. For a copy, that is the source's level at the last update.
+    /// The level at which its newest commit was made. For a copy, that is the source's level at the last
+    /// update.
     pub fn committed_level(&self) -> Durability {
         self.newest_commit().1.level
     }
 
-    /// The newest version. While a commit is being applied, the index and the level may already be that commit's.
+    /// The newest version. While a commit is being applied, the index and the level may already be that
+    /// commit's.
     pub(super) fn newest_commit(&self) -> (Arc<Snapshot>, Commit) {
         let snapshot = self.published.load_full();
         let packed = self.last_commit.load(Ordering::Acquire);
@@ -133,7 +136,8 @@ impl Catalog {
             return database.set_last_commit(index, level);
         }
         self.pending.newest_index.store(index, Ordering::Relaxed);
-        // The client of a transaction across databases learns of its commit without waiting for the resolution.
+        // The client of a transaction across databases learns of its commit without waiting for the
+        // resolution.
         if level.is_quorum() || database.prepared().is_some() {
             self.forget_pending(database);
         } else if self.pending.is_keeping.load(Ordering::Relaxed) {
@@ -172,8 +176,8 @@ impl Catalog {
         self.pending.newest_index.load(Ordering::Relaxed) >= index.max(1)
     }
 
-    /// Called when a term begins. Below level 7, nothing in the log tells a new leader what the standby has, and
-    /// a release of that level has shown all commits anyway.
+    /// Called when a term begins. Below level 7, nothing in the log tells a new leader what the standby has,
+    /// and a release of that level has shown all commits anyway.
     pub(super) fn begin_term(&self) {
         self.pending.clear();
         if self.format_level() < COPY_SAFETY_FORMAT && self.has_awaited_commit_from(0) {

@@ -90,7 +90,8 @@ pub struct RemoteTakeover {
     pub is_decided: bool,
     /// Whether no lease stops the source.
     pub is_separate: bool,
-    /// The lowest durability whose acknowledged writes are all here, if that is below `standby`. Since level 7.
+    /// The lowest durability whose acknowledged writes are all here, if that is below `standby`. Since level
+    /// 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete_from: Option<Durability>,
 }

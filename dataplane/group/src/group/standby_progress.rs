@@ -17,7 +17,8 @@ use tokio::time::Instant;
 /// A standby that has not asked for changes for this long counts as absent. An idle one asks every second.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
-/// How long a change waits for an absent standby before it is refused. That covers an election in either group.
+/// How long a change waits for an absent standby before it is refused. That covers an election in either
+/// group.
 pub const STANDBY_WAIT: Duration = Duration::from_secs(3);
 
 /// The standby has had every commit before this index. Its name is empty. Since level 7.
@@ -119,7 +120,8 @@ impl Group {
         self.note_progress();
     }
 
-    /// Whether the standby has what the entries up to `index` have done to the group's settings and to a database.
+    /// Whether the standby has what the entries up to `index` have done to the group's settings and to a
+    /// database.
     pub(super) fn standby_has(&self, database: DatabaseId, index: u64) -> bool {
         let progress = &self.waits.standby;
         let newest = progress.newest.lock();
@@ -127,7 +129,8 @@ impl Group {
             || (newest.below > index && !newest.except.contains(&database))
     }
 
-    /// Waits until the standby has the group's present settings, and the present state of a database if one is given.
+    /// Waits until the standby has the group's present settings, and the present state of a database if one
+    /// is given.
     pub async fn wait_for_standby(&self, database: Option<DatabaseId>) {
         let (id, index) = (database.unwrap_or(Database::VIEWS), self.applied_index().0);
         self.catalog.touch(id);
@@ -179,11 +182,11 @@ impl Group {
         self.waits.standby.wants_ahead.notified().await;
     }
 
-    /// Whether the next record at the witness must say that the source is ahead. `was_ahead` is what the present
-    /// record says.
+    /// Whether the next record at the witness must say that the source is ahead. `was_ahead` is what the
+    /// present record says.
     ///
-    /// INVARIANT: the mark goes only after the standby has everything that was acknowledged under it, also by an
-    /// earlier leader.
+    /// INVARIANT: the mark goes only after the standby has everything that was acknowledged under it, also by
+    /// an earlier leader.
     pub fn must_be_ahead(&self, was_ahead: bool) -> bool {
         let complete_below = self.waits.standby.complete_below.load(Ordering::Acquire);
         self.with_ahead(|ahead| {

@@ -24,8 +24,8 @@ impl Catalog {
         }
     }
 
-    /// Touches the database of the command at `index`, and notes its level. Publishing a version touches a database
-    /// by itself.
+    /// Touches the database of the command at `index`, and notes its level. Publishing a version touches a
+    /// database by itself.
     pub(super) fn touch_for(&self, kind: &Kind, index: u64) {
         let id = match kind {
             Kind::Create(create) => &create.database,

@@ -4,11 +4,12 @@
 //! 1. From [`MERGE_FROM`] bases with unmerged tables, a commit asks the scheduler for a merge when it ends.
 //! 2. The next commit clones a new checkpoint, which has the merged tables.
 //!
-//! A clone cannot take over a running merge, so a commit cancels it. Commits without a pause between them would
-//! never let one finish. From [`WAIT_FROM`] bases, a commit therefore waits for the merge, but only briefly.
+//! A clone cannot take over a running merge, so a commit cancels it. Commits without a pause between them
+//! would never let one finish. From [`WAIT_FROM`] bases, a commit therefore waits for the merge, but only
+//! briefly.
 //!
-//! INVARIANT: the requests of a commit do not grow with the number of earlier ones, apart from one base for each
-//! run of the merges' size tiers. Tested by `the_requests_of_large_commits_in_a_row_do_not_grow`.
+//! INVARIANT: the requests of a commit do not grow with the number of earlier ones, apart from one base for
+//! each run of the merges' size tiers. Tested by `the_requests_of_large_commits_in_a_row_do_not_grow`.
 
 use super::job::replace_checkpoint;
 use crate::group::{Database, Group};
@@ -54,8 +55,9 @@ pub(super) async fn throttle(group: &Group, database: &Database) -> Depth {
     depth
 }
 
-/// Step 2, if a merge has shortened the chain. The caller holds the database's `writing_base`, and has ended its
-/// merge. `before` is the result of [`throttle`]. Returns the depth of the checkpoint that the log now names.
+/// Step 2, if a merge has shortened the chain. The caller holds the database's `writing_base`, and has ended
+/// its merge. `before` is the result of [`throttle`]. Returns the depth of the checkpoint that the log now
+/// names.
 pub(super) async fn adopt_merge(group: &Arc<Group>, database: &Arc<Database>, before: Depth) -> usize {
     let depth = match before.at_checkpoint >= MERGE_FROM {
         true => depth(group, database).await,

@@ -1,8 +1,8 @@
 //! Finds the server for a request about one of the databases that have had a name.
 //!
-//! Those databases may be in different groups, so the name's present holder cannot answer for all of them. The
-//! owner chain names the group of most. A purge deletes that chain, a chain does not name the heir of a group that
-//! has ended, and no chain has times, so the fleet's listing decides the rest.
+//! Those databases may be in different groups, so the name's present holder cannot answer for all of them.
+//! The owner chain names the group of most. A purge deletes that chain, a chain does not name the heir of a
+//! group that has ended, and no chain has times, so the fleet's listing decides the rest.
 //!
 //! INVARIANT: a database that an unreachable group may have is not reported as missing. Tested by
 //! `an_earlier_database_of_a_name_is_found_in_its_own_group`.

@@ -46,7 +46,8 @@ const RETRY_AFTER: [Duration; 2] = [Duration::from_millis(250), Duration::from_s
 /// because the target of the move may be in this root.
 const SWEEP: Duration = Duration::from_secs(30);
 
-/// How long the copy of a departing database waits for the end of its move, and the pause after it has failed.
+/// How long the copy of a departing database waits for the end of its move, and the pause after it has
+/// failed.
 const ADOPT_WAIT: Duration = Duration::from_secs(2);
 
 /// The pulls and cleanups of one standby.
@@ -276,7 +277,8 @@ impl Copies {
         Ok(log(&self.hosted.group, steps, None).await?)
     }
 
-    /// Keeps turning the databases that move from this group to its source into copies, also if the source is lost.
+    /// Keeps turning the databases that move from this group to its source into copies, also if the source is
+    /// lost.
     pub(super) async fn adopt_departures(&self) {
         let (group, catalog) = (&self.hosted.group, &self.hosted.group.catalog);
         let mut changes = catalog.placement_changes();
@@ -301,8 +303,8 @@ impl Copies {
         }
     }
 
-    /// Makes a copy from this group's own last version of a database that has just moved to the source. Returns
-    /// whether it has. The caller holds the lock of the name.
+    /// Makes a copy from this group's own last version of a database that has just moved to the source.
+    /// Returns whether it has. The caller holds the lock of the name.
     async fn adopt(&self, id: DatabaseId) -> Result<bool, StepError> {
         let (group, catalog) = (&self.hosted.group, &self.hosted.group.catalog);
         let kept = catalog.kept_copy(id).filter(|it| it.kept_by == group.name);

@@ -1,7 +1,8 @@
 //! What a standby does when its copy has versions that the source has lost, in a recovery or a takeover.
 //!
 //! If the durability `standby` has covered those versions, the copy is *held*: it stays as it is, until an
-//! administrator promotes or discards it. Any other copy follows the source again, and the standby reports that.
+//! administrator promotes or discards it. Any other copy follows the source again, and the standby reports
+//! that.
 //!
 //! INVARIANT: no copy goes back silently, and none loses a covered write without an administrator. Tested by
 //! `a_recovery_names_the_standby_which_keeps_what_a_forced_one_loses` and
@@ -16,7 +17,8 @@ use orion_core::clock::now_ms;
 use orion_engine::node::Hosted;
 use orion_group::group::copy_safety::Divergence;
 
-/// Records that the source has a copy's history only up to `shared_version`. Returns whether the copy is held.
+/// Records that the source has a copy's history only up to `shared_version`. Returns whether the copy is
+/// held.
 pub(super) async fn holds_copy(
     hosted: &Hosted,
     id: DatabaseId,

@@ -87,8 +87,8 @@ impl Feed {
             .or(of_witness.map(|why| shortened(format!("the witness cannot be used: {why}"))))
     }
 
-    /// Waits until the standby would not take over this database by itself. At the durability `standby`, it then
-    /// has the fenced version too.
+    /// Waits until the standby would not take over this database by itself. At the durability `standby`, it
+    /// then has the fenced version too.
     ///
     /// INVARIANT: a witnessed source releases a database only after this. Otherwise the move's target and
     /// the standby could both serve it. Tested by `a_database_that_is_leaving_is_taken_over_only_by_force`.
@@ -106,8 +106,8 @@ impl Feed {
     }
 }
 
-/// The last version that a copy shares with its source, if the copy has later ones. The source has `kept` of the
-/// copy's epoch, or all of it.
+/// The last version that a copy shares with its source, if the copy has later ones. The source has `kept` of
+/// the copy's epoch, or all of it.
 fn lost_after(held: &Held, kept: Option<Version>) -> Option<u64> {
     kept.map(|it| it.0).filter(|kept| *kept < held.version)
 }
@@ -374,7 +374,8 @@ impl Round<'_> {
             Some(moved) if held.is_leaving || moved.epoch != Epoch(held.epoch) => (false, None),
             Some(moved) => (false, Some(moved.published.load().version)),
             None if group.incarnation == GroupHistory::First.incarnation() => (true, None),
-            // A database that a recovery has lost still has its owner. After a failure, a later session asks again.
+            // A database that a recovery has lost still has its owner. After a failure, a later session asks
+            // again.
             None => match timeout(READ_TIMEOUT, self.hosted.chains.current(id))
                 .await
                 .ok()?

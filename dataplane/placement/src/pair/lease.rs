@@ -157,10 +157,11 @@ pub(super) async fn note_replaced(group: &Group, successor: &Successor) -> Resul
     Ok(())
 }
 
-/// Waits briefly until the witness or the standby has the terms that the settings ask for, if they ask for any.
+/// Waits briefly until the witness or the standby has the terms that the settings ask for, if they ask for
+/// any.
 ///
-/// INVARIANT: no write is acknowledged under earlier terms after this, because new terms void the lease. Tested by
-/// `a_standby_that_is_too_far_behind_waits_for_a_person`.
+/// INVARIANT: no write is acknowledged under earlier terms after this, because new terms void the lease.
+/// Tested by `a_standby_that_is_too_far_behind_waits_for_a_person`.
 pub(crate) async fn await_terms(hosted: &Hosted) {
     let group = &hosted.group;
     let is_renewed = || match (

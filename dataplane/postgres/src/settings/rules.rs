@@ -1,7 +1,7 @@
 //! Which values a setting can have.
 //!
-//! INVARIANT: a setting takes effect, cannot change a result, or is refused. A name that is not listed here is
-//! refused, unless it has a dot, as an application's own settings do
+//! INVARIANT: a setting takes effect, cannot change a result, or is refused. A name that is not listed here
+//! is refused, unless it has a dot, as an application's own settings do
 //! (`a_setting_that_would_change_results_is_refused`).
 
 use super::{DIALECT, ISOLATION, LOCK_TIMEOUT, READ_ONLY, STATEMENT_TIMEOUT, TIME_ZONE, level, switch};
@@ -43,8 +43,8 @@ pub(super) const DEFAULT_ONLY: [(&str, &str); 11] = [
     ("transform_null_equals", "off"),
 ];
 
-/// Settings that are only stored. A `*` stands for any text. They concern PostgreSQL's plans, resources, messages
-/// and idle connections, or features that are refused where a statement uses them.
+/// Settings that are only stored. A `*` stands for any text. They concern PostgreSQL's plans, resources,
+/// messages and idle connections, or features that are refused where a statement uses them.
 const INERT: &str = "application_name backend_flush_after check_function_bodies client_connection_check_interval \
     client_min_messages commit_* compute_query_id constraint_exclusion *_cost cursor_tuple_fraction deadlock_timeout \
     debug_* default_statistics_target default_tablespace default_text_search_config default_toast_compression \

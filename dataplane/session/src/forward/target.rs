@@ -1,7 +1,7 @@
 //! A [`Target`] is another group that requests are relayed to.
 //!
-//! A paused or hung server still accepts connections, and a request may rightly take minutes. So a request that
-//! waits makes sure that its target still answers a probe. All requests to one target share the probes.
+//! A paused or hung server still accepts connections, and a request may rightly take minutes. So a request
+//! that waits makes sure that its target still answers a probe. All requests to one target share the probes.
 
 use axum::body::Body;
 use http::{Request, Response};
@@ -34,8 +34,9 @@ impl Target {
 
     /// Sends a request once.
     ///
-    /// INVARIANT: a request does not outlast its target's silence by more than a few seconds, so that it can go to
-    /// the group that has taken over. Tested by `a_request_does_not_wait_for_a_paused_group_across_its_takeover`.
+    /// INVARIANT: a request does not outlast its target's silence by more than a few seconds, so that it can
+    /// go to the group that has taken over. Tested by
+    /// `a_request_does_not_wait_for_a_paused_group_across_its_takeover`.
     pub(super) async fn send(&self, request: Request<Body>) -> Result<Response<Body>, client::Error> {
         tokio::select! {
             biased;
@@ -56,8 +57,8 @@ impl Target {
         }
     }
 
-    /// Any reply counts as a sign of life. So does a refused connection, because a server that is shutting down
-    /// still completes its requests.
+    /// Any reply counts as a sign of life. So does a refused connection, because a server that is shutting
+    /// down still completes its requests.
     async fn is_silent(&self) -> bool {
         let mut probed = self.probed.lock().await;
         if let Some((_, is_silent)) = probed.filter(|(at, _)| at.elapsed() < PROBE_INTERVAL) {

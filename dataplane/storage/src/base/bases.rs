@@ -267,7 +267,8 @@ impl Bases {
     }
 
     /// Like [`Bases::checkpoints`], with a time in Unix milliseconds by which each existed. That is the end of
-    /// the second of its creation, because a manifest records whole seconds. Deletions may rely on the result.
+    /// the second of its creation, because a manifest records whole seconds. Deletions may rely on the
+    /// result.
     pub async fn dated_checkpoints(
         &self,
         database: DatabaseId,

@@ -8,7 +8,8 @@
 //! While it is ahead of the wall clock, it runs at half speed. Tested by
 //! `a_base_is_written_and_merged_after_a_clock_was_ahead`.
 //!
-//! LIMIT: garbage collection does not follow the base, so a base whose clock is ahead keeps its garbage longer.
+//! LIMIT: garbage collection does not follow the base, so a base whose clock is ahead keeps its garbage
+//! longer.
 
 use chrono::{DateTime, Utc};
 use futures::future::BoxFuture;

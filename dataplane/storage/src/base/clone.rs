@@ -18,8 +18,8 @@ use std::ops::Bound;
 
 type Keys = (Bound<Bytes>, Bound<Bytes>);
 
-/// The number of bases that a base's unmerged tables belong to. A clone costs about five requests for each, and
-/// a cold read may search a table of each.
+/// The number of bases that a base's unmerged tables belong to. A clone costs about five requests for each,
+/// and a cold read may search a table of each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Depth {
     /// At a checkpoint.

@@ -97,7 +97,8 @@ impl Bases {
             BTreeSet::new(),
         );
         loop {
-            // A clone tends to have a higher number than its source, and its deletion spares the source a marker.
+            // A clone tends to have a higher number than its source, and its deletion spares the source a
+            // marker.
             for base in found.into_iter().rev() {
                 if self.delete_unless_pinned(database, base).await? {
                     gone.insert(base);
@@ -122,8 +123,8 @@ impl Bases {
         Ok(())
     }
 
-    /// Looks at a database's objects again. Deletes what is left of the bases that are `gone`, and returns the
-    /// other bases.
+    /// Looks at a database's objects again. Deletes what is left of the bases that are `gone`, and returns
+    /// the other bases.
     async fn delete_remains(
         &self,
         database: DatabaseId,
@@ -175,12 +176,14 @@ impl Bases {
         Ok(true)
     }
 
-    /// Destroys the key of a database that has neither an owner chain nor a base, and deletes its last record.
+    /// Destroys the key of a database that has neither an owner chain nor a base, and deletes its last
+    /// record.
     async fn finish_purge(&self, database: DatabaseId) -> Result<(), Error> {
         if self.chains().current(database).await?.is_some() {
             return Ok(());
         }
-        // An earlier release has deleted the record with the owner chain. Without it, an empty listing would pass.
+        // An earlier release has deleted the record with the owner chain. Without it, an empty listing would
+        // pass.
         self.note_shared(database, BTreeSet::new()).await?;
         if self.has_bases(database).await? {
             return Ok(());

@@ -105,8 +105,8 @@ impl Chains {
 
     /// The owner, or `None` if there never was one or the database was purged. Three requests.
     ///
-    /// INVARIANT: a read of the next epoch confirms the listing, because deletions depend on the result. Tested
-    /// by `no_incomplete_listing_costs_a_live_database_anything`.
+    /// INVARIANT: a read of the next epoch confirms the listing, because deletions depend on the result.
+    /// Tested by `no_incomplete_listing_costs_a_live_database_anything`.
     pub async fn current(&self, database: DatabaseId) -> Result<Option<Owner>, Error> {
         self.owners(database).last().await
     }

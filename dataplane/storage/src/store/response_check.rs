@@ -1,7 +1,8 @@
 //! Checks that HTTP responses really come from the object store. The `object_store` crate relies on the
 //! status alone. It treats any 404 as a missing object, and any 200 as a list, which is empty if the body is
-//! not a list. [`Checking`] creates HTTP clients that turn such responses into errors ([`Doubt`]). The clients
-//! also pass the `Date` of each response to the node's second clock, which therefore costs no request.
+//! not a list. [`Checking`] creates HTTP clients that turn such responses into errors ([`Doubt`]). The
+//! clients also pass the `Date` of each response to the node's second clock, which therefore costs no
+//! request.
 //!
 //! INVARIANT: only the store itself can report that an object is missing, or what a prefix contains. A
 //! briefly missing bucket or a proxy's own page counts as an outage. Trusting them could stop nodes, leave

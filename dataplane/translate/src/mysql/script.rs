@@ -41,7 +41,8 @@ pub(super) fn variable(lexeme: &[u8]) -> String {
     }
 }
 
-/// Fails if the comments between two lexemes set a variable for the statement. Other hints only concern the plan.
+/// Fails if the comments between two lexemes set a variable for the statement. Other hints only concern the
+/// plan.
 fn check_hints(blank: &[u8]) -> Result<()> {
     let hints = blank.windows(3).position(|it| it == b"/*+");
     match hints.is_some_and(|at| {

@@ -95,8 +95,8 @@ impl Database {
 
     /// Must be called before a client gets the result of a read of `version`.
     ///
-    /// INVARIANT: a strong read shows no write that a loss could take although the database's level covers that
-    /// loss. Tested by `no_reader_sees_a_write_before_it_is_durable`.
+    /// INVARIANT: a strong read shows no write that a loss could take although the database's level covers
+    /// that loss. Tested by `no_reader_sees_a_write_before_it_is_durable`.
     pub(in crate::database) async fn wait_to_show(
         &self,
         version: Version,

@@ -21,11 +21,12 @@ const RETRY: Duration = Duration::from_millis(2);
 const DROP_WAIT: Duration = Duration::from_secs(10);
 
 impl Database {
-    /// Waits until no transaction is prepared, and refuses further ones until the result is dropped. Returns `None`
-    /// if a transaction stays undecided.
+    /// Waits until no transaction is prepared, and refuses further ones until the result is dropped. Returns
+    /// `None` if a transaction stays undecided.
     ///
-    /// INVARIANT: a drop follows the outcome of a prepared transaction. The other databases may have committed
-    /// theirs, and an undrop would lack this part. Tested by `a_drop_waits_for_a_prepared_transaction`.
+    /// INVARIANT: a drop follows the outcome of a prepared transaction. The other databases may have
+    /// committed theirs, and an undrop would lack this part. Tested by
+    /// `a_drop_waits_for_a_prepared_transaction`.
     pub(crate) async fn settle_for_drop(&self) -> Option<impl Sized + use<'_>> {
         let refusal = self.queue.refuse_prepares();
         let settled = async {

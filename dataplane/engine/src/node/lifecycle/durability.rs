@@ -55,8 +55,8 @@ impl Hosted {
 
     /// Waits until the creation or the drop of a database has reached its level.
     ///
-    /// INVARIANT: a loss that the level covers undoes no acknowledged create, import, branch or drop. Tested by
-    /// `creates_and_drops_wait_for_the_level_and_revocations_report_it`.
+    /// INVARIANT: a loss that the level covers undoes no acknowledged create, import, branch or drop. Tested
+    /// by `creates_and_drops_wait_for_the_level_and_revocations_report_it`.
     pub async fn wait_for_level(&self, id: DatabaseId) -> Result<(), LifecycleError> {
         let Some(database) = self.above_quorum(id) else {
             return Ok(());
@@ -73,15 +73,16 @@ impl Hosted {
         Ok(())
     }
 
-    /// For a change that must act at once: waits briefly for the database's level, and says if it was not reached.
+    /// For a change that must act at once: waits briefly for the database's level, and says if it was not
+    /// reached.
     pub async fn report_level(&self, id: DatabaseId) -> Option<String> {
         let database = self.above_quorum(id)?;
         let durable = timeout(STANDBY_WAIT, self.group.wait_until_changes_are_durable(&database));
         durable.await.err().map(|_| self.shortfall(&database))
     }
 
-    /// Waits briefly until the archive and the standby know of a level that was raised. A recovery and a takeover
-    /// decide by it which writes they must not lose. Returns whether both do.
+    /// Waits briefly until the archive and the standby know of a level that was raised. A recovery and a
+    /// takeover decide by it which writes they must not lose. Returns whether both do.
     pub async fn announce_level(&self, database: Option<DatabaseId>) -> bool {
         let at_standby = async {
             !self.group.catalog.has_remote_standby()

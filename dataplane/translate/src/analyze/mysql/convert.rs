@@ -93,8 +93,8 @@ fn refusal(from: Type, to: Type) -> Error {
 }
 
 impl Analyzer<'_> {
-    /// Gives the operands of IN, BETWEEN or CASE one collation. MySQL chooses it for all of them together, and
-    /// not for each pair.
+    /// Gives the operands of IN, BETWEEN or CASE one collation. MySQL chooses it for all of them together,
+    /// and not for each pair.
     pub(in crate::analyze) fn share_collation(&self, value: &mut Typed, others: &mut [Typed]) {
         if !self.is_mysql() || value.ty.class() != Class::Text {
             return;
