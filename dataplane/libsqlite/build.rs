@@ -26,13 +26,18 @@ const OPTIONS: &str = "-DSQLITE_DEFAULT_FOREIGN_KEYS=1 -DSQLITE_DEFAULT_MEMSTATU
 /// A text, how often the source has it, and what is added after it. `src/head.c` has the macros.
 type Addition = (&'static str, usize, &'static str);
 
-const USES_OF_TABLES: [Addition; 5] = [
+/// The codes are `USES_TABLE`, `MAY_DELETE` and `BUILDS_INDEX` of `src/lib.rs`.
+const USES_OF_TABLES: [Addition; 6] = [
+    (
+        "\n  if( sqlite3AuthCheck(pParse, SQLITE_REINDEX, pIndex->zName, 0,\n      db->aDb[iDb].zDbSName ) ){\n    return;\n  }",
+        1,
+        " ASK(102, pTab);",
+    ),
     (
         "\n  sqlite3VtabMakeWritable(pParse, pTab);",
         1,
         " ASK(101, pTab);",
     ),
-    // The codes are `USES_TABLE` and `MAY_DELETE` of `src/lib.rs`.
     (
         "\n      pFrom->pSTab = pTab = sqlite3LocateTableItem(pParse, 0, pFrom);",
         1,

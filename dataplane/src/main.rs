@@ -2,9 +2,8 @@
 
 use std::process::ExitCode;
 
-// Many threads allocate and free pages and replies; glibc's allocator keeps too much of it.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: orion_heap::Allocator = orion_heap::Allocator;
 
 fn main() -> ExitCode {
     orion::cli::main()

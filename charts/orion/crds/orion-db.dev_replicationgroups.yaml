@@ -972,6 +972,17 @@ spec:
                   rule: "[has(self.credentialsSecret), has(self.workloadIdentity), self.url.startsWith('file:')].filter(x, x).size() == 1"
                 - message: "objectStore.endpoint: is required with workloadIdentity on Azure, to name the account; write https://<account>.blob.core.windows.net"
                   rule: "!self.url.startsWith('az:') || !has(self.workloadIdentity) || has(self.endpoint)"
+              outbound:
+                description: Settings for the requests to identity providers and to the receivers of webhooks.
+                properties:
+                  caBundle:
+                    description: CA certificates in PEM format, which the nodes trust in addition to the system's.
+                    maxLength: 65536
+                    pattern: "-----BEGIN CERTIFICATE-----"
+                    type: string
+                required:
+                - caBundle
+                type: object
               overlay:
                 default: {}
                 description: Limits for committed pages that are not yet in the object store.

@@ -170,6 +170,15 @@ pub struct Webhooks {
     pub urls: Vec<String>,
 }
 
+/// Settings for the requests to identity providers and to the receivers of webhooks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Outbound {
+    /// CA certificates in PEM format, which the nodes trust in addition to the system's.
+    #[schemars(length(max = 65536), regex(pattern = "-----BEGIN CERTIFICATE-----"))]
+    pub ca_bundle: String,
+}
+
 fn peer_urls(_: &mut SchemaGenerator) -> Schema {
     url_prefixes("peerUrls: each must be an http:// or https:// URL without a user or a query")
 }

@@ -10,8 +10,8 @@ mod store;
 
 pub use distance::{Durability, Timings};
 pub use features::{
-    Audit, Buckets, Dialect, Encryption, IdentityProvider, Insights, Mcp, Protocols, TemplateRule, Traces,
-    Webhooks,
+    Audit, Buckets, Dialect, Encryption, IdentityProvider, Insights, Mcp, Outbound, Protocols, TemplateRule,
+    Traces, Webhooks,
 };
 pub use fleet::{Fleet, Rebalance};
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
@@ -213,6 +213,9 @@ pub struct ReplicationGroupSpec {
     /// Settings for the webhooks of the group's databases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub webhooks: Option<Webhooks>,
+    /// Settings for the requests to identity providers and to the receivers of webhooks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outbound: Option<Outbound>,
     /// How updates are rolled out.
     #[serde(default)]
     pub update: Update,

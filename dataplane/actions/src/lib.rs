@@ -14,6 +14,7 @@ mod definitions;
 mod keeper;
 mod live;
 pub mod locks;
+mod metrics;
 pub mod notifications;
 mod request;
 mod rows;
@@ -21,6 +22,8 @@ mod sagas;
 mod statements;
 mod transactions;
 mod watch;
+
+pub use metrics::Metrics;
 
 use axum::Router;
 use orion_api::{Code, Kind};
@@ -57,19 +60,22 @@ pub struct Parts {
     pub subscribers: Arc<Permits>,
     /// The prefixes under which a webhook's URL must lie.
     pub webhook_urls: Vec<Url>,
+    /// Sends webhooks.
+    pub outbound: orion_session::outbound::Outbound,
     /// Ends all streams and background work.
     pub stop: CancellationToken,
 }
 
 /// The actions of a node.
 pub struct Server {
+    /// What they have done.
+    pub metrics: Arc<Metrics>,
     parts: Parts,
     node: Weak<Node>,
     databases: Arc<Databases>,
     chains: Chains,
     root_id: OnceCell<Uuid>,
     waits: locks::AllWaits,
-    targets: definitions::Targets,
     live_memory: Arc<MemoryPool>,
     visits: Semaphore,
     deliveries: Semaphore,
@@ -86,7 +92,7 @@ impl Server {
             chains: Chains::new(node.store().clone()),
             root_id: OnceCell::new(),
             waits: Default::default(),
-            targets: Default::default(),
+            metrics: Arc::default(),
             live_memory: MemoryPool::new(LIVE_BYTES_MAX, 0, Duration::ZERO),
             visits: Semaphore::new(VISITS_MAX),
             deliveries: Semaphore::new(TASKS_MAX),

@@ -243,9 +243,12 @@ name! {
 }
 
 impl DatabaseName {
+    /// The text of [`DatabaseName::of_views`].
+    pub const VIEWS: &str = "_orion";
+
     /// The database of the operator views. No text parses to this name, so it cannot be created or dropped.
     pub fn of_views() -> DatabaseName {
-        DatabaseName("_orion".to_owned())
+        DatabaseName(DatabaseName::VIEWS.to_owned())
     }
 }
 

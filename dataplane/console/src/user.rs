@@ -50,6 +50,10 @@ impl User {
         }
     }
 
+    pub(crate) fn is_in_fleet(&self) -> bool {
+        self.host.is_in_fleet()
+    }
+
     /// Whether the pages cover a whole fleet. Only the admin API does that.
     pub(crate) fn sees_fleet(&self) -> bool {
         self.scope == Scope::Admin && self.host.is_in_fleet()

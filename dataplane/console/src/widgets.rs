@@ -35,7 +35,7 @@ pub(crate) fn badge(tone: Tone, text: &str) -> Markup {
 pub(crate) fn state(name: &str) -> Markup {
     let tone = match name {
         "active" | "fresh" | "completed" => Tone::Good,
-        "fenced" | "stale" | "cancelled" => Tone::Warn,
+        "fenced" | "stale" | "cancelled" | "blocked" | "writes-blocked" => Tone::Warn,
         "corrupt" | "failed" => Tone::Bad,
         _ => Tone::Info,
     };

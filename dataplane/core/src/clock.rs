@@ -13,11 +13,6 @@ use std::cell::Cell;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 #[cfg(target_os = "linux")]
-const COARSE: ClockId = ClockId::MonotonicCoarse;
-#[cfg(not(target_os = "linux"))]
-const COARSE: ClockId = ClockId::Monotonic;
-
-#[cfg(target_os = "linux")]
 const BOOTTIME: ClockId = ClockId::Boottime;
 /// On macOS this clock keeps running while the machine sleeps, which leases depend on.
 #[cfg(target_os = "macos")]
@@ -36,11 +31,6 @@ pub fn now_ms() -> u64 {
     #[cfg(feature = "testing")]
     let now = now.saturating_add_signed(crate::failpoints::clocks::wall_ms());
     now
-}
-
-/// Whole seconds of the kernel's coarse monotonic clock, which is much cheaper to read than `Instant`.
-pub fn coarse_seconds() -> i64 {
-    clock_gettime(COARSE).tv_sec
 }
 
 /// The CPU time that this thread has used.

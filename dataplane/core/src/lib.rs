@@ -30,4 +30,5 @@ pub mod signals;
 pub mod signing_key;
 pub mod tasks;
 pub mod token_bucket;
+pub mod traffic;
 pub mod transfer;

@@ -4,15 +4,18 @@
 //!   those of any other client.
 //! - A [`Belief`] is the schema that a connection translates for, with the node's [`Caches`].
 //! - A [`Transaction`] begins in SQLite only when a statement needs it.
+//! - [`Limits`] bound the work for one statement.
 //! - [`Memory`] counts what a connection keeps, and an [`Error`] has the SQLSTATE of each cause.
 
 mod error;
+mod limits;
 mod memory;
 mod schemas;
 mod stream;
 mod transaction;
 
 pub use error::{Error, state};
+pub use limits::Limits;
 pub use memory::{Charge, Memory};
 pub use schemas::{Belief, Caches, Translation};
 pub use stream::{Options, Stream};

@@ -3,11 +3,12 @@
 //! Neither needs to be current. Each translation is bound to its schema, and SQLite's connection refuses it
 //! for any other.
 
+use crate::Limits;
 use crate::error::Error;
 use crate::stream::{Options, Stream};
 use orion_api::Value;
 use orion_api::hrana::Statement;
-use orion_core::contention::block_in_place_if;
+use orion_heap::Charge;
 use orion_pgtypes::{Fingerprint, Type};
 use orion_translate::{Argument, Object, Plan, Schema};
 use quick_cache::Weighter;
@@ -18,9 +19,6 @@ use std::time::Duration;
 
 /// LIMIT: the memory of each of the two caches.
 const CACHE_BYTES: u64 = 32 << 20;
-
-/// Longer SQL takes so long to translate that it would delay the other connections of the event loop.
-const LARGE_BYTES: usize = 4 << 10;
 
 /// A node of an older release ignores the guard, but lacks this function.
 const PROBE: &str = "SELECT pg('+ int4 int4 int4', 0, 0)";
@@ -49,6 +47,7 @@ pub struct Translation<C> {
     settings: String,
     declared: Vec<Option<Type>>,
     text: String,
+    _charge: Charge,
 }
 
 #[derive(Clone)]
@@ -87,16 +86,23 @@ pub struct Belief<C> {
     caches: Arc<Caches<C>>,
     database: Arc<str>,
     schema: Option<Arc<Schema>>,
+    limits: Limits,
 }
 
 impl<C> Belief<C> {
     /// Starts with the schema that the node has last read.
-    pub fn new(caches: Arc<Caches<C>>, database: &str) -> Belief<C> {
+    pub fn new(caches: Arc<Caches<C>>, database: &str, limits: Limits) -> Belief<C> {
         Belief {
             schema: caches.schemas.get(database),
             database: database.into(),
             caches,
+            limits,
         }
+    }
+
+    /// The limits of its translations.
+    pub fn limits(&self) -> &Limits {
+        &self.limits
     }
 
     /// The schema, once one has been read.
@@ -111,7 +117,7 @@ impl<C> Belief<C> {
         text: &str,
         settings: &str,
         declared: &[Option<Type>],
-        translate: impl FnOnce(&Schema) -> orion_pgtypes::Result<(C, Plan)>,
+        translate: impl Fn(&Schema) -> orion_pgtypes::Result<(C, Plan)>,
     ) -> Result<Arc<Translation<C>>, Error> {
         let schema = self.schema().ok_or_else(Error::outdated)?;
         let key = (&*self.database, schema.fingerprint(), settings, declared, text);
@@ -128,8 +134,10 @@ impl<C> Belief<C> {
         }) {
             return Ok(known);
         }
-        let translated = block_in_place_if(text.len() > LARGE_BYTES, || translate(schema));
-        let (columns, plan) = translated.map_err(|error| Error::from(error).by_schema())?;
+        let translate = || translate(schema).map_err(|error| Error::from(error).by_schema());
+        let ((columns, plan), charge) = self.limits.run(text.len(), translate)?;
+        // A translation in the cache would keep its part of the database's heap.
+        let is_small = charge.is_free();
         let translation = Arc::new(Translation {
             columns,
             plan,
@@ -137,9 +145,12 @@ impl<C> Belief<C> {
             fingerprint: schema.fingerprint(),
             settings: settings.to_owned(),
             declared: declared.to_vec(),
-            text: text.to_owned(),
+            text: if is_small { text.to_owned() } else { String::new() },
+            _charge: charge,
         });
-        self.caches.translations.insert(hash, Arc::clone(&translation));
+        if is_small {
+            self.caches.translations.insert(hash, Arc::clone(&translation));
+        }
         Ok(translation)
     }
 
@@ -212,8 +223,8 @@ impl<C> Belief<C> {
         if !is_current(stream, fingerprint).await? {
             return Err(Error::outdated());
         }
-        let is_large = objects.iter().map(|object| object.sql.len()).sum::<usize>() > 8 * LARGE_BYTES;
-        let schema = block_in_place_if(is_large, || Schema::new(&objects));
+        let bytes = objects.iter().map(|object| object.sql.len()).sum();
+        let (schema, _) = self.limits.run(bytes, || Ok::<_, Error>(Schema::new(&objects)))?;
         let schema = Arc::new((self.caches.complete)(schema, &self.database));
         if !stream.is_pinned() {
             self.caches

@@ -84,7 +84,7 @@ async fn subscribe(State(server): State<Arc<Server>>, mut parts: Parts) -> Resul
 }
 
 fn text_of(items: Vec<Item>) -> Vec<u8> {
-    let text = |Item { position, event }| match event {
+    let text = |Item { position, event, .. }| match event {
         Some(event) => [format!("id: {position}\ndata: ").as_bytes(), &event, b"\n\n"].concat(),
         // It has data, because some clients ignore an id that comes alone.
         None => format!("event: position\nid: {position}\ndata: {{}}\n\n").into_bytes(),

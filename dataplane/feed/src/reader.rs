@@ -35,6 +35,8 @@ pub struct Item {
     pub position: Position,
     /// The event as a JSON object. `None` if only events of other tables were passed.
     pub event: Option<Vec<u8>>,
+    /// When the event's statement ran, in Unix milliseconds. 0 without an event.
+    pub time_ms: i64,
 }
 
 /// Reads the events of a database in their order.
@@ -247,6 +249,7 @@ impl Reader {
         out.push(Item {
             position: end,
             event: Some([line.strip_suffix(b"}\n").unwrap_or_default(), more.as_bytes()].concat()),
+            time_ms,
         });
         self.announced = Some(end);
     }
@@ -258,6 +261,7 @@ impl Reader {
             out.push(Item {
                 position: self.position,
                 event: None,
+                time_ms: 0,
             });
         }
     }

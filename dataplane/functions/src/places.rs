@@ -2,14 +2,11 @@
 
 use crate::call::length;
 use crate::{Aggregate, Call, Error, Function, Result};
-use orion_geometry::{Kind, Overlay, Relation, Shape, Space};
+use orion_geometry::{Kind, MEMORY_FACTOR, Overlay, Relation, Shape, Space};
 use rusqlite::types::{Value, ValueRef};
 
 /// The function whose index is a spatial index. It checks its argument, and returns NULL.
 pub const SPATIAL_INDEX: &str = "spatial_idx";
-
-/// The memory that a shape and its copies take for each byte of its input.
-const MEMORY_FACTOR: usize = 8;
 
 pub(crate) static FUNCTIONS: &[Function] = &[
     Function::scalar(SPATIAL_INDEX, 1..=1, |call| call.shape(0).map(|_| Value::Null)),

@@ -27,6 +27,9 @@ pub use relate::Relation;
 pub use search::{Bounds, Target};
 pub use shape::{Kind, Shape, Space};
 
+/// The memory that a shape and its copies take for each byte of its input.
+pub const MEMORY_FACTOR: usize = 8;
+
 /// The deadline and the memory of the caller.
 pub trait Limits {
     /// Counts steps of a few nanoseconds each. Fails with [`Error::Deadline`] when the work must end.

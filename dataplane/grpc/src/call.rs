@@ -63,6 +63,7 @@ pub(crate) async fn answer(
     request: Request<Incoming>,
     client: Option<IpAddr>,
 ) -> Result<Response<Body>, Status> {
+    orion_core::traffic::GRPC.request();
     let (parts, body) = request.into_parts();
     let method: fn(Call, Arc<Server>) -> Replies = match parts.uri.path().rsplit('/').next() {
         Some("Execute") => |call, _| stream::once(sql::execute(call)).boxed(),

@@ -74,7 +74,7 @@ fn row<'de, D: Deserializer<'de>>(json: D) -> Result<Row, D::Error> {
     BTreeMap::deserialize(json)?.into_iter().map(encode).collect()
 }
 
-fn encode(Item { position, event }: Item) -> Result<Vec<u8>, Status> {
+fn encode(Item { position, event, .. }: Item) -> Result<Vec<u8>, Status> {
     let json = event.as_deref().unwrap_or(br#"{"op":"position"}"#);
     let change =
         serde_json::from_slice(json).map_err(|error| status::of(Code::Internal, error.to_string()))?;

@@ -121,6 +121,10 @@ impl Server {
 }
 
 impl Protocol for Server {
+    fn traffic(&self) -> Option<&'static orion_core::traffic::Traffic> {
+        Some(&orion_core::traffic::GRPC)
+    }
+
     fn serve(self: Arc<Self>, socket: Socket) -> BoxFuture<'static, ()> {
         let client = socket.address();
         let route = move |request| Box::pin(Arc::clone(&self).route(request, client)) as _;

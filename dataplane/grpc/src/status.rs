@@ -10,6 +10,7 @@ pub(crate) fn of(code: Code, message: impl Into<String>) -> Status {
 
 /// INVARIANT: only a request that had no effect gets `UNAVAILABLE` or `ABORTED`, which clients retry.
 pub(crate) fn of_error(error: Error) -> Status {
+    orion_core::traffic::GRPC.error();
     let code = error.known_code().unwrap_or(Code::Internal);
     let status = match code.kind() {
         _ if matches!(code, Code::StreamExpired | Code::TransactionTimeout) => Grpc::Aborted,

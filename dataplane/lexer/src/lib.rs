@@ -4,6 +4,8 @@
 //! of several characters is several tokens. A dialect adds its own forms by checking for them before
 //! [`first`].
 
+pub mod postgres;
+
 use std::ops::Range;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();

@@ -1,8 +1,8 @@
 /* Precedes SQLite's source. build.rs inserts the uses of these macros. */
 
-/* Counts visited rows. Statements that SQLite runs by itself, to load the schema or inside a module, do not
-** count. */
-#define VISIT(N) (db->nVisited += db->nVdbeExec==1 && !db->init.busy ? (N) : 0)
+/* Counts visited rows, also those of the statements that a function or a module runs. Loading the schema does
+** not count. */
+#define VISIT(N) (db->nVisited += db->init.busy ? 0 : (N))
 
 /* Reports the use of a table to the authorizer. */
 #define ASK(CODE, T) if( T ) sqlite3AuthCheck(pParse, CODE, T->zName, 0, 0)

@@ -11,6 +11,9 @@ pub const USES_TABLE: c_int = 100;
 /// A code for the authorizer: a write may delete rows of this table, by REPLACE or as a command to a module.
 pub const MAY_DELETE: c_int = 101;
 
+/// A code for the authorizer: CREATE INDEX or REINDEX fills an index of this table.
+pub const BUILDS_INDEX: c_int = 102;
+
 /// Asks to register the function with a name. The answer is 1 if there is one, and else 0.
 pub const ASK_FUNCTION: c_int = 0;
 

@@ -3,7 +3,9 @@
 use super::{MessageLimits, Socket};
 use crate::Certificate;
 use crate::connections::{self, Connections, Loops, RawService, Upgraded};
+use futures::FutureExt;
 use futures::future::BoxFuture;
+use orion_core::traffic::Traffic;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -13,6 +15,11 @@ use tokio_util::sync::CancellationToken;
 pub trait Protocol: Send + Sync + 'static {
     /// Serves a connection. The future is dropped if the client is too slow, or is evicted while it is idle.
     fn serve(self: Arc<Self>, socket: Socket) -> BoxFuture<'static, ()>;
+
+    /// Where its connections are counted.
+    fn traffic(&self) -> Option<&'static Traffic> {
+        None
+    }
 
     /// Tells a client that the node has too many connections. This may take two seconds.
     fn refuse(self: Arc<Self>, socket: Socket, message: String) -> BoxFuture<'static, ()>;
@@ -45,7 +52,13 @@ impl Port {
             let serve = move |connection: Upgraded, client: Option<IpAddr>, refusal: Option<String>| {
                 let socket = Socket::new(connection, client, certificate.clone(), &messages);
                 match refusal {
-                    None => Arc::clone(&protocol).serve(socket),
+                    None => {
+                        let connected = protocol.traffic().map(Traffic::connect);
+                        Arc::clone(&protocol)
+                            .serve(socket)
+                            .map(|()| drop(connected))
+                            .boxed()
+                    }
                     Some(message) => Arc::clone(&protocol).refuse(socket, message),
                 }
             };

@@ -24,6 +24,9 @@ const READ_BYTES_MAX: usize = 1 << 20;
 /// How long a closing connection waits for its client.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long a client may take to send the rest of a message that is too large.
+const SKIP_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Why a connection must close. Except for `Closed`, the protocol reports it to the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Ended {
@@ -280,6 +283,28 @@ impl Socket {
         };
         self.presence.show(Activity::Working);
         written.map_err(|_| Ended::Closed)
+    }
+
+    /// Discards the first `bytes` of a message that is too large, because its sender reads no error before it has
+    /// sent them. Returns the `then` bytes that follow, or `None` if the client is unknown or too slow.
+    pub async fn skip(&mut self, mut bytes: usize, then: usize) -> Option<&[u8]> {
+        let skip = async {
+            while self.input.len() < bytes + then {
+                let gone = bytes.min(self.input.len());
+                bytes -= self.input.split_to(gone).len();
+                self.input.reserve(READ_BYTES_MAX);
+                self.io
+                    .read_buf(&mut self.input)
+                    .await
+                    .ok()
+                    .filter(|read| *read > 0)?;
+            }
+            drop(self.input.split_to(bytes));
+            Some(())
+        };
+        self.is_logged_in.then_some(())?;
+        timeout(SKIP_TIMEOUT, skip).await.ok()??;
+        Some(&self.input[..then])
     }
 
     /// Sends `last`, and closes the connection. It briefly discards further input, because closing a socket

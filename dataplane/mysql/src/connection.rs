@@ -11,7 +11,7 @@ use bytes::BufMut;
 use orion_dialect::{Error, state};
 use orion_pgtypes::mysql::Class;
 use orion_translate::Column;
-use orion_translate::mysql::{Command, Script, Slot};
+use orion_translate::mysql::{Command, Script, Slot, Statement};
 use std::collections::BTreeMap;
 
 const QUIT: u64 = 1;
@@ -60,11 +60,19 @@ fn several_statements() -> Error {
     )
 }
 
+/// Returns the next statement, its class, and the rest of the script.
+fn parse(mut script: Script<'_>) -> Result<(Statement, Result<Command, Error>, Script<'_>), Error> {
+    let statement = script.take()?;
+    let command = Command::parse(&statement.text).map_err(Error::from);
+    Ok((statement, command, script))
+}
+
 impl Connection<'_> {
     async fn run(&mut self) -> Result<(), Error> {
         self.ok();
         loop {
             let mut message = self.wire.receive().await?;
+            orion_core::traffic::MYSQL.request();
             let handled = match message.integer(1)? {
                 QUIT => return Ok(()),
                 QUERY => self.query(&message.0).await,
@@ -139,7 +147,12 @@ impl Connection<'_> {
     async fn query(&mut self, text: &[u8]) -> Result<(), Error> {
         let mut script = Script::new(text);
         loop {
-            let (statement, is_last) = (script.take()?, script.is_done());
+            let ((statement, command, rest), _charge) = self
+                .executor
+                .limits()
+                .run(script.bytes_left(), || parse(script))?;
+            script = rest;
+            let is_last = script.is_done();
             if !is_last && self.executor.client.handshake.capabilities & MULTI_STATEMENTS == 0 {
                 return Err(several_statements());
             }
@@ -148,10 +161,7 @@ impl Connection<'_> {
                     "only a prepared statement can have a parameter '?'",
                 ));
             }
-            let reply = self
-                .executor
-                .run(&statement, &Command::parse(&statement.text)?, Vec::new())
-                .await?;
+            let reply = self.executor.run(&statement, &command?, Vec::new()).await?;
             self.send(reply, Format::Text, if is_last { 0 } else { MORE_RESULTS })
                 .await?;
             if is_last {
@@ -170,9 +180,12 @@ impl Connection<'_> {
     }
 
     async fn prepare(&mut self, text: &[u8]) -> Result<(), Error> {
-        let mut script = Script::new(text);
-        let prepared = Prepared::new(script.take()?, &self.executor.memory)?;
-        if !script.is_done() {
+        let ((statement, command, rest), _charge) = self
+            .executor
+            .limits()
+            .run(text.len(), || parse(Script::new(text)))?;
+        let prepared = Prepared::new(statement, command?, &self.executor.memory)?;
+        if !rest.is_done() {
             return Err(several_statements());
         }
         let (parameters, columns) = (prepared.parameters, self.executor.describe(&prepared).await?);

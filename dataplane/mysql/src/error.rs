@@ -81,7 +81,9 @@ pub(crate) fn number(condition: &str) -> (u16, &'static str) {
     }
 }
 
+/// Encodes an error for the client, and counts it.
 pub(crate) fn packet(error: &Error) -> Vec<u8> {
+    orion_core::traffic::MYSQL.error();
     let (number, state) = number(error.state);
     let message = &error.message[..error.message.floor_char_boundary(MESSAGE_BYTES_MAX)];
     [

@@ -33,7 +33,8 @@ pub fn messages(bytes: &[u8]) {
             drop(script.take().map(|it| Command::parse(&it.text)));
         }
         let statement = Script::new(b"SELECT ?, ?").take().expect("valid");
-        let mut prepared = Prepared::new(statement, &memory).expect("valid");
+        let command = Command::parse(&statement.text).expect("valid");
+        let mut prepared = Prepared::new(statement, command, &memory).expect("valid");
         if message.len() % 4 == 0 {
             drop(prepared.append(Fields(message.clone()), &memory));
         }

@@ -32,7 +32,7 @@ pub(crate) struct Prepared {
 }
 
 impl Prepared {
-    pub fn new(statement: Statement, memory: &Memory) -> Result<Prepared, Error> {
+    pub fn new(statement: Statement, command: Command, memory: &Memory) -> Result<Prepared, Error> {
         let (count, too_many) = (
             statement
                 .slots
@@ -49,7 +49,7 @@ impl Prepared {
         Ok(Prepared {
             _charge: memory
                 .charge(OVERHEAD_BYTES + 2 * statement.text.len() + size_of_val(&statement.slots[..]))?,
-            command: Command::parse(&statement.text)?,
+            command,
             parameters: count.try_into().map_err(too_many)?,
             statement,
             types: Bytes::new(),

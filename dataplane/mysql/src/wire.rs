@@ -110,9 +110,31 @@ impl Wire {
     /// Closes the connection, and reports `error` unless the client has gone.
     pub async fn close(mut self, error: Option<Error>) {
         if let Some(error) = error.filter(|error| error.state != state::CONNECTION_FAILURE) {
+            self.skip_packets().await;
             self.put(&error::packet(&error));
         }
         self.socket.close(&self.output).await;
+    }
+
+    /// Discards a message of several packets, up to 1 GiB, so that the error is the answer to its last packet.
+    async fn skip_packets(&mut self) -> Option<()> {
+        let mut length = self
+            .socket
+            .input()
+            .starts_with(&[0xff; 3])
+            .then_some(PACKET_BYTES_MAX)?;
+        for _ in 0..64 {
+            if length < PACKET_BYTES_MAX {
+                return self.socket.skip(HEADER_BYTES + length, 0).await.map(drop);
+            }
+            let next = self.socket.skip(HEADER_BYTES + length, HEADER_BYTES).await?;
+            let [low, middle, high, sequence] = *next.first_chunk()?;
+            (length, self.sequence) = (
+                u32::from_le_bytes([low, middle, high, 0]) as usize,
+                sequence.wrapping_add(1),
+            );
+        }
+        None
     }
 }
 

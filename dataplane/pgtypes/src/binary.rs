@@ -16,7 +16,7 @@ pub fn input(bytes: &[u8], ty: Type) -> Result<Value> {
         Error::new(state::INVALID_BINARY_REPRESENTATION, message)
     };
     let Some(base) = ty.scalar() else {
-        return array::write(&elements(bytes, ty).ok_or_else(invalid)??, ty);
+        return array(bytes, ty, &invalid).ok_or_else(invalid)?;
     };
     if usize::try_from(ty.size()).is_ok_and(|size| size != bytes.len()) && !base.is_string() {
         return Err(invalid());
@@ -63,7 +63,7 @@ fn signed(bytes: &[u8]) -> i64 {
 
 /// An array has its dimensions, a flag for NULLs, the oid of its elements, each dimension's length and first
 /// subscript, and then each element after its length.
-fn elements(mut rest: &[u8], ty: Type) -> Option<Result<Vec<Value>>> {
+fn array(mut rest: &[u8], ty: Type, invalid: &dyn Fn() -> Error) -> Option<Result<Value>> {
     let field = |rest: &mut &[u8]| rest.split_off(..4).map(signed);
     let (dimensions, _, oid) = (field(&mut rest)?, field(&mut rest)?, field(&mut rest)?);
     let count = match dimensions {
@@ -75,14 +75,15 @@ fn elements(mut rest: &[u8], ty: Type) -> Option<Result<Vec<Value>>> {
         }
         _ => return Some(Err(Error::unsupported("an array of more than one dimension"))),
     };
-    let mut elements = Vec::new();
-    for _ in 0..count {
-        elements.push(match usize::try_from(field(&mut rest)?) {
-            Ok(length) => input(rest.split_off(..length)?, ty.element()),
-            Err(_) => Ok(Value::Null),
-        });
+    if oid != i64::from(ty.element().oid()) {
+        return None;
     }
-    (rest.is_empty() && oid == i64::from(ty.element().oid())).then(|| elements.into_iter().collect())
+    let element = |_| match usize::try_from(field(&mut rest).ok_or_else(invalid)?) {
+        Ok(length) => input(rest.split_off(..length).ok_or_else(invalid)?, ty.element()),
+        Err(_) => Ok(Value::Null),
+    };
+    let array = array::write((0..count).map(element), ty);
+    (rest.is_empty() || array.is_err()).then_some(array)
 }
 
 /// Appends a value after its length, which is -1 for NULL.
@@ -99,14 +100,18 @@ pub fn output_with_length(value: Raw<'_>, ty: Type, out: &mut Vec<u8>) -> Result
 
 fn output(value: Raw<'_>, ty: Type, out: &mut Vec<u8>) -> Result<()> {
     let Some(base) = ty.scalar() else {
-        let elements = array::read(value, ty)?;
-        let (has_null, is_filled) = (elements.contains(&Value::Null), !elements.is_empty());
+        let (mut count, mut has_null) = (0_u32, false);
+        for element in array::read(value, ty)? {
+            count += 1;
+            has_null |= element? == Value::Null;
+        }
+        let is_filled = count > 0;
         let first = u32::from(ty.shape == Shape::Array);
         let header = [
             is_filled.into(),
             has_null.into(),
             ty.element().oid(),
-            elements.len() as u32,
+            count,
             first,
         ];
         out.extend(
@@ -114,9 +119,8 @@ fn output(value: Raw<'_>, ty: Type, out: &mut Vec<u8>) -> Result<()> {
                 .iter()
                 .flat_map(|field| field.to_be_bytes()),
         );
-        return elements
-            .iter()
-            .try_for_each(|element| output_with_length(raw(element), ty.element(), out));
+        return array::read(value, ty)?
+            .try_for_each(|element| output_with_length(raw(&element?), ty.element(), out));
     };
     let mut put = |number: i64, size: i16| out.extend(&number.to_be_bytes()[8 - size as usize..]);
     match base {

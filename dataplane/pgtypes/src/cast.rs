@@ -1,6 +1,6 @@
 //! Conversions between types, and between the working form and the stored one.
 
-use crate::json::Jsonb;
+use crate::json::{self, Kind};
 use crate::numeric::{Numeric, Rounding};
 use crate::raw::{self, IntoValue, raw};
 use crate::time::{Interval, Local};
@@ -109,11 +109,9 @@ pub fn convert(value: Raw<'_>, from: Type, to: Type, context: Context, zone: &Zo
     match (from.is_array(), to.is_array()) {
         _ if value == Raw::Null => Ok(Value::Null),
         (true, true) => {
-            let elements = array::read(value, from)?;
-            let converted = elements
-                .iter()
-                .map(|it| convert(raw(it), from.element(), to.element(), context, zone));
-            array::write(&converted.collect::<Result<Vec<_>>>()?, to)
+            let converted =
+                |element: Result<Value>| convert(raw(&element?), from.element(), to.element(), context, zone);
+            array::write(array::read(value, from)?.map(converted), to)
         }
         (false, true) => {
             let parsed = text::input(&text::output(value, from, zone)?, to, zone)?;
@@ -170,10 +168,10 @@ fn convert_scalar(value: Raw<'_>, from: Base, to: Base, zone: &Zone) -> Result<V
             }
         }
         (Base::Interval, Time) => Local(Local(Interval::read(value)?.micros).time_of_day()).to_value(to),
-        (Base::Jsonb, _) if to.is_number() || to == Bool => match (Jsonb::parse(raw::string(value)?)?, to) {
-            (Jsonb::Bool(value), Bool) => value.into_value(),
-            (Jsonb::Number(number), _) if to != Bool => {
-                convert_scalar(raw(&number.into_value()?), Base::Numeric, to, zone)
+        (Base::Jsonb, _) if to.is_number() || to == Bool => match json::Json::parse(raw::string(value)?)? {
+            json if json.kind() == Kind::Bool && to == Bool => (json.text() == "true").into_value(),
+            json if json.kind() == Kind::Number && to != Bool => {
+                convert_scalar(raw(&json.number()?.into_value()?), Base::Numeric, to, zone)
             }
             _ => Err(Error::invalid_argument(format_args!(
                 "cannot cast this jsonb value to type {}",

@@ -35,7 +35,10 @@ pub(crate) fn mismatch(value: Raw<'_>, of: &str) -> Error {
         Raw::Null => "NULL".to_owned(),
         Raw::Integer(integer) => integer.to_string(),
         Raw::Real(real) => format!("{real:?}"),
-        Raw::Text(bytes) => format!("'{}'", excerpt(&String::from_utf8_lossy(bytes))),
+        Raw::Text(bytes) => format!(
+            "'{}'",
+            excerpt(&String::from_utf8_lossy(&bytes[..bytes.len().min(1000)]))
+        ),
         Raw::Blob(_) => "a blob".to_owned(),
     };
     let message = format_args!("a stored value is not of type {of}: {shown}; correct it in SQLite's dialect");
@@ -139,6 +142,18 @@ impl IntoValue for &str {
 impl IntoValue for Vec<u8> {
     fn into_value(self) -> Result<Value> {
         Ok(Value::Blob(self.into()))
+    }
+}
+
+impl IntoValue for std::borrow::Cow<'_, str> {
+    fn into_value(self) -> Result<Value> {
+        Ok(Value::Text(self.into_owned()))
+    }
+}
+
+impl<T: IntoValue> IntoValue for Result<T> {
+    fn into_value(self) -> Result<Value> {
+        self?.into_value()
     }
 }
 

@@ -36,6 +36,7 @@ pub(crate) fn arguments(modifier: i32) -> String {
 
 /// Reads a value in any form that the functions take.
 pub(crate) fn read(value: Raw<'_>) -> Result<Shape> {
+    orion_heap::reserve(orion_geometry::MEMORY_FACTOR * value.as_bytes().map_or(0, <[u8]>::len));
     match value {
         Raw::Blob(bytes) => Shape::from_wkb(bytes).map_err(Error::invalid_argument),
         Raw::Text(_) => Shape::from_text(raw::string(value)?).map_err(Error::invalid_argument),

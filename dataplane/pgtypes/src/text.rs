@@ -1,6 +1,6 @@
 //! PostgreSQL's text format, of literals and on the wire.
 
-use crate::json::{Jsonb, Level};
+use crate::json::{self, Json};
 use crate::numeric::Numeric;
 use crate::raw::{self, IntoValue};
 use crate::time::{Interval, Local, format_offset};
@@ -26,8 +26,7 @@ pub fn input(text: &str, ty: Type, zone: &Zone) -> Result<Value> {
     let Some(base) = ty.scalar() else {
         let element =
             |item: Option<String>| item.map_or(Ok(Value::Null), |item| input(&item, ty.element(), zone));
-        let elements = array::split(text, ty)?.into_iter().map(element);
-        return array::write(&elements.collect::<Result<Vec<_>>>()?, ty);
+        return array::write(array::split(text, ty)?.map(|item| element(item?)), ty);
     };
     match base {
         Base::Bool => boolean(text).ok_or_else(invalid)?.into_value(),
@@ -65,8 +64,8 @@ pub fn input(text: &str, ty: Type, zone: &Zone) -> Result<Value> {
         _ if base.is_temporal() => Local::parse(text, base, zone)?.to_value(base),
         Base::Interval => Interval::parse(text)?.into_value(),
         Base::Uuid => uuid(text).ok_or_else(invalid)?.to_string().into_value(),
-        Base::Json => Level::parse(text).and_then(|_| text.into_value()),
-        Base::Jsonb => Jsonb::parse(text)?.into_value(),
+        Base::Json => Json::parse(text).and_then(|_| text.into_value()),
+        Base::Jsonb => json::normalized(text)?.into_value(),
         _ => text.into_value(),
     }
 }
@@ -165,8 +164,37 @@ fn is_inside<F: FromStr + PartialEq>(text: &str, real: &F) -> Option<bool> {
     )
 }
 
+/// Appends to a text that can grow much larger than the input that it is made from.
+pub(crate) fn append(text: &mut String, part: &str) {
+    if text.capacity() - text.len() < part.len() {
+        // Doubling would count up to twice the memory that is needed.
+        let more = part.len().max(text.len() / 4).max(64);
+        orion_heap::reserve(more);
+        text.reserve_exact(more);
+    }
+    text.push_str(part);
+}
+
+/// Joins texts between an opening and a closing.
+pub(crate) fn enclosed<T: AsRef<str>>(
+    opening: &str,
+    parts: impl IntoIterator<Item = Result<T>>,
+    separator: &str,
+    closing: &str,
+) -> Result<String> {
+    let mut text = opening.to_owned();
+    for (index, part) in parts.into_iter().enumerate() {
+        orion_heap::checkpoint(16);
+        append(&mut text, if index == 0 { "" } else { separator });
+        append(&mut text, part?.as_ref());
+    }
+    append(&mut text, closing);
+    Ok(text)
+}
+
 /// Returns two hexadecimal digits for each byte.
 pub fn hex(bytes: &[u8]) -> String {
+    orion_heap::reserve(bytes.len() * 2);
     bytes
         .iter()
         .fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {

@@ -8,6 +8,7 @@ use orion_api::admin::RefusalReason::{
 };
 use orion_api::admin::{Arrival, ArrivalCheck, MOVE_FORMAT, MovePlan, Refusal, StartMove, TENANT_FORMAT};
 use orion_api::{DatabaseName, GroupName, NodeId};
+use orion_core::entry::SEALED_SECRET_FORMAT;
 use orion_engine::node::Hosted;
 use orion_group::group::{Database, Group};
 use orion_storage::owner::Cause;
@@ -132,6 +133,14 @@ impl Placement {
                 let message = format!(
                     "group \"{target}\" writes format level {}, and the database's labels, quotas, block or \
                      protection need {TENANT_FORMAT}",
+                    check.format_level
+                );
+                plan.refusals.push(Refusal::new(FormatPending, message));
+            }
+            let secret = database.secret.as_ref().unwrap_or(group.catalog.secret());
+            if check.format_level < SEALED_SECRET_FORMAT && secret.is_sealed() && !plan.copies {
+                let message = format!(
+                    "group \"{target}\" writes format level {}, and the database's encrypted secret needs {SEALED_SECRET_FORMAT}",
                     check.format_level
                 );
                 plan.refusals.push(Refusal::new(FormatPending, message));

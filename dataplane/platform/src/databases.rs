@@ -192,21 +192,25 @@ impl Call {
         refuse_options(&asked.others)?;
         let before = self.live(name).await?;
         let (reads, writes) = blocks(&before);
-        // A block of reads includes writes, and ends as a whole unless the request keeps those blocked.
-        let scope = match (
-            asked.block_reads.unwrap_or(reads),
-            asked.block_writes.unwrap_or(writes && !reads),
-        ) {
+        // A block of reads includes writes. Those stay blocked after it if they were blocked by themselves.
+        let kept = before.controls.block.as_ref().is_some_and(|it| it.keeps_writes);
+        let reads_now = asked.block_reads.unwrap_or(reads);
+        let writes_now = asked.block_writes.unwrap_or(kept || (writes && !reads));
+        let keeps_writes = reads_now && writes_now;
+        let scope = match (reads_now, writes_now) {
             (true, _) => Some(BlockScope::All),
             (false, true) => Some(BlockScope::Writes),
             (false, false) => None,
         };
         let reason = before.controls.block.map(|it| it.reason).unwrap_or_default();
         let mut change = ChangeDatabase {
-            block: asked
-                .block_reads
-                .or(asked.block_writes)
-                .map(|_| scope.map(|scope| Block { scope, reason })),
+            block: asked.block_reads.or(asked.block_writes).map(|_| {
+                scope.map(|scope| Block {
+                    scope,
+                    reason,
+                    keeps_writes,
+                })
+            }),
             delete_protection: asked.delete_protection,
             ..ChangeDatabase::default()
         };

@@ -6,6 +6,7 @@ use crate::prepared::{Portal, Prepared, Reply};
 use crate::sql::{Command, Script};
 use crate::wire::Wire;
 use crate::{copy, rows};
+use orion_core::traffic;
 use orion_dialect::Memory;
 use pgwire::messages::PgWireFrontendMessage as Received;
 use pgwire::messages::data::ParameterDescription;
@@ -57,6 +58,9 @@ impl Connection<'_> {
         loop {
             let message = self.receive().await?;
             let ends_cycle = matches!(message, Received::Sync(_) | Received::Query(_));
+            if matches!(message, Received::Query(_) | Received::Execute(_)) {
+                traffic::POSTGRES.request();
+            }
             let handled = match message {
                 Received::Terminate(_) => return Ok(()),
                 Received::Sync(_) => self.executor.end_implicit().await,
@@ -124,6 +128,7 @@ impl Connection<'_> {
         if error.is_fatal {
             return Err(error);
         }
+        traffic::POSTGRES.error();
         self.wire.put(&ErrorResponse::new(error.fields("ERROR")))?;
         self.executor.fail().await
     }

@@ -225,12 +225,20 @@ impl Executor {
             Command::Listen(channel) => self.listen(channel).await?,
             Command::Unlisten(channel) => self.channels.unlisten(channel.clone()),
             Command::Notify(channel, payload) => self.notify(channel, payload).await?,
-            Command::Fetch(tag, name, count) => output = self.cursors.fetch(name, *count, tag).await?,
+            Command::Fetch(tag, name, count) => {
+                self.check_reads().await?;
+                output = self.cursors.fetch(name, *count, tag).await?;
+            }
             Command::Close(name) => self.cursors.close(Some(name))?,
             Command::CloseAll => self.cursors.close(None)?,
             Command::Empty | Command::Deallocate(_) | Command::Typed(_) | Command::Query(_) => {}
         }
         Ok(output)
+    }
+
+    /// Checks the token and the block before rows of an earlier statement are sent.
+    pub async fn check_reads(&self) -> Result<(), Error> {
+        Ok(Box::pin(self.stream.session().check_reads()).await?)
     }
 
     async fn query(&mut self, query: &Query, mut args: Vec<Value>, is_last: bool) -> Result<Output, Error> {

@@ -89,6 +89,10 @@ impl Server {
 }
 
 impl Protocol for Server {
+    fn traffic(&self) -> Option<&'static orion_core::traffic::Traffic> {
+        Some(&orion_core::traffic::POSTGRES)
+    }
+
     fn serve(self: Arc<Self>, socket: Socket) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut wire = Wire::new(socket);

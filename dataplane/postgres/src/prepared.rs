@@ -353,7 +353,8 @@ impl Portal {
         let statement = &*self.statement;
         let command = &statement.command;
         if self.output.is_some() {
-            return executor.check_allowed(command);
+            executor.check_allowed(command)?;
+            return executor.check_reads().await;
         }
         let fixed = statement.fixed();
         let fixed = fixed.as_deref();

@@ -83,7 +83,8 @@ pub(crate) async fn log_in(wire: &mut Wire, startup: Startup, server: &Server) -
 
     let registration = server.registry.register();
     let (pid, secret) = registration.key;
-    let belief = Belief::new(Arc::clone(&server.caches), &database);
+    let limits = orion_dialect::Limits::new(session.work_limits().await);
+    let belief = Belief::new(Arc::clone(&server.caches), &database, limits);
     let settings = Settings::new(user, database, pid, server.dialect, parameters)?;
     wire.put(&BackendKeyData::new(pid, SecretKey::I32(secret)))?;
     Ok(Executor::new(

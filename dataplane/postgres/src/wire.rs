@@ -82,6 +82,13 @@ impl Wire {
     /// Closes the connection, and reports `error` unless the client has gone.
     pub async fn close(mut self, error: Option<Error>) {
         if let Some(error) = error.filter(|error| error.state != state::CONNECTION_FAILURE) {
+            orion_core::traffic::POSTGRES.error();
+            if let Some(&[_, a, b, c, d]) = self.socket.input().first_chunk()
+                && let length = 1 + u32::from_be_bytes([a, b, c, d]) as usize
+                && (self.socket.bytes_max()..1 << 30).contains(&length)
+            {
+                self.socket.skip(length, 0).await;
+            }
             // The message is short enough to be encoded.
             let _ = self.put(&ErrorResponse::new(error.fields("FATAL")));
         }

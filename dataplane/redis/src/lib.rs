@@ -68,6 +68,10 @@ impl Server {
 }
 
 impl Protocol for Server {
+    fn traffic(&self) -> Option<&'static orion_core::traffic::Traffic> {
+        Some(&orion_core::traffic::REDIS)
+    }
+
     fn serve(self: Arc<Self>, mut socket: Socket) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             if socket.start_tls(None).await.is_ok() {

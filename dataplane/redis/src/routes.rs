@@ -19,7 +19,7 @@ pub(crate) const PUBLISH: &str = "/_orion/redis/v1/publish";
 /// Does the same for the subscribers on this node only.
 pub(crate) const DELIVER: &str = "/_orion/redis/v1/deliver";
 
-/// Acts on the proxy of a subscriber that is connected to another group.
+/// Acts on the proxy of a subscriber that is connected to another group, or waits for a commit.
 pub(crate) const PROXY: &str = "/_orion/redis/v1/proxy";
 
 /// Parsing a larger body would delay the other tasks of its thread.
@@ -45,6 +45,7 @@ impl Endpoints for Server {
                     let error = orion_session::Error::new(Code::NotLeader, "the leader keeps the proxies");
                     return Err(orion_session::Error { elsewhere, ..error });
                 }
+                request.check_block()?;
                 let reply = pubsub::remote::answer(self, request, &body).await;
                 return Ok(Output::Bytes(reply.map_err(invalid)?));
             }

@@ -98,6 +98,10 @@ impl<D: Databases> Sessions<D> {
             },
             Err(error) => Err(error.clone()),
         };
+        if meant.as_ref().is_ok_and(|meant| falls_back::<D>(meant, &found)) && self.auth.shuns_default(token)
+        {
+            return Err(names::unnamed());
+        }
         let stated = caller.name.as_ref().ok().and_then(Option::as_deref);
         let moment = stated.and_then(|name| Moment::split(name).1);
         // Only the database's next owner knows the keys to verify the token with.
@@ -145,6 +149,11 @@ impl<D: Databases> Sessions<D> {
         options.audit = current::audit_of_writes(&name, token.filter(|_| self.auth.needs_tokens()));
         if grant.is_admin() {
             options.view_scope = ViewScope::Node;
+        }
+        if let Some(directory) = &self.directory
+            && (grant.is_admin() || name == DatabaseName::VIEWS)
+        {
+            options.fleet_usage = Some(crate::fleet_usage::source(directory, token));
         }
         if options.allowance == Some(Allowance::Unlimited) {
             let is_admin = |grant: &Grant| grant.admin(Access::Write).is_ok();
@@ -290,7 +299,7 @@ impl<D: Databases> Sessions<D> {
         token: Option<&str>,
         error: AuthError,
     ) -> Error {
-        if !matches!(error, AuthError::Stranger(_)) {
+        if !matches!(error, AuthError::Stranger(_) | AuthError::NoKeys(_)) {
             return refused(error);
         }
         // If only the database's own keys reject a token for other databases, return "forbidden", as for a
@@ -466,6 +475,19 @@ impl<D: Databases> Sessions<D> {
             None => Err(names::not_found(name)),
         }
     }
+}
+
+/// Whether a lookup has come to the default database, here or in another group.
+fn falls_back<D: Databases>(meant: &Meant, found: &Found<D>) -> bool {
+    let name = match found {
+        Ok((name, _)) => name,
+        Err(Error {
+            elsewhere: Some(ForwardTo::Moved(to)),
+            ..
+        }) => &to.name,
+        Err(_) => return false,
+    };
+    meant.has_default() && !meant.names().contains(name)
 }
 
 /// INVARIANT: a request for the past keeps its moment on the way to another group, or it would read the

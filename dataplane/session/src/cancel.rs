@@ -1,9 +1,11 @@
 //! Lets a client cancel the running statement of one of its connections.
 //!
 //! A cancel request comes on a new connection, which a load balancer may send to another node. So the process
-//! id that a client gets contains a few bits of its node's id, and that node is asked.
+//! id that a client gets contains a few bits of its node's id, and that node is asked. In a fleet, the
+//! other servers are asked too, and each of them asks its own members.
 
-use crate::{Call, Members};
+use crate::directory::{Asker, Directory};
+use crate::{Call, Members, wire};
 use bytes::Bytes;
 use futures::future::join_all;
 use orion_api::NodeId;
@@ -11,6 +13,7 @@ use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::Notify;
 
 /// The bits of a process id that come from the node's id. The others are random, like the secret.
@@ -18,6 +21,9 @@ const NODE_BITS: i32 = 0x3ff;
 
 /// The route on which a member cancels one of its own connections. The key follows as two segments.
 pub const ROUTE: &str = "/_orion/postgres/cancel";
+
+/// How long another server has to answer, and how old the list of those servers may be.
+const FLEET_WAIT: Duration = Duration::from_secs(3);
 
 /// A process id and its secret.
 pub type Key = (i32, i32);
@@ -34,6 +40,7 @@ pub fn secret_of(token: &str) -> i32 {
 /// The connections of this node, by their keys.
 pub struct Registry {
     members: Members,
+    directory: Option<Arc<Directory>>,
     connections: Mutex<HashMap<Key, Arc<Notify>>>,
 }
 
@@ -58,9 +65,13 @@ impl Drop for Registration {
 
 impl Registry {
     /// Creates an empty registry.
-    pub fn new(members: Members) -> Arc<Registry> {
+    pub fn new(members: Members, directory: Option<Arc<Directory>>) -> Arc<Registry> {
         let connections = Mutex::default();
-        Arc::new(Registry { members, connections })
+        Arc::new(Registry {
+            members,
+            directory,
+            connections,
+        })
     }
 
     /// Gives a connection its key.
@@ -85,10 +96,31 @@ impl Registry {
         }
     }
 
-    /// Cancels the running statement of a connection to any member of this node's groups.
-    pub async fn cancel(&self, (pid, secret): Key) {
-        if self.cancel_here((pid, secret)) {
+    /// Cancels the running statement of a connection to any node. The client gets no reply, so a failure cannot be
+    /// reported.
+    pub async fn cancel(&self, key @ (pid, secret): Key) {
+        let (false, Some(directory)) = (self.cancel_in_groups(key).await, &self.directory) else {
             return;
+        };
+        // A cancel request has no token, so it shares the budget of unknown clients.
+        let servers = directory.other_servers(Asker::Unknown, FLEET_WAIT).await;
+        let ask = |to| async move {
+            let request = wire::request(
+                format!("{ROUTE}/{pid}/{secret}").parse().ok()?,
+                None,
+                Some(Bytes::new()),
+            );
+            tokio::time::timeout(FLEET_WAIT, directory.relays.send(&to, request))
+                .await
+                .ok()
+        };
+        join_all(servers.into_iter().flatten().flatten().map(ask)).await;
+    }
+
+    /// The same for a connection to a member of this node's groups. Returns false if none has it.
+    pub async fn cancel_in_groups(&self, (pid, secret): Key) -> bool {
+        if self.cancel_here((pid, secret)) {
+            return true;
         }
         let call = Call {
             route: &format!("{ROUTE}/{pid}/{secret}"),
@@ -98,8 +130,8 @@ impl Registry {
         };
         let members = self.members.others().into_iter();
         let owners = members.filter(|member| tag(*member) == pid & NODE_BITS);
-        // A cancel request has no reply, so a failure cannot be reported.
-        join_all(owners.map(|member| self.members.ask(member, &call))).await;
+        let answers = join_all(owners.map(|member| self.members.ask(member, &call))).await;
+        answers.iter().any(|answer| matches!(answer, Some(Ok(_))))
     }
 
     /// Cancels the running statement of a connection to this node. Returns false if it has no such one.

@@ -11,7 +11,7 @@
 //! `requests_for_missing_names_cost_few_requests_to_the_store`.
 
 use crate::Error;
-use crate::forward::Verdict;
+use crate::forward::{Relays, Verdict};
 use orion_api::{Code, DatabaseId, DatabaseName, Epoch, GroupName, Kind, Moment};
 use orion_core::error_chain;
 use orion_core::token_bucket::TokenBucket;
@@ -91,6 +91,10 @@ pub struct Directory {
     /// By [`Asker`].
     budgets: [TokenBucket; 2],
     lookups: Semaphore,
+    /// The groups that can have databases, and when they were read.
+    groups: Mutex<Option<(Instant, Vec<GroupName>)>>,
+    /// For the requests that go to all servers.
+    pub(crate) relays: Relays,
 }
 
 #[derive(Clone)]
@@ -146,6 +150,8 @@ impl Directory {
             unreachable: Mutex::default(),
             budgets: [budget(), budget()],
             lookups: Semaphore::new(LOOKUPS_AT_ONCE),
+            groups: Mutex::default(),
+            relays: Relays::new(None),
         }
     }
 
@@ -218,6 +224,47 @@ impl Directory {
             has_left_root: false,
         };
         self.to("", &owned, need).await
+    }
+
+    /// A route to each other server of the fleet, or why a group has none. The list of groups is at most `age`
+    /// old. The call is paid from the asker's budget.
+    pub(crate) async fn other_servers(
+        &self,
+        asker: Asker,
+        age: Duration,
+    ) -> Result<Vec<Result<Redirect, Error>>, Error> {
+        let read = async {
+            if let Some((_, groups)) = self.groups.lock().clone().filter(|(at, _)| at.elapsed() < age) {
+                return Ok(groups);
+            }
+            let (at, reports) = (Instant::now(), self.reports.all().await?);
+            let groups = Vec::from_iter(
+                reports
+                    .into_iter()
+                    .filter(|it| !it.is_emptied())
+                    .map(|it| it.name),
+            );
+            *self.groups.lock() = Some((at, groups.clone()));
+            Ok(groups)
+        };
+        let (groups, mut servers) = (self.limited(asker, read).await?, Vec::new());
+        self.charge(asker);
+        for group in groups {
+            match self.route_to_group(&group, Need::Recent).await {
+                Ok(Some(to)) if to.group == group => {
+                    if !servers.iter().flatten().any(|it: &Redirect| it.url == to.url) {
+                        servers.push(Ok(to));
+                    }
+                }
+                Ok(None) if self.local.get(&group).is_some_and(|it| it.superseded().is_none()) => {}
+                Ok(_) => servers.push(Err(Error::new(
+                    Code::Unavailable,
+                    format!("group \"{group}\" is being taken over"),
+                ))),
+                Err(error) => servers.push(Err(error)),
+            }
+        }
+        Ok(servers)
     }
 
     /// The group that has the database of this name, read from the store.

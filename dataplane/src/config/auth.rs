@@ -11,6 +11,7 @@ use orion_engine::database;
 use orion_session::auth::{
     Audience, Auth, Grant, Issuer, IssuerSettings, PublicKey, SigningKey, StaticToken, Verifier,
 };
+use orion_session::outbound::Outbound;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -97,7 +98,7 @@ impl RawAuth {
     /// INVARIANT: a configuration that has a list of keys or tokens enables authentication, even if the list
     /// is empty. The last key may have been removed to revoke it. Tested by
     /// `an_empty_list_of_keys_admits_no_client`.
-    pub(super) fn check(self) -> Result<Auth, Error> {
+    pub(super) fn check(self, outbound: &Outbound) -> Result<Auth, Error> {
         if self.public_keys.is_none()
             && self.public_key_files.is_none()
             && self.tokens.is_none()
@@ -151,9 +152,12 @@ impl RawAuth {
             if !seen.insert(&settings.issuer) {
                 return Err(refuse("the issuer is listed twice".to_owned()));
             }
-            verifier
-                .issuers
-                .push(Issuer::new(settings.clone()).map_err(refuse)?.into());
+            verifier.issuers.push(
+                Issuer::new(settings.clone())
+                    .map_err(refuse)?
+                    .through(outbound.clone())
+                    .into(),
+            );
         }
         let mut seen = HashSet::new();
         for token in self.tokens.iter().flatten() {

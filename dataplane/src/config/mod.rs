@@ -16,6 +16,7 @@ mod error;
 mod fleet;
 mod http;
 mod memory;
+mod outbound;
 mod raw;
 mod size;
 mod stores;
@@ -82,6 +83,8 @@ pub struct Config {
     pub bucket_peer_urls: Vec<Url>,
     /// The URL prefixes under which a webhook's URL must lie.
     pub webhook_urls: Vec<Url>,
+    /// The client for webhooks and identity providers.
+    pub outbound: orion_session::outbound::Outbound,
     /// The object store that holds the data durably.
     pub object_store: store::Config,
     /// The store that decides a failover between roots.

@@ -64,6 +64,7 @@ pub(super) struct Config {
     grpc: RawPort,
     buckets: RawBuckets,
     webhooks: RawWebhooks,
+    outbound: super::outbound::RawOutbound,
     log: RawLog,
     traces: super::telemetry::RawTraces,
     audit: super::telemetry::RawAudit,
@@ -277,7 +278,7 @@ impl Config {
         Ok(super::Live {
             databases: self.limits.databases()?,
             missing_key_files: self.auth.take_missing_files(),
-            auth: self.auth.check()?,
+            auth: self.auth.check(&self.outbound.check()?)?,
             fleet: self.fleet.check_live()?,
             root_keys: self.encryption.check()?,
         })
@@ -334,6 +335,7 @@ impl Config {
             templates: templates(self.templates)?,
             bucket_peer_urls: self.buckets.check()?,
             webhook_urls: self.webhooks.check()?,
+            outbound: self.outbound.check()?,
             object_store,
             witness,
             page_cache_bytes: at_least(
@@ -350,7 +352,7 @@ impl Config {
             materialize: self.materialize.check()?,
             archive: self.archive.check()?,
             metrics_public: self.auth.metrics_public(),
-            auth: self.auth.check()?,
+            auth: self.auth.check(&self.outbound.check()?)?,
             cluster: self.cluster.check()?,
             raise_format: self.upgrade.finalize == Finalize::Automatic,
             insights_sample_rate: fraction("insights.sample_rate", self.insights.sample_rate)?,

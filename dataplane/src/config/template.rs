@@ -379,6 +379,15 @@ webhooks:
   # client that may write to a database can make the server send requests there.
   urls: []
 
+# Requests to identity providers and to the receivers of webhooks. They heed the environment
+# variables HTTPS_PROXY, HTTP_PROXY, ALL_PROXY and NO_PROXY.
+outbound:
+  # A PEM file with CA certificates to trust in addition to the system's.
+  # ca_file: /etc/orion/private-ca.crt
+
+  # The same certificates as text, instead of a file.
+  # ca_bundle: ""
+
 # The Model Context Protocol endpoint of each database, for AI assistants.
 mcp:
   # Whether /{{database}}/mcp offers a tool that writes. It needs a token that may write.

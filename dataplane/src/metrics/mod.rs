@@ -18,11 +18,12 @@ use orion_engine::node::Node;
 use orion_http::http::Http;
 use orion_listener::connections::Connections;
 use orion_placement::Fleet;
-use orion_storage::store::{Area, Operation};
+use orion_storage::store::{Area, Metrics, Operation};
 use orion_telemetry::Telemetry;
 use orion_telemetry::audit::AuditLog;
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, NoLabelSet};
+use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
@@ -38,8 +39,10 @@ pub(crate) fn router(
     connections: Arc<Connections>,
     telemetry: &Telemetry,
     fleet: Option<Arc<Fleet>>,
+    actions: Arc<orion_actions::Metrics>,
 ) -> Router {
     let mut registry = Registry::default();
+    registry.register_collector(Box::new(actions));
     if let Some(fleet) = fleet {
         registry.register_collector(Box::new(fleet::Growth(fleet)));
     }
@@ -121,7 +124,8 @@ impl Collector for Numbers {
         archive::encode(&self.node, encoder)?;
         standby::encode(&self.node, encoder)?;
         self.disk_cache(encoder)?;
-        self.object_store(encoder)
+        self.object_store(encoder)?;
+        store_latency(self.node.store().metrics(), encoder)
     }
 }
 
@@ -424,6 +428,38 @@ impl Numbers {
         }
         Ok(())
     }
+}
+
+fn store_latency(metrics: &Metrics, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let help = "Time until the object store has answered a request, with its retries, by operation";
+    let mut family = encoder.encode_descriptor(
+        "orion_object_store_request_seconds",
+        help,
+        None,
+        MetricType::Histogram,
+    )?;
+    // Deletions go in batches, and are not timed.
+    for operation in Operation::ALL.into_iter().filter(|it| *it != Operation::Delete) {
+        let bounds = Metrics::LATENCY_BOUNDS
+            .iter()
+            .map(|it| it.as_secs_f64())
+            .chain([f64::MAX]);
+        let (mut buckets, mut seconds) = (Vec::from_iter(bounds.map(|bound| (bound, 0))), 0.0);
+        for area in Area::ALL {
+            seconds += metrics.count(operation, area).time.as_secs_f64();
+            for (bucket, count) in buckets.iter_mut().zip(metrics.latencies(operation, area)) {
+                bucket.1 += count;
+            }
+        }
+        let (labels, count) = (
+            [("operation", operation.name())],
+            buckets.iter().map(|it| it.1).sum(),
+        );
+        family
+            .encode_family(&labels)?
+            .encode_histogram::<NoLabelSet>(seconds, count, &buckets, None)?;
+    }
+    Ok(())
 }
 
 /// The codes are SQLite's primary result codes and a few of Orion's, about forty in all.

@@ -2,9 +2,13 @@
 
 use super::{counter, gauge};
 use orion_core::memory_pool::MemoryPool;
+use orion_core::traffic::{self, Traffic};
 use orion_listener::connections::Connections;
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -62,8 +66,53 @@ impl Collector for Transport {
         ] {
             counter(encoder, name, help, value.load(Relaxed))?;
         }
+        self.encode_protocols(encoder)?;
         encode_pool(encoder, "body", &self.bodies)?;
         encode_pool(encoder, "reply", &self.replies)
+    }
+}
+
+impl Transport {
+    fn encode_protocols(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let others: u64 = traffic::ALL.iter().map(|it| it.connections.load(Relaxed)).sum();
+        let connections = |it: &Traffic| match it.name == traffic::HTTP.name {
+            true => (self.connections.count() as u64).saturating_sub(others),
+            false => it.connections.load(Relaxed),
+        };
+        type Read<'a> = &'a dyn Fn(&Traffic) -> u64;
+        let families: [(_, _, _, Read<'_>); 3] = [
+            (
+                "orion_protocol_requests",
+                "Requests, statements or commands that clients have sent, by protocol",
+                MetricType::Counter,
+                &|it| it.requests.load(Relaxed),
+            ),
+            (
+                "orion_protocol_errors",
+                "Errors that clients have received, by protocol; for HTTP, only error responses",
+                MetricType::Counter,
+                &|it| it.errors.load(Relaxed),
+            ),
+            (
+                "orion_protocol_connections",
+                "Open client connections, by protocol",
+                MetricType::Gauge,
+                &connections,
+            ),
+        ];
+        for (name, help, kind, read) in families {
+            let mut family = encoder.encode_descriptor(name, help, None, kind)?;
+            for protocol in traffic::ALL {
+                let labels = [("protocol", protocol.name)];
+                match kind {
+                    MetricType::Gauge => {
+                        ConstGauge::new(read(protocol) as i64).encode(family.encode_family(&labels)?)?
+                    }
+                    _ => ConstCounter::new(read(protocol)).encode(family.encode_family(&labels)?)?,
+                }
+            }
+        }
+        Ok(())
     }
 }
 

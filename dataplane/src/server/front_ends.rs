@@ -66,10 +66,11 @@ impl FrontEnds {
             gateway: gateway.clone(),
             subscribers: Arc::clone(&feed.permits),
             webhook_urls: config.webhook_urls.clone(),
+            outbound: config.outbound.clone(),
             stop: stop.clone(),
         };
         let actions = orion_actions::Server::start(node, parts);
-        let cancellable = Registry::new(Members::of(node));
+        let cancellable = Registry::new(Members::of(node), http.directory.clone());
         let postgres = orion_postgres::Server::new(
             gateway.clone(),
             Arc::clone(&cancellable),
@@ -101,10 +102,14 @@ impl FrontEnds {
 
     pub(super) fn router(&self, http: &Arc<Http<NodeDatabases>>) -> Router {
         let redis: Arc<dyn Endpoints> = self.redis.clone();
-        procedures::cancel_router(Arc::clone(&self.cancellable))
+        procedures::cancel_router(Arc::clone(&self.cancellable), http.directory.is_some())
             .merge(procedures::router(http, &redis))
             .merge(self.buckets.router())
             .merge(self.actions.router())
+    }
+
+    pub(super) fn action_metrics(&self) -> Arc<orion_actions::Metrics> {
+        Arc::clone(&self.actions.metrics)
     }
 
     /// Serves the ports until `stop`, and returns when their last connection has closed.

@@ -263,6 +263,7 @@ impl Server {
             admin: control.start(&tasks),
             placement: &placement,
             front_ends: front_ends.router(&http),
+            action_metrics: front_ends.action_metrics(),
             http,
             gateway,
             connections: &port.connections,

@@ -126,6 +126,7 @@ pub(super) struct Routes<'a> {
     pub(super) placement: &'a Arc<Placement>,
     /// The routes of the other protocols.
     pub(super) front_ends: Router,
+    pub(super) action_metrics: Arc<orion_actions::Metrics>,
     pub(super) connections: &'a Arc<Connections>,
     pub(super) feed: Arc<orion_feed::Server>,
     pub(super) loopback: Arc<Loopback<NodeDatabases>>,
@@ -156,6 +157,7 @@ impl Routes<'_> {
             connections,
             self.telemetry,
             self.placement.fleet().cloned(),
+            self.action_metrics,
         );
         let metrics = match config.metrics_public {
             true => metrics,

@@ -305,6 +305,25 @@ async fn a_changed_ciphertext_is_never_served() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn sign_ups_and_erasures_write_no_name_twice_in_a_second() {
+    let root = Root::new().await;
+    let site = encrypted(&root, "a", "A").await;
+    site.create("base", 100).await;
+    site.materialized().await;
+    let tenant = async |number: u32| {
+        site.db(&format!("create t{number} --template base"))
+            .await
+            .expect("created");
+        site.owns(&format!("t{number}"), 100).await;
+        erase(&site, &format!("t{number}")).await
+    };
+    futures::future::join_all((0..10).map(tenant)).await;
+    let mut early = site.store.take_requests();
+    early.retain(|it| it.starts_with(crate::s3::TOO_FAST));
+    assert_eq!(early, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_new_object_asks_for_the_stores_own_encryption() {
     let root = Root::new().await;
     let mut site = root.site_with("a", 1, EAGER, None).await;

@@ -127,6 +127,7 @@ impl S3Server {
             falsified: Arc::default(),
             requests: Arc::default(),
             conditional,
+            written: Arc::default(),
         };
         Ok(S3Server {
             address: listener.local_addr()?,
@@ -246,6 +247,9 @@ async fn accept(listener: TcpListener, front: Front) {
     }
 }
 
+/// Starts the line that the list of requests gets for a write that came too soon after the last one of its name.
+pub const TOO_FAST: &str = "TOO-FAST";
+
 #[derive(Clone)]
 struct Front {
     service: S3Service,
@@ -256,6 +260,8 @@ struct Front {
     falsified: Arc<Mutex<(String, u32)>>,
     requests: Arc<Mutex<Vec<String>>>,
     conditional: Arc<tokio::sync::Mutex<()>>,
+    /// When each name was last written.
+    written: Arc<Mutex<std::collections::HashMap<String, std::time::Instant>>>,
 }
 
 impl Front {
@@ -313,10 +319,31 @@ impl Front {
             true => Some(self.conditional.lock().await),
             false => None,
         };
+        // Like Google Cloud Storage and R2, this store allows one write a second to a name.
+        let is_write = parts.method == Method::PUT && parts.uri.query().is_none();
+        let name = parts.uri.path().to_owned();
+        let last = self
+            .written
+            .lock()
+            .expect("nobody panics with it")
+            .get(&name)
+            .copied();
+        let is_early = last.is_some_and(|at| at.elapsed() < Duration::from_secs(1));
+        if is_write && is_early && !parts.headers.contains_key(header::IF_NONE_MATCH) {
+            self.requests
+                .lock()
+                .expect("nobody panics with it")
+                .push(format!("{TOO_FAST} {name}"));
+            return Ok(refusal(StatusCode::TOO_MANY_REQUESTS, "SlowDown"));
+        }
         let request = http::Request::from_parts(parts, s3s::Body::from(body));
         let answer = self.service.call(request).await;
         let answer = answer.map_err(|error| io::Error::other(format!("{error:?}")))?;
         let (mut parts, mut body) = answer.into_parts();
+        if is_write && parts.status.is_success() {
+            let written = &mut self.written.lock().expect("nobody panics with it");
+            written.insert(name, std::time::Instant::now());
+        }
         // After the end of a range, `s3s-fs` goes on reading to the end of the file.
         let length = parts.headers.get(header::CONTENT_LENGTH);
         let length = length.and_then(|length| length.to_str().ok()?.parse().ok());

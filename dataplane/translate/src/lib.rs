@@ -9,12 +9,17 @@
 //! - `schema` reads the definitions that SQLite stores, and `catalog` shows them as `pg_catalog`.
 //! - [`mysql`] is the entry for MySQL's dialect, which shares all of these.
 //!
+//! A caller limits the memory and the time of a translation with `orion-heap`.
+//!
 //! The crate does no I/O. The values and functions that a [`Plan`] uses are those of `orion-pgtypes`.
 
 mod analyze;
 mod catalog;
 mod copy;
 mod define;
+mod depth;
+mod grammar;
+mod long_insert;
 pub mod mysql;
 mod plan;
 mod reader;

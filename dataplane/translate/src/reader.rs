@@ -3,7 +3,7 @@
 //! Queries and writes of rows come as its syntax tree. Other statements are read word by word with its
 //! parser, so that an option which we do not know is refused and cannot be overlooked.
 
-use crate::{Dialect, mysql};
+use crate::{Dialect, depth, grammar, mysql};
 use orion_pgtypes::text::NAME_BYTES_MAX;
 use orion_pgtypes::{Error, Result, Type, state};
 use sqlparser::ast::{DataType, Expr, Ident, ObjectName, Query};
@@ -67,16 +67,12 @@ pub(crate) fn read_in<T>(
             &mysql::syntax::Syntax,
             text,
         ),
-        Dialect::Postgres => {
-            let tokens = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize_with_location();
-            let mut tokens = tokens.map_err(|error| syntax(error.into()))?;
-            strengthen_locks(&mut tokens);
-            (tokens, &PostgreSqlDialect {}, "")
-        }
+        Dialect::Postgres => (postgres_tokens(text)?, &grammar::Postgres, ""),
     };
     if tokens.len() > TOKENS_MAX {
         return Err(too_complex("is too long; split it"));
     }
+    depth::check(&tokens)?;
     let numbers = tokens.iter().filter_map(|token| match &token.token {
         Token::Placeholder(name) => parameter_index(name),
         _ => None,
@@ -96,6 +92,23 @@ pub(crate) fn read_in<T>(
         let result = read(&mut reader)?;
         reader.end().map(|()| result)
     })
+}
+
+fn postgres_tokens(text: &str) -> Result<Vec<TokenWithSpan>> {
+    // The tokenizer cannot stop at a number of tokens.
+    if text.len() > TOKENS_MAX && orion_lexer::postgres::tokens(text).nth(TOKENS_MAX).is_some() {
+        return Err(too_complex("is too long; split it"));
+    }
+    let mut tokens = Vec::new();
+    let counted = |token| {
+        orion_heap::checkpoint(grammar::STEPS);
+        token
+    };
+    Tokenizer::new(&PostgreSqlDialect {}, text)
+        .tokenize_with_location_into_buf_with_mapper(&mut tokens, counted)
+        .map_err(|error| syntax(error.into()))?;
+    strengthen_locks(&mut tokens);
+    Ok(tokens)
 }
 
 /// Turns FOR NO KEY UPDATE and FOR KEY SHARE, which the parser lacks, into FOR UPDATE and FOR SHARE.

@@ -2,9 +2,10 @@
 
 use crate::analyze::{Analyzer, Destination};
 use crate::define::Change;
+use crate::long_insert::LongInsert;
 use crate::reader::{self, Reader, syntax};
 use crate::sql::parameter_count;
-use crate::{Column, Plan, Schema, Step, copy};
+use crate::{Column, Dialect, Plan, Schema, Step, copy};
 use orion_pgtypes::{Base, Error, Result, Type, Zone, state};
 use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Statement};
 
@@ -28,10 +29,13 @@ const COMMANDS: &str = "ALTER CALL CHECKPOINT CLUSTER COMMENT CREATE DISCARD DO 
 
 /// Translates one statement. `parameters` has the types that the client has declared.
 pub fn translate(text: &str, schema: &Schema, zone: &Zone, parameters: &[Option<Type>]) -> Result<Plan> {
+    let long = LongInsert::of(Dialect::Postgres, text);
+    let text = long.as_ref().map_or(text, |long| &long.text);
     let (plan, steps) = reader::read(text, |reader| {
         let mut parameters = parameters.to_vec();
         parameters.resize(parameters.len().max(reader.parameters), None);
         let mut analyzer = Analyzer::new(schema, zone, Destination::Statement, parameters);
+        analyzer.later_rows = long.as_ref().map_or(&[], |long| &long.rows);
         let steps = statement(reader, &mut analyzer, schema, zone)?;
         Ok((analyzer.finish(), steps))
     })?;

@@ -51,6 +51,7 @@ pub(super) fn controls_change(database: &Database, now: &Controls) -> (ChangeDat
         ),
     };
     let block = spec.block.clone().map(|block| Block {
+        keeps_writes: false,
         scope: match block.scope {
             SpecScope::Writes => BlockScope::Writes,
             SpecScope::All => BlockScope::All,

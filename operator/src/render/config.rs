@@ -258,6 +258,9 @@ fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
     if let Some(buckets) = spec.buckets.as_ref().filter(|it| !it.peer_urls.is_empty()) {
         config["buckets"] = json!({ "peer_urls": buckets.peer_urls });
     }
+    if let Some(outbound) = &spec.outbound {
+        config["outbound"] = json!({ "ca_bundle": outbound.ca_bundle });
+    }
     if let Some(webhooks) = spec.webhooks.as_ref().filter(|it| !it.urls.is_empty()) {
         config["webhooks"] = json!({ "urls": webhooks.urls });
     }

@@ -5,32 +5,33 @@
 
 use super::webhooks::{Webhook, secret};
 use super::{Row, State, job};
+use crate::metrics::Pending;
 use crate::rows::{decode, encode};
 use crate::{Backoff, Server, now_ms, run};
-use axum::body::{Body, to_bytes};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
 use hmac::{Hmac, KeyInit, Mac};
 use http::{Request, StatusCode, header};
-use orion_api::client::{Relay, Trust};
 use orion_api::hrana::Statement;
 use orion_api::{Code, Value};
-use orion_core::error_chain;
 use orion_engine::database::{Access, Database};
-use orion_feed::{Item, Position, Reader, Source, Start};
+use orion_feed::{Item, Reader, Source, Start};
 use orion_http::http::HttpError;
-use orion_session::{Error, Job};
-use parking_lot::Mutex;
+use orion_session::{Error, Job, outbound};
 use sha2::Sha256;
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
-use url::Url;
 
 /// LIMIT: the events in one request.
 const EVENTS_MAX: usize = 100;
+
+/// LIMIT: the bytes of the events in one request, unless it has only one. Common receivers take 100 KiB.
+const BYTES_MAX: usize = 64 << 10;
+
+/// LIMIT: the longest `Retry-After` that is heeded in full.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 
 const TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_MAX: Duration = Duration::from_secs(300);
@@ -41,26 +42,6 @@ const STORE_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_s
 
 /// The pause after the end of the feed, in which events gather.
 const PAUSE: Duration = Duration::from_millis(10);
-
-/// The connections to receivers, by origin. The allow list bounds their number.
-#[derive(Default)]
-pub(crate) struct Targets(Mutex<HashMap<String, Relay<Body>>>);
-
-impl Targets {
-    async fn of(&self, url: &Url) -> Result<Relay<Body>, String> {
-        let origin = url.origin().ascii_serialization();
-        if let Some(relay) = self.0.lock().get(&origin) {
-            return Ok(relay.clone());
-        }
-        // This reads the platform's root certificates from disk.
-        let root = origin.clone();
-        let relay = tokio::task::spawn_blocking(move || Relay::new(&root, &Trust::default())).await;
-        let relay = relay
-            .map_err(|it| it.to_string())?
-            .map_err(|it| error_chain::text(&it))?;
-        Ok(self.0.lock().entry(origin).or_insert(relay).clone())
-    }
-}
 
 struct Feed(Arc<Database>);
 
@@ -85,11 +66,29 @@ impl Source for Feed {
     }
 }
 
+/// An event's share of a body, with its id.
+fn size(item: &Item) -> usize {
+    item.event.as_ref().map_or(0, Vec::len) + 50
+}
+
+/// The header has seconds or a date (RFC 9110, 10.2.3).
+fn retry_after(headers: &http::HeaderMap) -> Option<Duration> {
+    let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
+    let until_date = || {
+        let date = jiff::fmt::rfc2822::parse(text).ok()?.timestamp();
+        date.duration_since(jiff::Timestamp::now()).try_into().ok()
+    };
+    let pause = text.parse().ok().map(Duration::from_secs).or_else(until_date)?;
+    Some(pause.min(RETRY_AFTER_MAX))
+}
+
 /// Why events were not delivered.
 enum Failure {
     /// The database cannot be read now.
     Database(Error),
     Receiver(String),
+    /// The receiver has refused a request for its size.
+    TooLarge,
     Lasting(String),
 }
 
@@ -116,6 +115,12 @@ pub(crate) struct Sender {
     position: Option<String>,
     /// A request that has failed is repeated with the same events, and so with the same id.
     batch_events: usize,
+    /// It shrinks when the receiver finds a request too large.
+    batch_bytes: usize,
+    /// The receiver's last `Retry-After`.
+    pause: Duration,
+    /// Reports the age of the first event that was not acknowledged.
+    pending: Option<Pending>,
 }
 
 impl Sender {
@@ -124,6 +129,9 @@ impl Sender {
             position: row.position.clone(),
             stored_at: Instant::now(),
             batch_events: EVENTS_MAX,
+            batch_bytes: BYTES_MAX,
+            pause: Duration::ZERO,
+            pending: None,
             server,
             database,
             row,
@@ -142,6 +150,11 @@ impl Sender {
                 Ok(_) => Ok(true),
                 Err(Failure::Database(error)) => Err(error.clone()),
                 Err(Failure::Receiver(why)) => self.store(State::Active, Some(why)).await,
+                Err(Failure::TooLarge) => {
+                    let why =
+                        "the receiver returned 413 Payload Too Large for a single event; raise its limit";
+                    self.store(State::Active, Some(&why.to_owned())).await
+                }
                 Err(Failure::Lasting(why)) => {
                     tracing::warn!(
                         database = database.name(),
@@ -154,7 +167,9 @@ impl Sender {
             };
             match (goes_on, delivered) {
                 (Ok(false), _) => return,
-                (Ok(true), Err(_)) => backoff.wait().await,
+                (Ok(true), Err(_)) => {
+                    tokio::join!(backoff.wait(), sleep(std::mem::take(&mut self.pause)));
+                }
                 (Ok(true), Ok(is_at_end)) => {
                     backoff = Backoff::up_to(RETRY_MAX);
                     if is_at_end
@@ -166,6 +181,7 @@ impl Sender {
                     sleep(PAUSE).await;
                 }
                 (Err(error), _) => {
+                    sleep(std::mem::take(&mut self.pause)).await;
                     tracing::debug!(database = database.name(), %error, "a webhook cannot use its database; retrying");
                     sleep(STORE_INTERVALS[0]).await;
                 }
@@ -199,11 +215,27 @@ impl Sender {
         }
         let events = Vec::from_iter(items.iter().filter(|it| it.event.is_some()));
         let mut rest = &events[..];
-        while let Some(batch @ [.., last]) = rest.split_off(..self.batch_events.min(rest.len())) {
+        while let Some(batch @ [first, ..]) = rest.get(..self.count_next(rest)) {
+            let last = batch.last().unwrap_or(first);
             self.batch_events = batch.len();
-            self.post(&webhook, batch, last.position).await?;
+            self.pending = Some(server.metrics.undelivered.since(first.time_ms));
+            let posted = self.post(&webhook, batch, last).await;
+            server
+                .metrics
+                .webhook_requests
+                .count(if posted.is_ok() { "delivered" } else { "failed" });
+            match posted {
+                Err(Failure::TooLarge) if batch.len() > 1 => {
+                    self.batch_bytes = batch.iter().map(|it| size(it)).sum::<usize>() / 2;
+                    continue;
+                }
+                posted => posted?,
+            }
+            server.metrics.webhook_events.inc_by(batch.len() as u64);
             (self.position, self.batch_events) = (Some(last.position.to_string()), EVENTS_MAX);
+            rest = &rest[batch.len()..];
         }
+        self.pending.take_if(|_| reader.is_at_end());
         self.position = items
             .last()
             .map(|it| it.position.to_string())
@@ -211,15 +243,31 @@ impl Sender {
         Ok(reader.is_at_end())
     }
 
-    async fn post(&self, webhook: &Webhook, batch: &[&Item], last: Position) -> Result<(), Failure> {
+    /// How many of the events go into the next request.
+    fn count_next(&self, events: &[&Item]) -> usize {
+        let mut bytes = 0;
+        let fits = |(index, item): &(usize, &&Item)| {
+            bytes += size(item);
+            *index == 0 || bytes <= self.batch_bytes
+        };
+        events
+            .iter()
+            .take(self.batch_events)
+            .enumerate()
+            .take_while(fits)
+            .count()
+    }
+
+    async fn post(&mut self, webhook: &Webhook, batch: &[&Item], last: &Item) -> Result<(), Failure> {
         let url = webhook
             .target(&self.server)
             .map_err(|error| Failure::Receiver(error.message))?;
-        let (body, seconds) = (self.body(batch), now_ms() / 1000);
+        let (body, seconds) = (self.body(batch, last.time_ms), now_ms() / 1000);
         let id = format!(
-            "msg_{}_{:x}_{last}_{}",
+            "msg_{}_{:x}_{}_{}",
             self.database.id(),
             self.row.salt,
+            last.position,
             batch.len()
         );
         let mac = Hmac::<Sha256>::new_from_slice(&secret(&self.database, &self.row));
@@ -227,40 +275,39 @@ impl Sender {
             .expect("HMAC takes keys of any length")
             .chain_update(format!("{id}.{seconds}."));
         let signature = STANDARD.encode(mac.chain_update(&body).finalize().into_bytes());
-        let request = Request::post(&url[url::Position::BeforePath..])
+        let request = Request::post(url.as_str())
             .header(header::CONTENT_TYPE, "application/json")
-            .header(header::USER_AGENT, "Orion")
             .header("webhook-id", id)
             .header("webhook-timestamp", seconds)
             .header("webhook-signature", format!("v1,{signature}"))
-            .body(Body::from(body));
+            .body(body);
         let exchange = async {
-            let (relay, request) = (
-                self.server.targets.of(&url).await?,
-                request.map_err(|it| it.to_string())?,
-            );
-            let (head, body) = relay
-                .send(request)
-                .await
-                .map_err(|it| error_chain::text(&it))?
-                .into_parts();
+            let reply = self
+                .server
+                .parts
+                .outbound
+                .send(request.map_err(|it| it.to_string())?)
+                .await?;
+            let answer = (reply.status(), retry_after(reply.headers()));
             // Reading the body keeps the connection. It is not quoted, because it may not be meant for the tenant.
-            drop(to_bytes(Body::new(body), 32 << 10).await);
-            Ok(head.status)
+            drop(outbound::read_body(reply, 32 << 10).await);
+            Ok(answer)
         };
         let silent = |_| Err(format!("the receiver did not reply in {} s", TIMEOUT.as_secs()));
-        match timeout(TIMEOUT, exchange)
+        let (status, pause) = timeout(TIMEOUT, exchange)
             .await
             .unwrap_or_else(silent)
-            .map_err(Failure::Receiver)?
-        {
+            .map_err(Failure::Receiver)?;
+        self.pause = pause.filter(|_| !status.is_success()).unwrap_or_default();
+        match status {
             status if status.is_success() => Ok(()),
+            StatusCode::PAYLOAD_TOO_LARGE => Err(Failure::TooLarge),
             status @ StatusCode::GONE => Err(Failure::Lasting(format!("the receiver returned {status}"))),
             status => Err(Failure::Receiver(format!("the receiver returned {status}"))),
         }
     }
 
-    fn body(&self, batch: &[&Item]) -> Vec<u8> {
+    fn body(&self, batch: &[&Item], time_ms: i64) -> Vec<u8> {
         let with_id = |item: &&Item| {
             let fields = item
                 .event
@@ -271,7 +318,7 @@ impl Sender {
         };
         let head = format!(
             r#"{{"type":"database.changed","timestamp":"{:.3}","data":{{"database":{},"webhook":{},"events":["#,
-            jiff::Timestamp::now(),
+            jiff::Timestamp::from_millisecond(time_ms).unwrap_or_default(),
             encode(&self.database.name()),
             encode(&self.row.name)
         );
@@ -288,6 +335,14 @@ impl Sender {
         let (before, position, error) = (self.row.clone(), self.position.clone(), error.cloned());
         if (before.state, &before.position, &before.error) == (state, &position, &error) {
             return Ok(true);
+        }
+        if let (State::Active, None, Some(error)) = (state, &before.error, &error) {
+            tracing::warn!(
+                database = self.database.name(),
+                webhook = before.name,
+                error,
+                "a webhook's receiver has failed; retrying"
+            );
         }
         self.row = Row {
             state,

@@ -11,7 +11,7 @@ pub(crate) mod schedules;
 pub(crate) mod ttl;
 pub(crate) mod webhooks;
 
-pub(crate) use delivery::{Sender, Targets};
+pub(crate) use delivery::Sender;
 pub(crate) use routes::router;
 
 use crate::now_ms;
@@ -136,6 +136,16 @@ impl Row {
             "kind = ? AND state = 'active' AND database_id = ? ORDER BY due_ms LIMIT ?",
             args,
         )
+    }
+
+    /// The webhooks that have stopped in this database, and the schedules and times to live whose last run has failed.
+    pub fn troubles(transaction: &mut Transaction<'_>) -> Result<[i64; 3], Abort> {
+        let sql = "SELECT json_array(count(*) FILTER (WHERE state = 'stopped'), \
+            count(*) FILTER (WHERE kind = 'schedule'), count(*) FILTER (WHERE kind = 'ttl')) FROM _orion_actions \
+            WHERE database_id = ? AND error IS NOT NULL AND (kind, state) IN \
+            (VALUES ('webhook', 'stopped'), ('schedule', 'active'), ('ttl', 'active'))";
+        let database = text(transaction.database);
+        Ok(select(transaction, sql, [database])?.pop().unwrap_or_default())
     }
 
     fn find(transaction: &mut Transaction<'_>, kind: Kind, name: &str) -> Result<Option<Row>, Abort> {

@@ -50,6 +50,9 @@ fn describe(row: &Row, transaction: &mut Transaction<'_>) -> Result<Json, Abort>
     if row.kind == Kind::Webhook {
         (shown["position"], shown["backlog"]) =
             (json!(row.position), json!(webhooks::backlog(row, transaction)?));
+        if let Some(warning) = webhooks::warning(row, transaction)? {
+            shown["warning"] = json!(warning);
+        }
     }
     Ok(shown)
 }

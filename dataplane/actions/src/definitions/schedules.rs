@@ -6,10 +6,10 @@
 use super::{Row, State, job, procedures};
 use crate::rows::abort;
 use crate::statements::Named;
-use crate::{invalid, is_transient, now_ms, run, run_metered};
+use crate::{Server, invalid, is_transient, now_ms, run, run_metered};
 use croner::Cron;
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
+use jiff::tz::{AmbiguousOffset, TimeZone};
 use orion_api::Value;
 use orion_api::hrana::Argument;
 use orion_engine::database::{Access, Database};
@@ -47,15 +47,21 @@ impl Schedule {
     /// The first time of a cron expression after `since_ms`, or the single time, even if that has passed.
     fn first_from(&self, since_ms: i64) -> Result<Option<i64>, Error> {
         match (&self.cron, &self.at, &self.time_zone) {
-            (Some(cron), None, zone) => {
-                let cron: Cron = cron
+            (Some(text), None, zone) => {
+                let cron: Cron = text
                     .parse()
                     .map_err(|error| invalid(format!("invalid cron expression: {error}")))?;
                 let since = Timestamp::from_second(since_ms.div_euclid(1000))
                     .map_err(|error| invalid(error.to_string()))?;
-                let next =
-                    cron.find_next_occurrence(&since.to_zoned_datetime(time_zone(zone.as_deref())?), false);
-                Ok(next.ok().map(|it| it.timestamp().as_millisecond()))
+                let zone = time_zone(zone.as_deref())?;
+                let next = match names_times_of_day(text) {
+                    true => next_time_of_day(&cron, since, &zone),
+                    false => (cron
+                        .find_next_occurrence(&since.to_zoned_datetime(zone), false)
+                        .ok())
+                    .map(|it| it.timestamp()),
+                };
+                Ok(next.map(Timestamp::as_millisecond))
             }
             (None, Some(at), None) => match at.parse::<Timestamp>() {
                 Ok(at) => Ok(Some(at.as_millisecond())),
@@ -66,6 +72,34 @@ impl Schedule {
             _ => Err(invalid(
                 "a schedule needs either at, or cron and perhaps time_zone",
             )),
+        }
+    }
+}
+
+/// As in cron(8), an expression with `*` for its minute or its hour repeats in real time. Any other one names times
+/// of the day.
+fn names_times_of_day(expression: &str) -> bool {
+    match Vec::from_iter(expression.split_whitespace())[..] {
+        [minute, hour, _, _, _] | [_, minute, hour, _, _, _, ..] => {
+            !minute.starts_with('*') && !hour.starts_with('*')
+        }
+        _ => !expression.trim().eq_ignore_ascii_case("@hourly"),
+    }
+}
+
+/// A time that the clocks skip comes when they jump, and a time that they repeat comes the first time.
+fn next_time_of_day(cron: &Cron, since: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
+    // In UTC, the search sees each reading of the clock once.
+    let mut reading = zone.to_datetime(since).to_zoned_datetime(TimeZone::UTC).ok()?;
+    loop {
+        reading = cron.find_next_occurrence(&reading, false).ok()?;
+        let found = zone.to_ambiguous_timestamp(reading.datetime());
+        let time = match found.offset() {
+            AmbiguousOffset::Gap { .. } => zone.following(found.earlier().ok()?).next()?.timestamp(),
+            _ => found.earlier().ok()?,
+        };
+        if time > since {
+            return Some(time);
         }
     }
 }
@@ -101,7 +135,7 @@ pub(super) fn plan(row: &mut Row, since_ms: i64) -> Result<(), Abort> {
 }
 
 /// Runs a schedule for its due time. If its procedure fails, the error is recorded and that time is over.
-pub(crate) async fn fire(database: &Database, row: &Row) -> Result<(), Error> {
+pub(crate) async fn fire(server: &Server, database: &Database, row: &Row) -> Result<(), Error> {
     let due = row.clone();
     let firing = job("schedules: fire", Access::Write, move |transaction| {
         let Some(due_ms) = advance(transaction, &due, None)? else {
@@ -116,8 +150,9 @@ pub(crate) async fn fire(database: &Database, row: &Row) -> Result<(), Error> {
     });
     let error = match run_metered(database, firing).await {
         Err(error) if !is_transient(&error) => error.message,
-        result => return result.map(drop),
+        result => return result.map(|_| server.metrics.schedule_runs.count("succeeded")),
     };
+    server.metrics.schedule_runs.count("failed");
     tracing::warn!(
         database = database.name(),
         schedule = row.name,
@@ -185,6 +220,45 @@ mod tests {
             times(daily, "2027-10-30T12:00:00Z"),
             ["2027-10-31T00:30:00Z", "2027-11-01T01:30:00Z"]
         );
+    }
+
+    #[test]
+    fn each_listed_time_comes_once_and_an_interval_keeps_its_length() {
+        let in_berlin = |cron, since| {
+            times(
+                &format!(r#""cron": "{cron}", "time_zone": "Europe/Berlin""#),
+                since,
+            )
+        };
+        for (cron, since, expected) in [
+            (
+                "30 2,14 * * *",
+                "2027-03-27T20:00:00Z",
+                ["2027-03-28T01:00:00Z", "2027-03-28T12:30:00Z"],
+            ),
+            (
+                "30 2,14 * * *",
+                "2027-10-30T20:00:00Z",
+                ["2027-10-31T00:30:00Z", "2027-10-31T13:30:00Z"],
+            ),
+            (
+                "10,40 2 * * *",
+                "2027-03-27T20:00:00Z",
+                ["2027-03-28T01:00:00Z", "2027-03-29T00:10:00Z"],
+            ),
+            (
+                "0 10,40 2 * * *",
+                "2027-10-31T01:20:00Z",
+                ["2027-11-01T01:10:00Z", "2027-11-01T01:40:00Z"],
+            ),
+            (
+                "30 * * * *",
+                "2027-10-31T00:00:00Z",
+                ["2027-10-31T00:30:00Z", "2027-10-31T01:30:00Z"],
+            ),
+        ] {
+            assert_eq!(in_berlin(cron, since), expected, "{cron}");
+        }
     }
 
     #[test]

@@ -176,8 +176,12 @@ pub(super) fn kept_rows(row: &Row, transaction: &mut Transaction<'_>) -> Option<
 }
 
 /// Deletes some expired rows, and returns when to do so again. A lasting error is recorded in the row.
-pub(crate) async fn sweep(database: &Database, row: &Row) -> Result<Option<i64>, Error> {
-    let (due_ms, error) = match try_sweep(database, row).await {
+pub(crate) async fn sweep(
+    server: &crate::Server,
+    database: &Database,
+    row: &Row,
+) -> Result<Option<i64>, Error> {
+    let (due_ms, error) = match try_sweep(server, database, row).await {
         Ok(due_ms) => (due_ms, None),
         Err(error) if is_transient(&error) => return Err(error),
         Err(error) => (None, Some(error.message)),
@@ -199,7 +203,7 @@ pub(crate) async fn sweep(database: &Database, row: &Row) -> Result<Option<i64>,
     Ok(due_ms)
 }
 
-async fn try_sweep(database: &Database, row: &Row) -> Result<Option<i64>, Error> {
+async fn try_sweep(server: &crate::Server, database: &Database, row: &Row) -> Result<Option<i64>, Error> {
     let (looked, row) = (row.clone(), row.clone());
     let look = job("ttl: look", Access::Read, move |transaction| {
         Terms::of(&looked)?.due_ms(transaction)
@@ -230,9 +234,10 @@ async fn try_sweep(database: &Database, row: &Row) -> Result<Option<i64>, Error>
         let args = Args::positional(vec![Value::Integer(transaction.expired_before_ms(lifetime_ms))]);
         Ok(transaction.run_for_client(&sql, args)?.affected_row_count)
     });
+    let deleted = run_metered(database, delete).await?.output;
+    server.metrics.expired_rows.inc_by(deleted);
     // A full batch leaves more. Otherwise the deletion itself leads to the next look.
-    let is_full = run_metered(database, delete).await?.output >= u64::from(BATCH_ROWS);
-    Ok(is_full.then(now_ms))
+    Ok((deleted >= u64::from(BATCH_ROWS)).then(now_ms))
 }
 
 /// The columns that identify a row.

@@ -7,9 +7,10 @@ use crate::{Server, invalid, now_ms};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orion_api::{Code, Value};
-use orion_engine::database::{Access, Database, ViewScope};
+use orion_engine::database::{Access, Database};
 use orion_feed::Start;
 use orion_http::http::allow_list;
+use orion_session::auth::Grant;
 use orion_session::{Abort, Error, Transaction};
 use serde::{Deserialize, Serialize};
 use url::Url;
@@ -62,11 +63,18 @@ pub(super) fn secret(database: &Database, row: &Row) -> [u8; 32] {
 }
 
 pub(super) async fn show_secret(mut request: Request) -> Reply {
-    // Only an admin's token has this scope.
-    if request.authorized.options().view_scope != ViewScope::Node {
+    let grant = request
+        .server
+        .parts
+        .http
+        .auth
+        .verify(request.authorized.caller().token.as_deref());
+    let name = request.authorized.database().name();
+    let manages = |grant: &Grant| grant.provisioner().is_some_and(|it| name.starts_with(&it.prefix));
+    if !grant.is_ok_and(|grant| grant.admin(Access::Read).is_ok() || manages(&grant)) {
         return Err(Error::new(
             Code::AuthForbidden,
-            "only an admin token can read a webhook's secret",
+            "only an admin or the database's provisioner can read a webhook's secret",
         )
         .into());
     }
@@ -118,6 +126,15 @@ pub(super) fn place(
         (row.position, row.restored) = (position(transaction, since_ms)?, Some(restored));
     }
     Ok(())
+}
+
+/// Names the tables of a webhook that the database lacks. They may be misspelled, or may be created later.
+pub(super) fn warning(row: &Row, transaction: &mut Transaction<'_>) -> Result<Option<String>, Abort> {
+    let sql = "SELECT json_quote(value) FROM json_each(?, '$.tables') WHERE NOT EXISTS \
+        (SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = value COLLATE NOCASE)";
+    let unknown: Vec<String> = select(transaction, sql, [Value::Text(row.definition.clone())])?;
+    let names = Vec::from_iter(unknown.iter().map(|name| format!("{name:?}"))).join(", ");
+    Ok((!unknown.is_empty()).then(|| format!("the database has no table {names}, so it gives no events")))
 }
 
 /// What the feed has after a webhook's position.

@@ -5,6 +5,7 @@
 
 use super::{INHERITED, change_alarm};
 use crate::definitions::{self, Kind, Row, Sender, schedules, ttl, webhooks};
+use crate::metrics::Share;
 use crate::{Backoff, Server, now_ms, run, sagas};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -44,6 +45,8 @@ pub(super) struct Keeper {
     tasks: JoinSet<()>,
     running: HashMap<String, AbortHandle>,
     sweep: Sweep,
+    /// What the database adds to the gauges of stopped and failing actions.
+    troubles: Vec<Share>,
 }
 
 /// The last search for expired rows.
@@ -72,6 +75,7 @@ struct Look {
     feed_end: Option<String>,
     sagas: Vec<String>,
     has_copies: bool,
+    troubles: [i64; 3],
 }
 
 impl Keeper {
@@ -83,6 +87,7 @@ impl Keeper {
             tasks: JoinSet::new(),
             running: HashMap::new(),
             sweep: Sweep::default(),
+            troubles: Vec::new(),
         }
     }
 
@@ -122,7 +127,8 @@ impl Keeper {
                 continue;
             };
             let wanted = Alarm {
-                version: Some(version),
+                // The next leader must look at a database with troubles, to report them too.
+                version: Some(version).filter(|_| self.troubles.is_empty()),
                 due_ms: due_ms.map(i64::cast_unsigned),
                 ..alarm
             };
@@ -150,6 +156,13 @@ impl Keeper {
             output: look, seen, ..
         } = run(&database, look(alarm.starts_copies)).await?;
         let version = seen.version.0;
+        let troubles = server
+            .metrics
+            .troubles
+            .iter()
+            .zip(look.troubles)
+            .filter(|(_, count)| *count > 0);
+        self.troubles = troubles.map(|(gauge, count)| Share::of(gauge, count)).collect();
         self.start_tasks(&database, &look);
         if look.has_copies {
             run(&database, definitions::start_copies(&database)).await?;
@@ -165,7 +178,7 @@ impl Keeper {
         }
         let due_of = |row: &Row| row.due_ms.unwrap_or_default();
         for row in look.schedules.iter().take_while(|row| due_of(row) <= now_ms()) {
-            schedules::fire(&database, row).await?;
+            schedules::fire(&server, &database, row).await?;
         }
         let next = look.schedules.first().map(due_of).into_iter();
         let awaits_clock = !look.ttls.is_empty() && self.group.pages.bases.clock().agreed_ms().is_none();
@@ -222,7 +235,7 @@ impl Keeper {
         if next(&self.sweep).is_some_and(|due_ms| due_ms <= now_ms()) {
             let (began, mut due) = (Instant::now(), Vec::new());
             for row in ttls {
-                due.extend(ttl::sweep(database, row).await?);
+                due.extend(ttl::sweep(&self.server, database, row).await?);
             }
             let (due_ms, took) = (due.into_iter().min(), began.elapsed());
             let pause = match due_ms.is_some_and(|due_ms| due_ms <= now_ms()) {
@@ -251,6 +264,7 @@ fn look(starts_copies: bool) -> orion_session::Job<Look> {
             },
             sagas: sagas::unfinished(transaction)?,
             has_copies: starts_copies && definitions::has_copies(transaction)?,
+            troubles: Row::troubles(transaction)?,
             webhooks,
         })
     })

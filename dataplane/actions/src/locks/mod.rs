@@ -133,6 +133,8 @@ async fn acquire(
     let database = Arc::clone(request.database());
     let (waits, deadline) = (server.waits.of(&database), Instant::now() + wait.min(WAIT_MAX));
     let _place = waits.join(claim)?;
+    let _waiting = crate::metrics::Share::of(&server.metrics.lock_waiters, 1);
+    let outcomes = &server.metrics.lock_requests;
     let mut next_search = Instant::now() + DEADLOCK_INTERVAL;
     let mut is_first = true;
     loop {
@@ -140,7 +142,8 @@ async fn acquire(
         database.check_leads()?;
         let searches = Instant::now() >= next_search;
         // A waiter behind another one need not read the table.
-        if std::mem::take(&mut is_first) || searches || !waits.is_behind(claim) {
+        let is_new = std::mem::take(&mut is_first);
+        if is_new || searches || !waits.is_behind(claim) {
             let names = if searches {
                 waits.names()
             } else {
@@ -149,12 +152,15 @@ async fn acquire(
             let mut leases = run(&database, table::leases(names)).await?.output;
             leases.retain(|it| waits.is_alive(it));
             match waits.judge(claim, &leases, searches) {
+                // Like a grant, this counts as one request, and keeps to a block and the quotas.
+                Verdict::Wait if is_new => drop(request.call(table::leases(Vec::new())).await?),
                 Verdict::Wait => {}
                 Verdict::Deadlock => {
                     let message = format!(
                         "deadlock detected: the holder of the lock {:?} waits for a lock of this owner",
                         claim.name
                     );
+                    outcomes.count("deadlock");
                     return Err(Error::new(Code::Deadlock, message));
                 }
                 Verdict::Free => {
@@ -166,6 +172,7 @@ async fn acquire(
                     );
                     if let Some(lease) = request.call(grant).await?.output {
                         database.wait_until_archived().await?;
+                        outcomes.count("granted");
                         return Ok(Some(lease));
                     }
                 }
@@ -175,6 +182,7 @@ async fn acquire(
             next_search = Instant::now() + DEADLOCK_INTERVAL;
         }
         if Instant::now() >= deadline {
+            outcomes.count("busy");
             return Ok(None);
         }
         let _ = timeout_at(deadline.min(Instant::now() + POLL_INTERVAL), changed).await;

@@ -11,6 +11,7 @@
 
 use super::{Definition, KEPT_MS, Saga, State, Step, job};
 use crate::calls::Call;
+use crate::metrics::Pending;
 use crate::rows::{decode, encode, text};
 use crate::{Backoff, Server, run};
 use orion_api::{Code, DatabaseId, DatabaseName, Epoch};
@@ -27,15 +28,20 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 const AGE_MAX_MS: i64 = KEPT_MS - 24 * 3600 * 1000;
 
 pub(crate) async fn drive(server: Arc<Server>, home: Arc<Database>, id: String) {
-    let mut backoff = Backoff::up_to(RETRY_MAX);
-    while let Err(error) = advance(&server, &home, &id).await {
+    let (mut backoff, mut pending) = (Backoff::up_to(RETRY_MAX), None);
+    while let Err(error) = advance(&server, &home, &id, &mut pending).await {
         tracing::debug!(database = home.name(), saga = id, %error, "a saga cannot go on; retrying");
         backoff.wait().await;
     }
 }
 
 /// Runs steps until the saga ends or one cannot be decided now.
-async fn advance(server: &Server, home: &Database, id: &str) -> Result<(), Error> {
+async fn advance(
+    server: &Server,
+    home: &Database,
+    id: &str,
+    pending: &mut Option<Pending>,
+) -> Result<(), Error> {
     let (_turn, id) = (server.sagas.acquire().await, id.to_owned());
     let find = job("sagas: find", Access::Read, move |transaction| {
         Saga::find(transaction, &id)
@@ -43,6 +49,7 @@ async fn advance(server: &Server, home: &Database, id: &str) -> Result<(), Error
     let Some(mut saga) = run(home, find).await?.output else {
         return Ok(());
     };
+    *pending = Some(server.metrics.sagas.since(saga.started_ms));
     let mut archived = None;
     while saga.is_unfinished() {
         if archived.replace(saga.state) != Some(saga.state) {
@@ -51,6 +58,21 @@ async fn advance(server: &Server, home: &Database, id: &str) -> Result<(), Error
         let before = saga.clone();
         let stepped = step(server, home, &mut saga).await;
         saga.error = stepped.as_ref().err().map(|it| it.message.clone());
+        if let (None, Some(error)) = (&before.error, &saga.error) {
+            tracing::warn!(
+                database = home.name(),
+                saga = saga.id,
+                error,
+                "a saga cannot go on; retrying"
+            );
+        }
+        // The keeper ends this task as soon as the end is recorded.
+        match saga.state {
+            State::Completed => server.metrics.sagas_ended.count("completed"),
+            State::Compensated => server.metrics.sagas_ended.count("compensated"),
+            State::Abandoned => server.metrics.sagas_ended.count("abandoned"),
+            State::Running | State::Compensating => {}
+        }
         if (stepped.is_ok() || saga.error != before.error) && !record(home, before, &saga).await? {
             return Ok(());
         }

@@ -97,6 +97,7 @@ async fn handle(State(server): State<Arc<Server>>, parts: Parts, body: Body) -> 
     databases
         .iter()
         .try_for_each(|part| statements::check(&part.statements))?;
+    let metrics = Arc::clone(&server.metrics);
     let coordinator = Coordinator {
         id: Uuid::new_v4(),
         token: procedures::token(&parts).map(str::to_owned),
@@ -104,7 +105,16 @@ async fn handle(State(server): State<Arc<Server>>, parts: Parts, body: Body) -> 
         server,
     };
     // A client that leaves must not keep the participants waiting.
-    let ended = tokio::spawn(coordinator.run(databases)).await;
+    let ended = tokio::spawn(async move {
+        let ended = coordinator.run(databases).await;
+        metrics.transactions.count(match &ended {
+            Ok(_) => "committed",
+            Err(error) if error.code == Code::CommitUnknown => "unknown",
+            Err(_) => "rolled_back",
+        });
+        ended
+    })
+    .await;
     json(&ended.map_err(|error| Error::new(Code::CommitUnknown, error.to_string()))??)
 }
 

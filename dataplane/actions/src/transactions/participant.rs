@@ -133,6 +133,7 @@ fn check_reaches_decisions(database: &Database, is_same_root: bool) -> Result<()
 /// Returns once the transaction is resolved here, by its coordinator or by the decision in the store.
 pub(crate) async fn await_decision(server: &Server, database: &Database, prepared: entry::Prepared) {
     let (began, id, entry) = (Instant::now(), prepared.transaction(), database.entry());
+    let _pending = server.metrics.prepared.since(crate::now_ms());
     let decide = async {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;

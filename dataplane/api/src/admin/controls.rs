@@ -97,6 +97,9 @@ pub struct Block {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(max_length = 512)]
     pub reason: String,
+    /// With the scope `all`: writes stay blocked when Turso's Platform API unblocks the reads.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_writes: bool,
 }
 
 /// Which requests a [`Block`] refuses.
@@ -107,6 +110,16 @@ pub enum BlockScope {
     Writes,
     /// Reads and writes.
     All,
+}
+
+impl Block {
+    /// How a list shows the state of a database with this block.
+    pub fn label(&self) -> &'static str {
+        match self.scope {
+            BlockScope::Writes => "writes-blocked",
+            BlockScope::All => "blocked",
+        }
+    }
 }
 
 impl Quotas {

@@ -87,6 +87,13 @@ pub struct FleetGroup {
     pub movable: Vec<DatabaseLoad>,
 }
 
+impl FleetGroup {
+    /// Whether the group was drained to the end, so that nothing depends on it any more.
+    pub fn is_emptied(&self) -> bool {
+        self.databases == 0 && self.moving == 0 && self.closed.is_some()
+    }
+}
+
 /// What one database contributes to its group's report.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct DatabaseLoad {

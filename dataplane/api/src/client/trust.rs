@@ -9,7 +9,7 @@ use rustls_platform_verifier::Verifier;
 use std::sync::Arc;
 
 /// Trusted roots: either the platform's plus additional ones, or only the given ones.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trust {
     more: Vec<CertificateDer<'static>>,
     /// If set, only `more` is trusted, and the certificate must have this name regardless of the address.
@@ -43,7 +43,7 @@ impl Trust {
     }
 
     /// Builds the TLS configuration. For plain HTTP it trusts nothing and does not load the platform's roots.
-    pub(super) fn config(&self, is_secure: bool) -> Result<ClientConfig, rustls::Error> {
+    pub fn config(&self, is_secure: bool) -> Result<ClientConfig, rustls::Error> {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let verifier = match is_secure {
             false => {

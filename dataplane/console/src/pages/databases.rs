@@ -42,6 +42,7 @@ pub(super) struct Entry {
     pub size_bytes: u64,
     pub created_at_ms: u64,
     pub error: Option<String>,
+    pub block: Option<String>,
 }
 
 /// The databases of one group that match the filter.
@@ -62,7 +63,14 @@ pub(crate) async fn show(user: User, Form(filter): Form<Filter>) -> Result<Page,
             )
         }
         _ if user.sees_fleet() && filter.group.is_empty() => list_fleet(&user, &filter).await?,
-        Scope::Admin | Scope::AllDatabases => search(&Catalog::of_views(&user.views), &filter).await?,
+        Scope::Admin | Scope::AllDatabases => {
+            let place = if user.is_in_fleet() {
+                " · this server's groups only"
+            } else {
+                ""
+            };
+            search(&Catalog::of_views(&user.views), &filter, place).await?
+        }
     };
     let actions = html! {
         .toolbar {
@@ -99,6 +107,7 @@ async fn list_fleet(user: &User, filter: &Filter) -> Result<Markup, Error> {
             size_bytes: database.size_bytes,
             created_at_ms: database.created_at_ms,
             error: None,
+            block: database.controls.block.map(|block| block.label().to_owned()),
         }
     }));
     Ok(html! {
@@ -116,7 +125,7 @@ async fn list_fleet(user: &User, filter: &Filter) -> Result<Markup, Error> {
     })
 }
 
-async fn search(catalog: &Catalog, filter: &Filter) -> Result<Markup, Error> {
+async fn search(catalog: &Catalog, filter: &Filter, place: &str) -> Result<Markup, Error> {
     let view = catalog.view("database_catalog");
     let is_match = r#"(instr(name, lower(?1)) > 0 AND ?2 IN ('', "group"))"#;
     let args = [filter.search.trim(), &filter.group];
@@ -139,7 +148,11 @@ async fn search(catalog: &Catalog, filter: &Filter) -> Result<Markup, Error> {
         pager.range().start
     );
     let entries: Vec<Entry> = catalog.rows(&sql, &args).await?;
-    let title = format!("{} · {}", format::counted(total, "database"), format::size(bytes));
+    let title = format!(
+        "{} · {}{place}",
+        format::counted(total, "database"),
+        format::size(bytes)
+    );
     Ok(html! {
         (filter_form(filter, groups.into_iter().map(|matches| matches.group).collect()))
         (card(&title, entry_table(&entries)))
@@ -174,7 +187,7 @@ fn entry_table(entries: &[Entry]) -> Markup {
         @for entry in entries {
             tr {
                 td { (database_link(&entry.name)) }
-                td { (state(&entry.state)) }
+                td { (state(&entry.state)) @if let Some(block) = &entry.block { " " (state(block)) } }
                 td { (entry.group) }
                 td.number { (format::size(entry.size_bytes)) }
                 td.number { (format::time(entry.created_at_ms)) }

@@ -189,6 +189,7 @@ pub(crate) async fn save(
     if (text("block"), text("reason")) != (was("block"), was("reason")) {
         let scope = BLOCKS.iter().find(|it| it.0 == text("block")).and_then(|it| it.1);
         change.block = Some(scope.map(|scope| Block {
+            keeps_writes: false,
             scope,
             reason: text("reason").to_owned(),
         }));

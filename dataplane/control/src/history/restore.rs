@@ -23,7 +23,7 @@ pub(super) enum Purpose {
     Restore,
     /// The copy gets the token keys of its source, as an undropped database always does.
     Fork,
-    /// The copy starts its schedules and webhooks.
+    /// The copy starts its schedules and webhooks, and gets none of the events in the change feed.
     Tenant,
 }
 
@@ -154,6 +154,7 @@ impl Histories {
         let load = Box::pin(async {
             let located = self.locate(source, asked, group).await?;
             match request.copy {
+                _ if purpose == Purpose::Tenant => self.load_template(running, &located, id).await,
                 true => self.copy(running, &located).await,
                 false => self.share_or_copy(running, &located, id).await,
             }

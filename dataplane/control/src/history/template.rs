@@ -3,13 +3,18 @@
 
 use super::Histories;
 use super::restore::Purpose;
+use super::source::{Loaded, Located};
 use crate::jobs::Running;
 use crate::limits;
 use orion_api::admin::{Controls, CreateDatabase, RestoreSource, StartRestore};
 use orion_api::{Code, DatabaseId, Version};
+use orion_core::durable::run_blocking;
 use orion_core::entry;
+use orion_engine::database::Content;
 use orion_engine::node::Hosted;
 use orion_http::http::admin::Error;
+use orion_sqlite::sql::{LocalFile, may_have_change_feed};
+use std::sync::Arc;
 
 /// LIMIT: the creates from templates that work at a time.
 pub(super) const AT_ONCE: usize = 16;
@@ -24,6 +29,44 @@ pub(crate) struct Template {
 }
 
 impl Histories {
+    /// The content of a new tenant. The events in a template's change feed can have rows that were deleted since, so
+    /// such a template is copied without them.
+    pub(super) async fn load_template(
+        &self,
+        running: &Running,
+        located: &Located<'_>,
+        tenant: DatabaseId,
+    ) -> Result<Loaded, Error> {
+        let failed = |why: &dyn std::fmt::Display| {
+            Error::new(Code::Unavailable, format!("cannot read the template: {why}"))
+        };
+        let mut loaded = self.share_or_copy(running, located, tenant).await?;
+        let (content, pages) = (loaded.content.clone(), Arc::clone(&self.node.home.group.pages));
+        let look = move || may_have_change_feed(content.extent().page_count, |no| content.page(&pages, no));
+        if !run_blocking(look)
+            .await
+            .map_err(|why| failed(&why))?
+            .map_err(|why| failed(&why))?
+        {
+            return Ok(loaded);
+        }
+        if let Content::Shared(_) = loaded.content {
+            loaded = self.copy(running, located).await?;
+        }
+        if let Content::File(file, extent) = &mut loaded.content {
+            let file = Arc::clone(file);
+            let clear = move || {
+                LocalFile::Private(&file).clear_change_feed()?;
+                LocalFile::Private(&file).check(|| false)
+            };
+            *extent = run_blocking(clear)
+                .await
+                .map_err(|why| failed(&why))?
+                .map_err(|why| failed(&why))?;
+        }
+        Ok(loaded)
+    }
+
     pub(crate) async fn branch_template(
         &self,
         hosted: &Hosted,

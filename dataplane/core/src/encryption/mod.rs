@@ -122,6 +122,14 @@ impl Key {
         sealed
     }
 
+    /// Like [`Key::seal`], but equal inputs give equal outputs. With this cipher, that is all that they reveal.
+    pub fn seal_repeatably(&self, context: &[u8], plain: &[u8]) -> Vec<u8> {
+        let nonce = [0; NONCE_LEN];
+        let mut sealed = [&nonce, plain].concat();
+        self.encrypt(nonce, context, &mut sealed, NONCE_LEN);
+        sealed
+    }
+
     /// Returns `None` if the bytes were changed, or were sealed with another key or context.
     pub fn open(&self, context: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         let (nonce, rest) = sealed.split_first_chunk()?;

@@ -348,7 +348,7 @@ pub struct SetFormatLevel {
 /// The secret that signs batons and session tokens on all members. The first one stays.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SetSigningKey {
-    /// 32 bytes.
+    /// 32 bytes, or since level 7 their sealed form.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
 }

@@ -22,6 +22,9 @@ pub struct Controls {
     blocks_reads: bool,
     #[prost(bool, tag = "7")]
     delete_protection: bool,
+    /// Since level 7. Earlier releases ignore it.
+    #[prost(bool, tag = "8")]
+    keeps_writes: bool,
 }
 
 /// Replaces the controls of a database.
@@ -48,6 +51,7 @@ impl Controls {
                 block_reason: block.map(|block| block.reason.clone()),
                 blocks_reads: block.is_some_and(|block| block.scope == BlockScope::All),
                 delete_protection: controls.delete_protection,
+                keeps_writes: block.is_some_and(|block| block.keeps_writes),
             })
         })
     }
@@ -66,7 +70,11 @@ impl Controls {
                 rows_written_per_month: self.rows_written_per_month,
                 requests_per_second: self.requests_per_second,
             },
-            block: self.block_reason.clone().map(|reason| Block { scope, reason }),
+            block: self.block_reason.clone().map(|reason| Block {
+                scope,
+                reason,
+                keeps_writes: self.keeps_writes,
+            }),
             delete_protection: self.delete_protection,
         }
     }

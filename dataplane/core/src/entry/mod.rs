@@ -57,6 +57,9 @@ pub const FORMAT_LEVEL: u32 = 7;
 /// [`CopyPromotion`], and a [`Policy`] can have a lossy epoch.
 pub const COPY_SAFETY_FORMAT: u32 = 7;
 
+/// The format level from which an encrypted group stores secrets sealed.
+pub const SEALED_SECRET_FORMAT: u32 = 7;
+
 /// The level since which a tombstone has its [`LastState`], and a group can [`Inherit`] it.
 pub const TOMBSTONE_FORMAT: u32 = 6;
 

@@ -18,6 +18,7 @@ use orion_api::{Code, DatabaseId, Epoch};
 use orion_core::durable;
 use orion_group::group::{self, Group, Groups};
 use orion_sqlite::vfs::Table;
+use orion_sqlite::vfs::TempSpace;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -37,6 +38,8 @@ pub struct Databases {
     counters: Arc<Counters>,
     open: Mutex<HashMap<Key, Arc<Database>, foldhash::fast::RandomState>>,
     views: OnceLock<Arc<Database>>,
+    /// The quotas of the requests for databases on other nodes.
+    relayed: super::settings::Quotas,
     scoped_views: NodeViews,
     pub(super) past: PastViews,
     /// The groups that this node follows as a standby.
@@ -86,6 +89,7 @@ impl Databases {
             groups,
             threads,
             hints: Arc::new(Hints::new()),
+            relayed: super::settings::Quotas::new(&options),
             options: Arc::new(options),
             tasks,
             counters: Arc::new(counters),
@@ -95,6 +99,24 @@ impl Databases {
             past: PastViews::new(),
             standbys: Standbys::default(),
         })
+    }
+
+    /// The limits for a request's work outside of SQLite, if its database is on other nodes.
+    pub fn work_limits(&self) -> orion_heap::Limits {
+        orion_heap::Limits {
+            heap: Arc::clone(&self.relayed.heap),
+            time: self.options.sql.statement_time,
+        }
+    }
+
+    /// Room on the disk for a large request. All databases on other nodes share one quota.
+    pub fn temp_space(&self, database: Option<&Database>) -> TempSpace {
+        match database {
+            Some(database) => self
+                .options
+                .temp_space(&database.entry().limits.load(), database.quotas()),
+            None => self.options.temp_space(&Default::default(), &self.relayed),
+        }
     }
 
     /// The database with this name.
@@ -204,7 +226,7 @@ impl Databases {
     /// Fails until the node has joined all of its groups. Before that, it may lack databases and token keys.
     pub fn check_joined(&self) -> Result<(), Error> {
         let groups = self.groups.live();
-        if groups.iter().all(|group| group.catalog.secret().is_known()) {
+        if groups.iter().all(|group| group.catalog.secret().is_stored()) {
             return Ok(());
         }
         let message = "this node has not joined its group yet; try another node";

@@ -54,6 +54,8 @@ pub struct RequestOptions {
     pub rights: Option<Arc<Rights>>,
     /// Where its writes are reported, if they are audited.
     pub audit: Option<Audit>,
+    /// In a fleet: completes `database_usage` for a request that may see all databases.
+    pub fleet_usage: Option<crate::views::FleetUsage>,
 }
 
 /// Receives the writes of a unit when it ends, and whether its client gets a reply. Without a reply, they may
@@ -121,6 +123,7 @@ impl Default for RequestOptions {
             fetches_rows: false,
             rights: None,
             audit: None,
+            fleet_usage: None,
         }
     }
 }

@@ -71,7 +71,7 @@ pub struct Options {
     pub temp_quota: Arc<Quota>,
     /// How many of them may be open.
     pub temp_files: Arc<Quota>,
-    /// Bytes of SQLite's heap of the node.
+    /// The node's memory for statements, in SQLite and outside of it.
     pub heap_quota: Arc<Quota>,
     /// The query insights of the node, if they are on.
     pub insights: Option<Arc<sql::Insights>>,
@@ -83,16 +83,15 @@ pub struct Options {
 pub(super) struct Quotas {
     temp: Arc<Quota>,
     temp_files: Arc<Quota>,
-    heap: Arc<Quota>,
+    pub(super) heap: Arc<Quota>,
 }
 
 impl Quotas {
     pub(super) fn new(options: &Options) -> Quotas {
-        let half = |of: &Arc<Quota>| Quota::new(of.limit() / 2, Some(Arc::clone(of)));
         Quotas {
-            temp: half(&options.temp_quota),
-            temp_files: half(&options.temp_files),
-            heap: half(&options.heap_quota),
+            temp: Quota::half_of(&options.temp_quota),
+            temp_files: Quota::half_of(&options.temp_files),
+            heap: Quota::half_of(&options.heap_quota),
         }
     }
 
@@ -158,19 +157,23 @@ impl Options {
         set.unwrap_or(usual.saturating_mul(TIME_MAX_TIMES)).max(usual)
     }
 
+    /// Where the temporary files of one connection or request go.
+    pub(super) fn temp_space(&self, limits: &Limits, quotas: &Quotas) -> TempSpace {
+        TempSpace {
+            directory: self.temp_dir.clone(),
+            quota: Quota::new(self.sql_limits(limits).temp_bytes, Some(Arc::clone(&quotas.temp))),
+            files: Arc::clone(&quotas.temp_files),
+            is_encrypted: self.encrypts_temp_files,
+        }
+    }
+
     /// Options of a connection to a database with `limits` and `quotas`.
     pub(super) fn connection(&self, role: sql::Role, limits: &Limits, quotas: &Quotas) -> sql::Options {
         let sql = self.sql_limits(limits);
-        let quota = Quota::new(sql.temp_bytes, Some(Arc::clone(&quotas.temp)));
         sql::Options {
             role,
             limits: sql,
-            temp: TempSpace {
-                directory: self.temp_dir.clone(),
-                quota,
-                files: Arc::clone(&quotas.temp_files),
-                is_encrypted: self.encrypts_temp_files,
-            },
+            temp: self.temp_space(limits, quotas),
             heap: Some(Arc::clone(&quotas.heap)),
             observer: None,
             insights: None,

@@ -7,6 +7,7 @@
 //! `the_scope_of_the_views_belongs_to_each_request`.
 
 use super::{Audit, Error, Finished, Progress, RequestOptions, Work};
+use crate::views::FleetUsage;
 use bytes::Bytes;
 use orion_api::DatabaseId;
 use orion_core::clock::thread_time;
@@ -83,6 +84,7 @@ impl DatabaseViews {
             views,
             allowance,
             rights: options.rights.clone(),
+            fleet_usage: options.fleet_usage.clone(),
             audited: options.audit.clone().map(|audit| {
                 Box::new(Audited {
                     audit,
@@ -108,6 +110,7 @@ pub(super) struct Scoped {
     allowance: Option<Allowance>,
     metered: Option<Metered>,
     rights: Option<Arc<Rights>>,
+    fleet_usage: Option<FleetUsage>,
     audited: Option<Box<Audited>>,
 }
 
@@ -216,6 +219,7 @@ impl Work for Scoped {
             None => run(connection),
         };
         connection.set_rights(self.rights.clone());
+        let _offered = self.fleet_usage.as_ref().map(FleetUsage::offer);
         let progress = match &mut self.metered {
             Some(metered) => metered.run(connection, run),
             None => run(connection),

@@ -13,15 +13,12 @@ use tokio_util::sync::CancellationToken;
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// As long as this node leads a group without a secret, gives it one.
-pub(super) async fn keep_secret(group: Arc<Group>, stop: CancellationToken) {
+pub(super) async fn keep_secret(group: Arc<Group>, raises: bool, stop: CancellationToken) {
     let mut changes = group.leadership_changes();
-    while !group.catalog.secret().is_known() {
+    while !group.catalog.secret().is_stored() {
         if group.serves() {
-            let key = SetSigningKey {
-                key: Bytes::copy_from_slice(&rand::random::<[u8; 32]>()),
-            };
-            match group.write(Kind::SetSigningKey(key)).await {
-                Ok(_) => return,
+            match write_secret(&group, raises).await {
+                Ok(()) => return,
                 Err(error) => tracing::debug!(%error, "the group has no secret yet"),
             }
         }
@@ -30,6 +27,28 @@ pub(super) async fn keep_secret(group: Arc<Group>, stop: CancellationToken) {
         match stop.run_until_cancelled(next).await {
             Some(Ok(Ok(())) | Err(_)) => {}
             Some(Ok(Err(_))) | None => return,
+        }
+    }
+}
+
+/// A node with a root key turns encryption on first, so that the log never has the secret in plain.
+async fn write_secret(group: &Group, raises: bool) -> Result<(), EncryptionError> {
+    if group.keys().has_root_key() {
+        keep(group, raises).await?;
+    }
+    let key = group
+        .sealed_secret(&Bytes::copy_from_slice(&rand::random::<[u8; 32]>()))
+        .await?;
+    group.write(Kind::SetSigningKey(SetSigningKey { key })).await?;
+    Ok(())
+}
+
+/// Fetches the key that opens sealed secrets, once the group is encrypted.
+pub(super) async fn load_master_key(group: Arc<Group>) {
+    if group.keys().has_root_key() {
+        group.wait_applied(|| group.catalog.is_encrypted()).await;
+        while group.keys().master().await.is_err() {
+            tokio::time::sleep(AGAIN).await;
         }
     }
 }

@@ -159,7 +159,16 @@ impl Shared {
             stop,
             stop.clone().run_until_cancelled_owned(watches).map(drop),
         ));
-        tasks.spawn(first_entries::keep_secret(Arc::clone(&group), stop.clone()));
+        tasks.spawn(first_entries::keep_secret(
+            Arc::clone(&group),
+            options.raise_format,
+            stop.clone(),
+        ));
+        tasks.spawn(
+            stop.clone()
+                .run_until_cancelled_owned(first_entries::load_master_key(Arc::clone(&group)))
+                .map(drop),
+        );
         tasks.spawn(first_entries::end_changes(Arc::clone(&group), stop.clone()));
         tasks.spawn(first_entries::keep_format_level(
             Arc::clone(&group),

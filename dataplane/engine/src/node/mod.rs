@@ -377,13 +377,13 @@ impl Node {
         // `a_node_with_a_new_disk_is_ready_only_when_it_votes` and
         // `a_member_is_ready_only_after_it_has_caught_up`.
         let is_up = group.is_in_touch() && group.keeps_up() && !group.is_behind() && group.has_its_role();
-        serves && is_up && group.catalog.secret().is_known() && !self.disk().is_poisoned()
+        serves && is_up && group.catalog.secret().is_stored() && !self.disk().is_poisoned()
     }
 
     /// Waits until its groups have the secrets that sign batons and session tokens.
     pub async fn wait_for_secrets(&self) {
         for group in self.groups.live() {
-            group.wait_applied(|| group.catalog.secret().is_known()).await;
+            group.wait_applied(|| group.catalog.secret().is_stored()).await;
         }
     }
 

@@ -92,7 +92,7 @@ pub async fn run(node: &Node, name: &str, statements: &[&str]) -> Vec<Result<Sta
 pub async fn until_first_entries_are_written(node: &Node) {
     let (group, options) = (&node.home.group, node.options());
     until("the first entries are written", || {
-        group.catalog.secret().is_known()
+        group.catalog.secret().is_stored()
             && group.readable_format() == options.format_level
             && (!options.raise_format || group.catalog.format_level() == options.format_level)
             && group.proposals_in_flight() == 0

@@ -9,7 +9,7 @@ use rusqlite::types::Value;
 
 pub(super) const CATALOG: &str = "database_id TEXT, name TEXT, state TEXT, \"group\" TEXT, epoch INTEGER, \
     created_at_ms INTEGER, updated_at_ms INTEGER, deleted_at_ms INTEGER, purged_at_ms INTEGER, error TEXT, \
-    size_bytes INTEGER";
+    size_bytes INTEGER, block TEXT";
 
 pub(super) const PLACEMENT: &str = "database_id TEXT, database_name TEXT, group_id TEXT, group_state TEXT, \
     placement_mode TEXT, member_node_id TEXT, member_role TEXT, cloud TEXT, region TEXT, zone TEXT, \
@@ -33,6 +33,7 @@ pub(super) fn catalog(node: &Node) -> Vec<Vec<Value>> {
             maybe(info.purged_at_ms),
             error.map_or(Value::Null, text),
             integer(info.size_bytes),
+            (info.controls.block.as_ref()).map_or(Value::Null, |block| text(block.label())),
         ]
     });
     rows.collect()

@@ -17,6 +17,8 @@ mod storage;
 mod tests;
 mod usage;
 
+pub use usage::FleetUsage;
+
 use crate::database::ViewScope;
 use crate::node::Node;
 use orion_core::clock::now_ms;
@@ -28,7 +30,7 @@ use std::sync::Arc;
 type Rows = fn(&Node, &str) -> Vec<Vec<Value>>;
 
 /// Name, columns and rows of each.
-const VIEWS: [(&str, &str, Rows); 11] = [
+const VIEWS: [(&str, &str, Rows); 12] = [
     ("database_catalog", databases::CATALOG, |node, _| {
         databases::catalog(node)
     }),
@@ -38,7 +40,7 @@ const VIEWS: [(&str, &str, Rows); 11] = [
     ("database_standbys", standbys::COLUMNS, |node, _| {
         standbys::rows(node)
     }),
-    ("database_usage", usage::MONTH, |node, _| usage::month(node)),
+    ("database_usage", usage::MONTH, |node, _| usage::of_fleet(node)),
     ("idempotency_metrics", statements::KEYS, |node, _| {
         statements::keys(node)
     }),
@@ -50,6 +52,7 @@ const VIEWS: [(&str, &str, Rows); 11] = [
         statements::queries(node)
     }),
     ("raft_metrics", raft::COLUMNS, |node, _| raft::rows(node)),
+    ("server_usage", usage::MONTH, |node, _| usage::of_server(node)),
     ("storage_pressure", storage::COLUMNS, |node, _| {
         storage::rows(node)
     }),

@@ -1,10 +1,12 @@
-//! `database_usage` and `usage_history`: what the clients of databases have used.
+//! `database_usage`, `server_usage` and `usage_history`: what the clients of databases have used.
 
 use super::{integer, maybe, text};
 use crate::node::Node;
 use orion_api::DatabaseId;
 use orion_sqlite::vfs::Table;
 use rusqlite::types::Value;
+use std::cell::RefCell;
+use std::collections::HashSet;
 use std::sync::{Arc, Weak};
 
 pub(super) const MONTH: &str = "database_id TEXT, database_name TEXT, rows_read INTEGER, rows_written INTEGER, \
@@ -15,8 +17,68 @@ pub(super) const HISTORY_NAME: &str = "usage_history";
 pub(super) const HISTORY: &str = "from_ms INTEGER, to_ms INTEGER, rows_read INTEGER, rows_written INTEGER, \
     requests INTEGER, cpu_us INTEGER, stored_bytes INTEGER";
 
-/// A row for each database, with its usage in this month.
-pub(super) fn month(node: &Node) -> Vec<Vec<Value>> {
+/// Reads `server_usage` at the other servers of a fleet, with a client's token. It blocks.
+#[derive(Clone)]
+pub struct FleetUsage(pub Arc<Fetch>);
+
+type Fetch = dyn Fn() -> Result<Vec<Vec<orion_api::Value>>, String> + Send + Sync;
+
+impl std::fmt::Debug for FleetUsage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("FleetUsage")
+    }
+}
+
+impl PartialEq for FleetUsage {
+    fn eq(&self, other: &FleetUsage) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for FleetUsage {}
+
+thread_local! {
+    /// That of the request whose statements run on this thread. The views themselves serve all requests.
+    static OFFERED: RefCell<Option<FleetUsage>> = const { RefCell::new(None) };
+}
+
+/// Ends [`FleetUsage::offer`] when it is dropped.
+pub(crate) struct Offered(());
+
+impl Drop for Offered {
+    fn drop(&mut self) {
+        OFFERED.take();
+    }
+}
+
+impl FleetUsage {
+    /// Lets the statements on this thread use it.
+    pub(crate) fn offer(&self) -> Offered {
+        OFFERED.set(Some(self.clone()));
+        Offered(())
+    }
+}
+
+/// Like [`of_server`], with the databases of the other servers. The query fails if one of those does not answer.
+pub(super) fn of_fleet(node: &Node) -> Vec<Vec<Value>> {
+    let mut rows = of_server(node);
+    if let Some(FleetUsage(fetch)) = OFFERED.with_borrow(Clone::clone) {
+        let cell = |value| match value {
+            orion_api::Value::Integer(number) => Value::Integer(number),
+            orion_api::Value::Text(text) => Value::Text(text),
+            _ => Value::Null,
+        };
+        let fetched = fetch().unwrap_or_else(|why| orion_sqlite::vfs::fail_scan(why));
+        rows.extend(fetched.into_iter().map(|row| row.into_iter().map(cell).collect()));
+        // Servers can share a group, and a moving database can be on two of them.
+        let mut seen = HashSet::new();
+        rows.retain(|row| matches!(row.first(), Some(Value::Text(id)) if seen.insert(id.clone())));
+    }
+    rows
+}
+
+/// A row for each database of this server, with its usage in this month.
+pub(super) fn of_server(node: &Node) -> Vec<Vec<Value>> {
     let all = node
         .groups
         .live()

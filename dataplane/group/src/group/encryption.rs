@@ -5,10 +5,12 @@
 //! afterwards. Tested by `encryption_begins_when_the_last_member_has_the_key`.
 
 use super::{Catalog, Database, Error, Group, Setting};
+use bytes::Bytes;
 use orion_api::{DatabaseId, GroupName};
 use orion_core::clock::now_ms;
 use orion_core::encryption::Key;
-use orion_core::entry::ENCRYPTION_FORMAT;
+use orion_core::entry::{ENCRYPTION_FORMAT, Offer, SEALED_SECRET_FORMAT};
+use orion_core::secret;
 use orion_storage::base;
 use orion_storage::keys::{self, Coverage, Keys};
 use serde::{Deserialize, Serialize};
@@ -119,6 +121,22 @@ impl Group {
         self.catalog
             .is_encrypted()
             .then(|| self.keys().for_sealing(database))?
+    }
+
+    /// The form in which this group stores a new secret, or one that comes from another root.
+    pub async fn sealed_secret(&self, secret: &Bytes) -> Result<Bytes, keys::Error> {
+        Ok(
+            match self.catalog.is_encrypted() && self.catalog.format_level() >= SEALED_SECRET_FORMAT {
+                true => secret::seal(secret, self.keys().master().await?),
+                false => secret.clone(),
+            },
+        )
+    }
+
+    /// An offer as it is sent to another root, which has another master key. `None` until this node has its own.
+    pub fn for_other_root(&self, offer: Offer) -> Option<Offer> {
+        let secret = secret::unseal(&offer.secret, self.keys().cached_master())?;
+        Some(Offer { secret, ..offer })
     }
 
     /// Whether a writer must call [`Group::prepare_key`].

@@ -102,7 +102,7 @@ impl Machine {
         self.catalog.load_lease();
         self.catalog.moves.replace(loaded.moves);
         if let Some(key) = loaded.signing_key {
-            self.catalog.secret().set(key);
+            self.catalog.secret().set_stored(&key);
         }
         self.catalog
             .format_level
@@ -272,8 +272,11 @@ impl Machine {
             }
             Kind::SetObject(set) => self.set_object(set).map(|()| None),
             Kind::SetSigningKey(set) => {
-                let key = set.key.as_ref().try_into().map_err(|_| Refused::Malformed)?;
-                let is_first = self.catalog.secret().set(key);
+                let is_first = self
+                    .catalog
+                    .secret()
+                    .set_stored(&set.key)
+                    .ok_or(Refused::Malformed)?;
                 is_first.then_some(None).ok_or(Refused::Taken)
             }
         }
@@ -624,7 +627,7 @@ impl RaftStateMachine<Types> for Machine {
             membership: self.membership.clone(),
             format_level: self.catalog.format_level(),
             departed: self.catalog.departed.read().clone(),
-            signing_key: self.catalog.secret().bytes(),
+            signing_key: self.catalog.secret().stored(),
             archived_below: self.catalog.archived_below.load(Ordering::Relaxed),
             has_ended: self.catalog.has_ended(),
             objects: self.catalog.objects.all(),

@@ -133,7 +133,7 @@ impl Replay {
             membership: StoredMembership::default(),
             format_level: self.catalog.format_level(),
             departed,
-            signing_key: self.catalog.secret().bytes(),
+            signing_key: self.catalog.secret().stored(),
             archived_below: index + 1,
             has_ended: self.catalog.has_ended(),
             databases: databases.iter().map(Captured::database).collect(),

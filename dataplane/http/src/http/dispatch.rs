@@ -10,6 +10,7 @@ use super::cors;
 use super::forward::{Here, Recorded};
 use super::fragile::Fragile;
 use super::observe::Observer;
+use super::push;
 use super::replay::Replay;
 use super::state::Http;
 use super::status::code_of;
@@ -22,6 +23,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, header};
+use orion_core::traffic;
 use orion_session::Gateway;
 use orion_session::fair_queue::Scheduler;
 use orion_session::forward::{Attempts, Leaders, Relays};
@@ -109,6 +111,13 @@ impl<D: Databases> Dispatcher<D> {
         // The name borrows from the request, which `into_parts` moves.
         let name = name.map(str::to_owned);
         let (parts, body) = request.into_parts();
+        let body = match push::may_be_large(&parts) {
+            false => body,
+            true => match Box::pin(push::answer(self, name.as_deref(), &parts, body)).await {
+                Ok(response) => return Ok(response),
+                Err(body) => body,
+            },
+        };
         let mut body = Arrival::anywhere(body);
         let answer = pipeline::answer(&self.http, name.as_deref(), &parts, &mut body).await;
         let response = answer.unwrap_or_else(IntoResponse::into_response);
@@ -186,13 +195,22 @@ impl<D: Databases> Dispatcher<D> {
         }
         let mut response = match parts.method == Method::OPTIONS {
             true => cors::preflight(&parts.headers),
-            false => self.route(Request::from_parts(parts, body)).await,
+            false => match pipeline::path_of(&parts.method, parts.uri.path())
+                .filter(|_| push::may_be_large(&parts))
+            {
+                Some(name) => match Box::pin(push::answer(self, name, &parts, body)).await {
+                    Ok(response) => response,
+                    Err(body) => self.route(Request::from_parts(parts, body)).await,
+                },
+                None => self.route(Request::from_parts(parts, body)).await,
+            },
         };
         cors::show(&mut response, origin);
         response
     }
 
     async fn dispatch(self: &Arc<Self>, request: Request<Body>) -> Response {
+        traffic::HTTP.request();
         let fragile = Fragile::of(&request);
         let response = match self.pipeline(request).await {
             Ok(response) => response,
@@ -207,6 +225,7 @@ impl<D: Databases> Dispatcher<D> {
             && let Some(code) = code_of(&response)
         {
             self.http.errors.count(code);
+            traffic::HTTP.error();
         }
         match fragile {
             Some(fragile) => Box::pin(fragile.adapt(response)).await,

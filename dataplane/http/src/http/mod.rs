@@ -38,6 +38,7 @@ mod observe;
 mod path;
 mod pipeline;
 pub mod procedures;
+mod push;
 mod replay;
 pub mod replica;
 mod resolve;

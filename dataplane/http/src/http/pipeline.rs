@@ -20,6 +20,7 @@ use orion_api::hrana::{
 };
 use orion_core::contention;
 use orion_core::memory_pool::Reservation;
+use orion_engine::database::IdempotencyKey;
 use orion_engine::database::RequestOptions;
 use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
@@ -84,6 +85,18 @@ pub(super) async fn run_protobuf<D: Databases>(
     })
 }
 
+/// A stored reply may have rows that other rights would not show, so it is replayed only under the same rights.
+pub(super) fn bound_to_rights(mut key: IdempotencyKey, options: &RequestOptions) -> IdempotencyKey {
+    if let Some(rights) = &options.rights {
+        let rights = serde_json::to_vec(rights.permissions()).unwrap_or_default();
+        key.request_hash = Sha256::new_with_prefix(key.request_hash)
+            .chain_update(rights)
+            .finalize()
+            .into();
+    }
+    key
+}
+
 /// Authorizes a request, turns its body into a pipeline with `decode`, and runs that.
 pub(super) async fn execute<D: Databases>(
     http: &Http<D>,
@@ -95,16 +108,8 @@ pub(super) async fn execute<D: Databases>(
     let understand = |asked: &mut Asked, body: &[u8]| {
         let request = decode(body, &mut asked.options)?;
         if let Some(key) = asked.idempotency_key.take() {
-            let mut key = idempotency_key(key, &request)?;
-            // A stored reply may have rows that other rights would not show.
-            if let Some(rights) = &asked.options.rights {
-                let rights = serde_json::to_vec(rights.permissions()).unwrap_or_default();
-                key.request_hash = Sha256::new_with_prefix(key.request_hash)
-                    .chain_update(rights)
-                    .finalize()
-                    .into();
-            }
-            asked.options.idempotency = Some(key);
+            asked.options.idempotency =
+                Some(bound_to_rights(idempotency_key(key, &request)?, &asked.options));
         }
         Ok(request)
     };

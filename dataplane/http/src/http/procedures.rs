@@ -36,7 +36,7 @@ pub async fn receive(
     let key = received.asked.idempotency_key.map(|key| {
         let hash = Sha256::new_with_prefix(format!("{} {}\n", parts.method, parts.uri.path()));
         let request_hash = hash.chain_update(&bytes).finalize().into();
-        IdempotencyKey { key, request_hash }
+        pipeline::bound_to_rights(IdempotencyKey { key, request_hash }, &received.asked.options)
     });
     let admitted = Admitted {
         database: received.database,
@@ -98,14 +98,19 @@ pub fn router(http: &Arc<Http<NodeDatabases>>, endpoints: &Arc<dyn Endpoints>) -
     })
 }
 
-/// The route on which other members pass on cancel requests.
-pub fn cancel_router(registry: Arc<cancel::Registry>) -> Router {
-    let cancel = async move |peer: Option<Extension<Forwarded>>, Path(key): Path<cancel::Key>| match peer
-        .is_some()
-        && registry.cancel_here(key)
-    {
-        true => StatusCode::OK,
-        false => StatusCode::NOT_FOUND,
+/// The route on which other members, and other servers of a fleet, pass on cancel requests. The key is the proof
+/// of the right, as on the PostgreSQL port.
+pub fn cancel_router(registry: Arc<cancel::Registry>, is_in_fleet: bool) -> Router {
+    let cancel = async move |peer: Option<Extension<Forwarded>>, Path(key): Path<cancel::Key>| {
+        let is_found = match peer {
+            Some(_) => registry.cancel_here(key),
+            None => is_in_fleet && registry.cancel_in_groups(key).await,
+        };
+        if is_found {
+            StatusCode::OK
+        } else {
+            StatusCode::NOT_FOUND
+        }
     };
     Router::new().route(&format!("{}/{{pid}}/{{secret}}", cancel::ROUTE), post(cancel))
 }

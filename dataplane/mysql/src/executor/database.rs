@@ -3,7 +3,7 @@
 use super::Client;
 use crate::Server;
 use crate::variables::Typed;
-use orion_dialect::{Belief, Error, Stream, Translation};
+use orion_dialect::{Belief, Error, Limits, Stream, Translation};
 use orion_session::Login;
 use orion_session::cancel::secret_of;
 use orion_translate::Column;
@@ -44,9 +44,10 @@ impl Database {
         let registration = server
             .registry
             .register_with(client.handshake.id, secret_of(&client.token));
+        let limits = Limits::new(session.work_limits().await);
         Ok(Database {
             stream: Stream::new(session, registration),
-            belief: Belief::new(Arc::clone(&server.caches), &name),
+            belief: Belief::new(Arc::clone(&server.caches), &name, limits),
             name,
         })
     }

@@ -13,7 +13,7 @@ use crate::variables::{Typed, VERSION, Variables};
 use crate::wire::Wire;
 use database::Database;
 use orion_api::Value;
-use orion_dialect::{Error, Memory, Savepoint, state};
+use orion_dialect::{Error, Limits, Memory, Savepoint, state};
 use orion_pgtypes::mysql::Class;
 use orion_session::cancel::secret_of;
 use orion_translate::Column;
@@ -88,6 +88,14 @@ impl<'a> Executor<'a> {
 
     pub fn database(&self) -> &str {
         self.database.as_ref().map_or("", |it| &it.name)
+    }
+
+    /// The limits for parsing a statement.
+    pub fn limits(&self) -> Limits {
+        match &self.database {
+            Some(database) => database.belief.limits().clone(),
+            None => Limits::new(self.server.gateway.sessions().databases.work_limits()),
+        }
     }
 
     pub fn status(&self) -> u16 {

@@ -1,8 +1,10 @@
 //! The functions and operators of arrays.
 
-use super::{Call, Function, check_product, lax, strict};
-use crate::raw::{self, IntoValue, raw};
-use crate::{Base, Error, Result, Shape, Value, json};
+use super::{Call, Function, lax, strict};
+use crate::json::{self, Json, Kind};
+use crate::raw::{self, IntoValue};
+use crate::{Base, Error, Result, Shape, Value};
+use std::collections::HashSet;
 
 pub(super) static FUNCTIONS: &[Function] = &[
     lax("_array element ... -> array", |call| {
@@ -11,7 +13,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     strict("_subscript array int4 -> element", |call| {
         let index = usize::try_from(call.integer(1)? - call.first_subscript()).ok();
         index
-            .map(|index| call.elements(0).map(|all| all.into_iter().nth(index)))
+            .map(|index| call.elements(0).map(|mut all| all.nth(index)))
             .transpose()?
             .into_value()
     }),
@@ -54,17 +56,17 @@ pub(super) static FUNCTIONS: &[Function] = &[
         call.subscripts()?.next_back().into_value()
     }),
     strict("cardinality array -> int4", |call| {
-        call.elements(0)?.len().into_value()
+        call.elements(0)?.count().into_value()
     }),
     lax("array_append array element -> array", |call| {
-        call.array_of(call.elements(0)?.into_iter().chain([call.value(1)?]))
+        call.array_of(call.elements(0)?.chain([call.value(1)]))
     }),
     lax("array_prepend element array -> array", |call| {
-        call.array_of([call.value(0)?].into_iter().chain(call.elements(1)?))
+        call.array_of([call.value(0)].into_iter().chain(call.elements(1)?))
     }),
     lax("array_cat array array -> array", |call| {
         match call.has(0) || call.has(1) {
-            true => call.array_of([call.elements(0)?, call.elements(1)?].concat()),
+            true => call.array_of(call.elements(0)?.chain(call.elements(1)?)),
             false => Ok(Value::Null),
         }
     }),
@@ -72,8 +74,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
         let unwanted = call.value(1)?;
         let kept = call
             .comparable(0)?
-            .into_iter()
-            .filter(|element| *element != unwanted);
+            .filter(|element| element.as_ref() != Ok(&unwanted));
         if call.has(0) {
             call.array_of(kept)
         } else {
@@ -82,40 +83,40 @@ pub(super) static FUNCTIONS: &[Function] = &[
     }),
     lax("array_position array element -> int4", |call| {
         let wanted = call.value(1)?;
-        let index = call.comparable(0)?.iter().position(|element| *element == wanted);
-        index
-            .map(|index| index as i64 + call.first_subscript())
-            .into_value()
+        for (subscript, element) in (call.first_subscript()..).zip(call.comparable(0)?) {
+            if element? == wanted {
+                return subscript.into_value();
+            }
+        }
+        Ok(Value::Null)
     }),
     strict("@> array array -> bool", |call| {
-        (!found(call)?.contains(&false)).into_value()
+        let wanted = distinct(call, 1)?;
+        (!wanted.contains(&None) && missing(call, wanted)?.is_empty()).into_value()
     }),
     strict("&& array array -> bool", |call| {
-        found(call)?.contains(&true).into_value()
+        let wanted = distinct(call, 1)?;
+        (wanted.len() > missing(call, wanted)?.len()).into_value()
     }),
     // Returns an array with one row for each position of the longest argument. Each row is an array too.
     lax("_zip any ... -> text", |call| {
-        let column = |index| match json::Level::parse(call.text_or(index, "[]")?)? {
-            json::Level::Array(items) => Ok(items),
+        let column = |index| match Json::parse(call.text_or(index, "[]")?)? {
+            array if array.kind() == Kind::Array => Ok(array.items()),
             _ => Err(raw::mismatch(call.arguments[index], "array")),
         };
-        let columns = (0..call.arguments.len())
+        let mut columns = (0..call.arguments.len())
             .map(column)
             .collect::<Result<Vec<_>>>()?;
-        let length = columns.iter().map(Vec::len).max().unwrap_or(0);
-        super::check_size(length * columns.len())?;
-        let row = |index: usize| {
-            let items: Vec<&str> = columns
-                .iter()
-                .map(|column| column.get(index).copied().unwrap_or("null"))
-                .collect();
-            format!("[{}]", items.join(","))
+        let row = || {
+            let items = Vec::from_iter(columns.iter_mut().map(Iterator::next));
+            let texts = items.iter().map(|item| item.map_or("null", Json::text));
+            items.iter().any(Option::is_some).then(|| json::array_of(texts))
         };
-        format!("[{}]", (0..length).map(row).collect::<Vec<_>>().join(",")).into_value()
+        json::array_of(std::iter::from_fn(row)).into_value()
     }),
 ];
 
-impl Call<'_> {
+impl<'a> Call<'a> {
     fn value(&self, index: usize) -> Result<Value> {
         raw::owned(self.arguments[index])
     }
@@ -131,7 +132,7 @@ impl Call<'_> {
     /// The subscripts of the first argument in the dimension that the second one names.
     fn subscripts(&self) -> Result<std::ops::Range<i64>> {
         let length = if self.integer(1)? == 1 {
-            self.elements(0)?.len()
+            self.elements(0)?.count()
         } else {
             0
         };
@@ -139,7 +140,7 @@ impl Call<'_> {
     }
 
     /// The elements of an array, if equal ones have the same working form.
-    fn comparable(&self, index: usize) -> Result<Vec<Value>> {
+    fn comparable(&self, index: usize) -> Result<impl Iterator<Item = Result<Value>> + use<'a>> {
         let ty = self.types[index];
         match ty.element().collation().is_some() || ty.base == Base::Json {
             true => Err(Error::unsupported(format_args!(
@@ -151,12 +152,32 @@ impl Call<'_> {
     }
 }
 
-/// For each element of the second array, whether the first one has it.
-fn found(call: &Call<'_>) -> Result<Vec<bool>> {
-    let (own, wanted) = (call.comparable(0)?, call.comparable(1)?);
-    check_product(own.len(), wanted.len())?;
-    Ok(wanted
-        .iter()
-        .map(|element| raw(element) != crate::Raw::Null && own.contains(element))
-        .collect())
+/// Bytes that are equal for equal elements of one type. NULL has none.
+type Key = Option<Vec<u8>>;
+
+fn key_of(element: Value) -> Key {
+    match element {
+        Value::Null => None,
+        Value::Integer(integer) => Some(integer.to_le_bytes().into()),
+        // The sum makes a negative zero positive.
+        Value::Real(real) => Some((real + 0.0).to_le_bytes().into()),
+        Value::Text(text) => Some(text.into_bytes()),
+        Value::Blob(bytes) => Some(bytes.to_vec()),
+    }
+}
+
+fn distinct(call: &Call<'_>, index: usize) -> Result<HashSet<Key>> {
+    call.comparable(index)?
+        .map(|element| element.map(key_of))
+        .collect()
+}
+
+/// The keys that the first argument lacks. NULL equals nothing.
+fn missing(call: &Call<'_>, mut wanted: HashSet<Key>) -> Result<HashSet<Key>> {
+    for element in call.comparable(0)? {
+        if let key @ Some(_) = key_of(element?) {
+            wanted.remove(&key);
+        }
+    }
+    Ok(wanted)
 }

@@ -88,6 +88,7 @@ fn to_char(call: &Call<'_>) -> Result<Value> {
     }
     let mut out = String::new();
     while let Some(first) = rest.chars().next() {
+        orion_heap::checkpoint(1000);
         let is_bare = rest.starts_with("FM") || rest.starts_with("fm");
         rest = &rest[if is_bare { 2 } else { 0 }..];
         let written = |name: &str| {

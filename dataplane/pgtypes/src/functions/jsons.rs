@@ -2,21 +2,21 @@
 //!
 //! A part of a `jsonb`'s text is in the working form too, so both types share the functions that extract.
 
-use super::{Call, Function, check_product, lax, strict};
-use crate::json::{self, Jsonb, Level};
+use super::{Call, Function, lax, strict};
+use crate::json::{self, Json, Kind, Member, normalized};
 use crate::raw::IntoValue;
 use crate::{Base, Error, Result, Value, state};
 
 pub(super) static FUNCTIONS: &[Function] = &[
     strict("-> J text -> J", |call| {
-        member(call.text(0)?, call.text(1)?)?.into_value()
+        as_json(call.json(0)?.member(call.text(1)?))
     }),
-    strict("-> J int4 -> J", |call| item(call)?.into_value()),
+    strict("-> J int4 -> J", |call| as_json(item(call)?)),
     strict("->> J text -> text", |call| {
-        as_text(member(call.text(0)?, call.text(1)?)?)
+        as_text(call.json(0)?.member(call.text(1)?))
     }),
     strict("->> J int4 -> text", |call| as_text(item(call)?)),
-    strict("#> J text[] -> J", |call| at_path(call)?.into_value()),
+    strict("#> J text[] -> J", |call| as_json(at_path(call)?)),
     strict("#>> J text[] -> text", |call| as_text(at_path(call)?)),
     strict("J_typeof J -> text", |call| {
         let names = [
@@ -34,21 +34,33 @@ pub(super) static FUNCTIONS: &[Function] = &[
             .map_or("number", |it| it.1)
             .into_value()
     }),
-    strict("J_array_length J -> int4", |call| items(call)?.len().into_value()),
-    strict("_items J -> J[]", |call| call.array_of(items(call)?)),
-    strict("_item_texts J -> text[]", |call| texts(call, items(call)?)),
-    strict("_keys J -> text[]", |call| call.array_of(members(call)?.0)),
-    strict("_values J -> J[]", |call| call.array_of(members(call)?.1)),
-    strict("_value_texts J -> text[]", |call| texts(call, members(call)?.1)),
-    strict("to_J any -> J", |call| call.json(call.to_json(0)?)),
+    strict("J_array_length J -> int4", |call| {
+        items(call)?.count().into_value()
+    }),
+    strict("_items J -> J[]", |call| {
+        call.array_of(items(call)?.map(Json::text))
+    }),
+    strict("_item_texts J -> text[]", |call| {
+        call.array_of(items(call)?.map(Json::unquoted))
+    }),
+    strict("_keys J -> text[]", |call| {
+        call.array_of(members(call)?.map(|(key, _)| key.content()))
+    }),
+    strict("_values J -> J[]", |call| {
+        call.array_of(members(call)?.map(|(_, value)| value.text()))
+    }),
+    strict("_value_texts J -> text[]", |call| {
+        call.array_of(members(call)?.map(|(_, value)| value.unquoted()))
+    }),
+    strict("to_J any -> J", |call| call.result_of(call.to_json(0)?)),
     lax("J_build_array -> J", |_| "[]".into_value()),
     lax("J_build_array any ... -> J", |call| {
         let items = (0..call.arguments.len()).map(|index| call.to_json(index));
-        call.json(format!("[{}]", items.collect::<Result<Vec<_>>>()?.join(", ")))
+        call.result_of(format!("[{}]", items.collect::<Result<Vec<_>>>()?.join(", ")))
     }),
     lax("J_build_object -> J", |_| "{}".into_value()),
     lax("J_build_object any ... -> J", |call| {
-        call.json(format!("{{{}}}", pairs(call, " : ")?.join(", ")))
+        call.result_of(format!("{{{}}}", pairs(call, " : ")?.join(", ")))
     }),
     lax("_row_to_json any ... -> json", |call| {
         format!("{{{}}}", pairs(call, ":")?.join(",")).into_value()
@@ -57,16 +69,14 @@ pub(super) static FUNCTIONS: &[Function] = &[
         pairs(call, " : ")?.concat().into_value()
     }),
     strict("@> jsonb jsonb -> bool", |call| {
-        check_product(call.text(0)?.len(), call.text(1)?.len())?;
-        match (call.jsonb(0)?, call.jsonb(1)?) {
-            (own, other @ (Jsonb::Array(_) | Jsonb::Object(_))) => own.contains(&other),
-            (own @ Jsonb::Array(_), scalar) => own.contains(&Jsonb::Array(vec![scalar])),
-            (own, scalar) => own.contains(&scalar),
+        let (own, other) = (call.jsonb(0)?, call.jsonb(1)?);
+        match own.kind() == Kind::Array && other.is_scalar() {
+            true => own.items().any(|item| item.contains(other)).into_value(),
+            false => own.contains(other).into_value(),
         }
-        .into_value()
     }),
     strict("? jsonb text -> bool", |call| {
-        has_key(&call.jsonb(0)?, call.text(1)?).into_value()
+        has_key(call.jsonb(0)?, call.text(1)?).into_value()
     }),
     strict("?| jsonb text[] -> bool", |call| {
         has_keys(call)?.contains(&true).into_value()
@@ -75,42 +85,42 @@ pub(super) static FUNCTIONS: &[Function] = &[
         (!has_keys(call)?.contains(&false)).into_value()
     }),
     strict("|| jsonb jsonb -> jsonb", |call| {
-        let items = |value| match value {
-            Jsonb::Array(items) => items,
-            other => vec![other],
+        let (left, right) = (call.json(0)?, call.json(1)?);
+        let joined = match (left.kind(), right.kind()) {
+            (Kind::Object, Kind::Object) => {
+                json::object_of(left.written_members().chain(right.written_members()))
+            }
+            _ => json::array_of(as_items(left).chain(as_items(right))),
         };
-        match (call.jsonb(0)?, call.jsonb(1)?) {
-            (Jsonb::Object(left), Jsonb::Object(right)) => Jsonb::object([left, right].concat()),
-            (left, right) => Jsonb::Array([items(left), items(right)].concat()),
-        }
-        .into_value()
+        normalized(&joined).into_value()
     }),
     strict("- jsonb text -> jsonb", |call| {
-        without_keys(call.jsonb(0)?, &[Some(call.text(1)?.to_owned())])
+        without_keys(call.json(0)?, &[Some(call.text(1)?.to_owned())])
     }),
     strict("- jsonb text[] -> jsonb", |call| {
-        without_keys(call.jsonb(0)?, &call.steps()?)
+        without_keys(call.json(0)?, &call.steps()?)
     }),
-    strict("- jsonb int4 -> jsonb", |call| match call.jsonb(0)? {
-        Jsonb::Array(mut items) => {
-            position(call.integer(1)?, items.len()).map(|index| items.remove(index));
-            Jsonb::Array(items).into_value()
-        }
+    strict("- jsonb int4 -> jsonb", |call| match call.json(0)? {
+        array if array.kind() == Kind::Array => match position(call.integer(1)?, array) {
+            Some(index) => normalized(&json::without_item(array, index)).into_value(),
+            None => array.into_value(),
+        },
         _ => Err(Error::invalid_argument(
             "only an array has elements that an integer can delete",
         )),
     }),
-    strict("#- jsonb text[] -> jsonb", |call| changed(call, None, false)),
+    strict("#- jsonb text[] -> jsonb", |call| changed(call, Change::Remove)),
     strict("jsonb_set jsonb text[] jsonb -> jsonb", |call| {
-        changed(call, Some(call.jsonb(2)?), true)
+        changed(call, Change::Set(call.json(2)?))
     }),
     strict("jsonb_set jsonb text[] jsonb bool -> jsonb", |call| {
-        changed(call, Some(call.jsonb(2)?), call.boolean(3)?)
+        match call.boolean(3)? {
+            true => changed(call, Change::Set(call.json(2)?)),
+            false => changed(call, Change::Replace(call.json(2)?)),
+        }
     }),
     strict("jsonb_strip_nulls jsonb -> jsonb", |call| {
-        let mut value = call.jsonb(0)?;
-        strip_nulls(&mut value);
-        value.into_value()
+        normalized(&without_nulls(call.jsonb(0)?)).into_value()
     }),
 ];
 
@@ -120,9 +130,9 @@ impl Call<'_> {
     }
 
     /// Converts a JSON text to the result's type.
-    fn json(&self, text: String) -> Result<Value> {
+    fn result_of(&self, text: String) -> Result<Value> {
         if self.result.base == Base::Jsonb {
-            Jsonb::parse(&text)?.into_value()
+            normalized(&text).into_value()
         } else {
             text.into_value()
         }
@@ -130,18 +140,17 @@ impl Call<'_> {
 
     /// The second argument, as an array of texts.
     fn steps(&self) -> Result<Vec<Option<String>>> {
-        let steps = self.elements(1)?;
-        check_product(steps.len(), self.text(0)?.len())?;
         let text = |step| match step {
             Value::Text(text) => Some(text),
             _ => None,
         };
-        Ok(steps.into_iter().map(text).collect())
+        self.elements(1)?.map(|step| step.map(text)).collect()
     }
 }
 
-/// A negative subscript counts from the end.
-fn position(subscript: i64, length: usize) -> Option<usize> {
+/// The index of an array's element. A negative subscript counts from the end.
+fn position(subscript: i64, array: Json<'_>) -> Option<usize> {
+    let length = array.items().count();
     let index = if subscript < 0 {
         subscript + length as i64
     } else {
@@ -150,70 +159,53 @@ fn position(subscript: i64, length: usize) -> Option<usize> {
     usize::try_from(index).ok().filter(|index| *index < length)
 }
 
-fn member<'a>(json: &'a str, key: &str) -> Result<Option<&'a str>> {
-    Ok(match Level::parse(json)? {
-        Level::Object(members) => members
-            .iter()
-            .rfind(|(name, _)| name == key)
-            .map(|(_, value)| *value),
-        _ => None,
-    })
+fn item_at(subscript: i64, array: Json<'_>) -> Option<Json<'_>> {
+    let index = usize::try_from(subscript)
+        .ok()
+        .or_else(|| position(subscript, array));
+    array.items().nth(index?)
 }
 
-fn item<'a>(call: &Call<'a>) -> Result<Option<&'a str>> {
-    let items = match Level::parse(call.text(0)?)? {
-        Level::Array(items) => items,
-        // PostgreSQL keeps a scalar `jsonb` as an array of one.
-        Level::Scalar(scalar) if call.types[0].base == Base::Jsonb => vec![scalar],
-        _ => Vec::new(),
-    };
-    Ok(position(call.integer(1)?, items.len()).map(|index| items[index]))
+/// The elements of an array, or else the value itself.
+fn as_items(json: Json<'_>) -> impl Iterator<Item = Json<'_>> {
+    json.items().chain((json.kind() != Kind::Array).then_some(json))
 }
 
-fn at_path<'a>(call: &Call<'a>) -> Result<Option<&'a str>> {
-    let mut json = call.text(0)?.trim_ascii();
-    for step in call.steps()? {
-        let found = match (Level::parse(json)?, step) {
-            (Level::Array(items), Some(step)) => {
-                let subscript = step.trim_ascii_start().parse::<i32>().ok();
-                subscript
-                    .and_then(|it| position(it.into(), items.len()))
-                    .map(|index| items[index])
-            }
-            (Level::Object(members), Some(step)) => members.iter().rfind(|it| it.0 == step).map(|it| it.1),
-            _ => None,
-        };
-        match found {
-            Some(found) => json = found,
-            None => return Ok(None),
-        }
+fn item<'a>(call: &Call<'a>) -> Result<Option<Json<'a>>> {
+    let (json, subscript) = (call.json(0)?, call.integer(1)?);
+    // PostgreSQL keeps a scalar `jsonb` as an array of one.
+    match json.is_scalar() && call.types[0].base == Base::Jsonb {
+        true => Ok(matches!(subscript, 0 | -1).then_some(json)),
+        false => Ok(item_at(subscript, json)),
     }
-    Ok(Some(json))
 }
 
-fn as_text(json: Option<&str>) -> Result<Value> {
-    json.map(json::unquoted).transpose()?.into_value()
+fn at_path<'a>(call: &Call<'a>) -> Result<Option<Json<'a>>> {
+    let next = |json: Json<'a>, step: Option<String>| match json.kind() {
+        Kind::Array => item_at(step?.trim_ascii_start().parse::<i32>().ok()?.into(), json),
+        _ => json.member(&step?),
+    };
+    Ok(call.steps()?.into_iter().try_fold(call.json(0)?, next))
 }
 
-fn texts(call: &Call<'_>, values: Vec<&str>) -> Result<Value> {
-    call.array_of(
-        values
-            .into_iter()
-            .map(json::unquoted)
-            .collect::<Result<Vec<_>>>()?,
-    )
+fn as_json(json: Option<Json<'_>>) -> Result<Value> {
+    json.map(Json::text).into_value()
 }
 
-fn items<'a>(call: &Call<'a>) -> Result<Vec<&'a str>> {
-    match Level::parse(call.text(0)?)? {
-        Level::Array(items) => Ok(items),
+fn as_text(json: Option<Json<'_>>) -> Result<Value> {
+    json.map(Json::unquoted).into_value()
+}
+
+fn items<'a>(call: &Call<'a>) -> Result<impl Iterator<Item = Json<'a>> + use<'a>> {
+    match call.json(0)? {
+        array if array.kind() == Kind::Array => Ok(array.items()),
         _ => Err(Error::invalid_argument("the JSON value is not an array")),
     }
 }
 
-fn members<'a>(call: &Call<'a>) -> Result<(Vec<String>, Vec<&'a str>)> {
-    match Level::parse(call.text(0)?)? {
-        Level::Object(members) => Ok(members.into_iter().unzip()),
+fn members<'a>(call: &Call<'a>) -> Result<impl Iterator<Item = Member<'a>> + use<'a>> {
+    match call.json(0)? {
+        object if object.kind() == Kind::Object => Ok(object.written_members()),
         _ => Err(Error::invalid_argument("the JSON value is not an object")),
     }
 }
@@ -237,7 +229,8 @@ fn pairs(call: &Call<'_>, colon: &str) -> Result<Vec<String>> {
                 "a key must be scalar, not array, composite or json",
             ));
         }
-        let key = json::unquoted(&call.to_json(index)?)?.unwrap_or_default();
+        let key = call.to_json(index)?;
+        let key = Json::parse(&key)?.unquoted()?.unwrap_or_default();
         Ok(format!(
             "{}{colon}{}",
             json::quoted(&key),
@@ -247,89 +240,97 @@ fn pairs(call: &Call<'_>, colon: &str) -> Result<Vec<String>> {
     (0..call.arguments.len()).step_by(2).map(pair).collect()
 }
 
-fn has_key(value: &Jsonb, key: &str) -> bool {
-    let is_key = |value: &Jsonb| matches!(value, Jsonb::String(string) if string == key);
-    match value {
-        Jsonb::Object(members) => members.iter().any(|(name, _)| name == key),
-        Jsonb::Array(items) => items.iter().any(is_key),
-        scalar => is_key(scalar),
-    }
+fn has_key(json: Json<'_>, key: &str) -> bool {
+    json.member(key).is_some() || as_items(json).any(|item| item.is_string(key))
 }
 
 fn has_keys(call: &Call<'_>) -> Result<Vec<bool>> {
-    let value = call.jsonb(0)?;
+    let json = call.jsonb(0)?;
     Ok(call
         .steps()?
         .iter()
         .flatten()
-        .map(|key| has_key(&value, key))
+        .map(|key| has_key(json, key))
         .collect())
 }
 
-fn without_keys(mut value: Jsonb, keys: &[Option<String>]) -> Result<Value> {
-    let is_named = |name: &String| keys.iter().flatten().any(|key| key == name);
-    match &mut value {
-        Jsonb::Object(members) => members.retain(|(name, _)| !is_named(name)),
-        Jsonb::Array(items) => items.retain(|item| !matches!(item, Jsonb::String(name) if is_named(name))),
+fn without_keys(json: Json<'_>, keys: &[Option<String>]) -> Result<Value> {
+    let is_kept = |name: Json<'_>| {
+        orion_heap::checkpoint(keys.len() * name.text().len());
+        !keys.iter().flatten().any(|key| name.is_string(key))
+    };
+    let kept = match json.kind() {
+        Kind::Object => json::object_of(json.written_members().filter(|(key, _)| is_kept(*key))),
+        Kind::Array => json::array_of(json.items().filter(|item| is_kept(*item))),
         _ => return Err(Error::invalid_argument("cannot delete from scalar")),
-    }
-    value.into_value()
+    };
+    normalized(&kept).into_value()
 }
 
-/// Replaces or removes what is at the path. `creates` adds it if only the last step is missing.
-fn changed(call: &Call<'_>, new: Option<Jsonb>, creates: bool) -> Result<Value> {
-    let mut root = call.jsonb(0)?;
-    match &root {
-        Jsonb::Array(items) if items.is_empty() && !creates => return root.into_value(),
-        Jsonb::Array(_) | Jsonb::Object(_) => {}
-        _ => return Err(Error::invalid_argument("cannot change a path in a scalar")),
+/// What happens at the end of a path.
+#[derive(Clone, Copy)]
+enum Change<'a> {
+    Remove,
+    Replace(Json<'a>),
+    /// Also adds the value if only the last step is missing.
+    Set(Json<'a>),
+}
+
+fn changed(call: &Call<'_>, change: Change<'_>) -> Result<Value> {
+    let root = call.json(0)?;
+    if root.is_scalar() {
+        return Err(Error::invalid_argument("cannot change a path in a scalar"));
+    }
+    if root.kind() == Kind::Array && root.items().next().is_none() && !matches!(change, Change::Set(_)) {
+        return root.into_value();
     }
     let steps = call.steps()?.into_iter().collect::<Option<Vec<String>>>();
     let steps = steps.ok_or_else(|| Error::new(state::NULL_VALUE_NOT_ALLOWED, "a path element is null"))?;
-    change(&mut root, &steps, new, creates)?;
-    root.into_value()
-}
-
-fn change(value: &mut Jsonb, steps: &[String], new: Option<Jsonb>, creates: bool) -> Result<()> {
-    let Some((step, rest)) = steps.split_first() else {
-        return Ok(());
+    let Some((last, way)) = steps.split_last() else {
+        return root.into_value();
     };
-    match value {
-        Jsonb::Object(members) => match (members.iter().position(|(name, _)| name == step), new) {
-            (Some(index), new) if !rest.is_empty() => change(&mut members[index].1, rest, new, creates)?,
-            (Some(index), None) => drop(members.remove(index)),
-            (found, Some(new)) if rest.is_empty() && (creates || found.is_some()) => {
-                members.push((step.clone(), new));
-                *value = Jsonb::object(std::mem::take(members));
-            }
-            _ => {}
-        },
-        Jsonb::Array(items) => {
-            let subscript = step
-                .parse::<i32>()
-                .map_err(|_| Error::invalid_input("integer", step))?;
-            match (position(subscript.into(), items.len()), new) {
-                (Some(index), new) if !rest.is_empty() => change(&mut items[index], rest, new, creates)?,
-                (Some(index), None) => drop(items.remove(index)),
-                (Some(index), Some(new)) => items[index] = new,
-                (None, Some(new)) if rest.is_empty() && creates => {
-                    items.insert(if subscript < 0 { 0 } else { items.len() }, new)
-                }
-                _ => {}
-            }
-        }
-        _ => {}
+    let subscript =
+        |step: &str| (step.parse::<i32>().map(i64::from)).map_err(|_| Error::invalid_input("integer", step));
+    let child = |parent, step: &str| match Json::kind(parent) {
+        Kind::Array => subscript(step).map(|subscript| item_at(subscript, parent)),
+        _ => Ok(parent.member(step)),
+    };
+    let mut parent = root;
+    for step in way {
+        let Some(found) = child(parent, step)? else {
+            return root.into_value();
+        };
+        parent = found;
     }
-    Ok(())
+    let changed = match (change, child(parent, last)?, parent.kind()) {
+        (Change::Replace(new) | Change::Set(new), Some(old), _) => {
+            return root.replacing(old, new.text()).into_value();
+        }
+        (Change::Remove, Some(old), Kind::Array) => json::array_of(
+            parent
+                .items()
+                .filter(|item| !std::ptr::eq(item.text(), old.text())),
+        ),
+        (Change::Remove, Some(_), _) => {
+            json::object_of(parent.written_members().filter(|(key, _)| !key.is_string(last)))
+        }
+        (Change::Set(new), None, Kind::Object) => json::with_member(parent, last, new.text()),
+        (Change::Set(new), None, Kind::Array) => match subscript(last)? {
+            ..0 => json::array_of([new].into_iter().chain(parent.items())),
+            _ => json::array_of(parent.items().chain([new])),
+        },
+        _ => return root.into_value(),
+    };
+    root.replacing(parent, &changed).into_value()
 }
 
-fn strip_nulls(value: &mut Jsonb) {
-    match value {
-        Jsonb::Array(items) => items.iter_mut().for_each(strip_nulls),
-        Jsonb::Object(members) => {
-            members.retain(|(_, value)| !matches!(value, Jsonb::Null));
-            members.iter_mut().for_each(|(_, value)| strip_nulls(value));
+fn without_nulls(json: Json<'_>) -> String {
+    match json.kind() {
+        Kind::Array => json::array_of(json.items().map(without_nulls)),
+        Kind::Object => {
+            let kept = json.members().filter(|(_, value)| value.kind() != Kind::Null);
+            json::object_of(kept.map(|(key, value)| (key.text().to_owned(), without_nulls(value))))
         }
-        _ => {}
+        _ => json.text().to_owned(),
     }
 }

@@ -16,7 +16,7 @@ pub use patterns::like_to_glob;
 pub use strings::quote_identifier;
 
 use crate::cast::{self, Context};
-use crate::json::Jsonb;
+use crate::json::Json;
 use crate::mysql::Strictness;
 use crate::numeric::Numeric;
 use crate::raw::{self, IntoValue};
@@ -174,6 +174,9 @@ impl Bound {
         if self.function.is_strict && arguments.contains(&Raw::Null) {
             return Ok(Value::Null);
         }
+        // SQLite passes one value any number of times without a copy.
+        let length = |argument: &Raw<'_>| argument.as_bytes().map_or(0, <[u8]>::len);
+        orion_heap::reserve(arguments.iter().map(length).sum());
         (self.function.run)(&Call {
             bound: self,
             arguments,
@@ -242,17 +245,19 @@ impl<'a> Call<'a> {
         Interval::read(self.arguments[index])
     }
 
-    fn jsonb(&self, index: usize) -> Result<Jsonb> {
-        Jsonb::parse(self.text(index)?)
+    fn json(&self, index: usize) -> Result<Json<'a>> {
+        Json::parse(self.text(index)?)
+    }
+
+    fn jsonb(&self, index: usize) -> Result<Json<'a>> {
+        Json::parse_jsonb(self.text(index)?)
     }
 
     /// The elements of an array. NULL has none.
-    fn elements(&self, index: usize) -> Result<Vec<Value>> {
-        if self.has(index) {
-            array::read(self.arguments[index], self.types[index])
-        } else {
-            Ok(Vec::new())
-        }
+    fn elements(&self, index: usize) -> Result<impl Iterator<Item = Result<Value>> + use<'a>> {
+        let (array, ty) = (self.arguments[index], self.types[index]);
+        let elements = self.has(index).then(|| array::read(array, ty)).transpose()?;
+        Ok(elements.into_iter().flatten())
     }
 
     /// An argument in its text format.
@@ -267,31 +272,16 @@ impl<'a> Call<'a> {
 
     /// Returns an array of the result's type.
     fn array_of<T: IntoValue>(&self, elements: impl IntoIterator<Item = T>) -> Result<Value> {
-        let elements = elements
-            .into_iter()
-            .map(T::into_value)
-            .collect::<Result<Vec<_>>>()?;
-        array::write(&elements, self.result)
+        array::write(elements.into_iter().map(T::into_value), self.result)
     }
 }
 
+/// Checks that a result may have this size, before it is made.
 fn check_size(bytes: usize) -> Result<()> {
-    match bytes > RESULT_BYTES_MAX {
-        true => Err(Error::new(
-            state::PROGRAM_LIMIT_EXCEEDED,
-            "the result of a function is too large",
-        )),
-        false => Ok(()),
+    if bytes > RESULT_BYTES_MAX {
+        let message = "the result of a function is too large";
+        return Err(Error::new(state::PROGRAM_LIMIT_EXCEEDED, message));
     }
-}
-
-/// Refuses work that takes the product of two lengths, because a call cannot be interrupted.
-fn check_product(left: usize, right: usize) -> Result<()> {
-    match left.saturating_mul(right) > RESULT_BYTES_MAX << 5 {
-        true => Err(Error::new(
-            state::PROGRAM_LIMIT_EXCEEDED,
-            "the arguments of a function are too large",
-        )),
-        false => Ok(()),
-    }
+    orion_heap::reserve(bytes);
+    Ok(())
 }

@@ -4,17 +4,24 @@
 //! matches at one place they prefer the first alternative, and PostgreSQL the longer match. A function that
 //! returns a part of the text fails where these differ.
 
-use super::{Call, Function, check_product, check_size, strict};
+use super::{Call, Function, check_size, strict};
 use crate::raw::IntoValue;
 use crate::{Error, Result, Value, state};
 use parking_lot::Mutex;
 use regex_automata::meta::Regex;
 use regex_automata::util::captures::Captures;
 use regex_automata::{Anchored, Input, MatchKind};
+use regex_syntax::hir::{Hir, HirKind};
 use std::sync::Arc;
 
 /// LIMIT: the size of a compiled expression.
 const PROGRAM_BYTES_MAX: usize = 1 << 20;
+
+/// LIMIT: the length of an expression. Compiling cannot be interrupted.
+const PATTERN_BYTES_MAX: usize = 64 << 10;
+
+/// LIMIT: the positions of an expression times the bytes of a text. A search cannot be interrupted either.
+const STEPS_MAX: usize = 1 << 27;
 
 pub(super) static FUNCTIONS: &[Function] = &[
     strict("_glob text text -> text", |call| {
@@ -72,6 +79,8 @@ pub fn like_to_glob(pattern: &str, escape: &str) -> Result<String> {
 pub(super) struct Cache(Mutex<Option<(String, String, Arc<Compiled>)>>);
 
 struct Compiled {
+    /// The characters and classes of the expression, with its counted repetitions written out.
+    positions: usize,
     first: Regex,
     /// Finds the longest match. An expression whose first quantifier is lazy has none.
     longest: Option<Regex>,
@@ -79,46 +88,89 @@ struct Compiled {
 
 fn compiled(call: &Call<'_>, flags: &str) -> Result<Arc<Compiled>> {
     let (pattern, cache) = (call.text(1)?, &mut *call.regex.0.lock());
-    check_product(pattern.len() * 64, call.text(0)?.len())?;
+    let text = call.text(0)?;
     if let Some((.., compiled)) = cache.as_ref().filter(|it| it.0 == pattern && it.1 == flags) {
-        return Ok(Arc::clone(compiled));
+        return compiled.admit(text).map(|()| Arc::clone(compiled));
     }
     if let Some(flag) = flags.chars().find(|flag| !matches!(flag, 'i' | 'g')) {
         return Err(Error::unsupported(format_args!(
             "the flag \"{flag}\" of a regular expression"
         )));
     }
+    check_length(pattern)?;
     let (source, is_lazy) = rewrite(pattern, flags.contains('i'))?;
-    let build = |kind| build(&source, kind);
+    let tree = parse(&source)?;
     let compiled = Arc::new(Compiled {
-        first: build(MatchKind::LeftmostFirst)?,
-        longest: (!is_lazy).then(|| build(MatchKind::All)).transpose()?,
+        positions: positions(&tree),
+        first: build(&tree, MatchKind::LeftmostFirst)?,
+        longest: (!is_lazy).then(|| build(&tree, MatchKind::All)).transpose()?,
     });
     *cache = Some((pattern.to_owned(), flags.to_owned(), Arc::clone(&compiled)));
-    Ok(compiled)
+    compiled.admit(text).map(|()| compiled)
 }
 
-fn build(source: &str, kind: MatchKind) -> Result<Regex> {
+fn invalid() -> Error {
+    Error::new(
+        state::INVALID_REGULAR_EXPRESSION,
+        "the regular expression is invalid or too large",
+    )
+}
+
+fn check_length(pattern: &str) -> Result<()> {
+    (pattern.len() <= PATTERN_BYTES_MAX)
+        .then_some(())
+        .ok_or_else(invalid)
+}
+
+fn parse(source: &str) -> Result<Hir> {
+    // A class of Unicode has hundreds of ranges.
+    orion_heap::reserve(256 * source.len() + (8 << 10) * source.matches(['\\', '[']).count());
+    regex_automata::util::syntax::parse(source).map_err(|_| invalid())
+}
+
+/// The parser limits the depth of the tree.
+fn positions(tree: &Hir) -> usize {
+    match tree.kind() {
+        HirKind::Literal(literal) => literal.0.len(),
+        HirKind::Repetition(repeated) => {
+            positions(&repeated.sub).saturating_mul(repeated.max.unwrap_or(repeated.min).max(1) as usize)
+        }
+        other => other
+            .subs()
+            .iter()
+            .map(positions)
+            .fold(0, usize::saturating_add)
+            .max(1),
+    }
+}
+
+fn build(tree: &Hir, kind: MatchKind) -> Result<Regex> {
     let config = Regex::config()
         .match_kind(kind)
         .nfa_size_limit(Some(PROGRAM_BYTES_MAX));
-    Regex::builder().configure(config).build(source).map_err(|_| {
-        Error::new(
-            state::INVALID_REGULAR_EXPRESSION,
-            "the regular expression is invalid or too large",
-        )
-    })
+    Regex::builder()
+        .configure(config)
+        .build_from_hir(tree)
+        .map_err(|_| invalid())
 }
 
 /// Whether a text has a match of an expression that is in the syntax of the regex crates already.
 pub(super) fn is_match(call: &Call<'_>, text: &str, source: String) -> Result<bool> {
-    check_product(source.len() * 64, text.len())?;
     let cache = &mut *call.regex.0.lock();
-    if cache.as_ref().is_none_or(|it| it.0 != source) {
-        let (first, longest) = (build(&source, MatchKind::LeftmostFirst)?, None);
-        *cache = Some((source, String::new(), Arc::new(Compiled { first, longest })));
-    }
-    Ok(cache.as_ref().is_some_and(|it| it.2.first.is_match(text)))
+    let compiled = match cache {
+        Some((known, _, compiled)) if *known == source => compiled,
+        _ => {
+            check_length(&source)?;
+            let tree = parse(&source)?;
+            let compiled = Compiled {
+                positions: positions(&tree),
+                first: build(&tree, MatchKind::LeftmostFirst)?,
+                longest: None,
+            };
+            &cache.insert((source, String::new(), Arc::new(compiled))).2
+        }
+    };
+    compiled.admit(text).map(|()| compiled.first.is_match(text))
 }
 
 /// Returns the expression in the syntax of the regex crates, and whether its quantifiers are lazy.
@@ -205,10 +257,23 @@ fn rewrite(pattern: &str, ignores_case: bool) -> Result<(String, bool)> {
 }
 
 impl Compiled {
+    /// Checks that one search in the text ends soon enough.
+    fn admit(&self, text: &str) -> Result<()> {
+        let steps = self.positions.saturating_mul(text.len());
+        if steps > STEPS_MAX {
+            let message = "the text is too long for this regular expression";
+            return Err(Error::new(state::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        orion_heap::checkpoint(steps);
+        Ok(())
+    }
+
     /// The first `count` matches. An empty match may follow another match directly.
     fn matches<'a>(&'a self, text: &'a str, count: usize) -> impl Iterator<Item = Result<Captures>> + 'a {
         let mut start = 0;
         let next = move || {
+            // Each search may read the rest of the text.
+            orion_heap::checkpoint(text.len());
             let mut captures = self.first.create_captures();
             self.first.search_captures(
                 &Input::new(text).range(Some(start).filter(|it| *it <= text.len())?..),
@@ -269,7 +334,10 @@ fn replace(call: &Call<'_>) -> Result<Value> {
                 Some('\\') | None => out.push(letter),
                 Some(other) => out.extend([letter, other]),
             }
-            check_size(out.len())?;
+            orion_heap::checkpoint(1);
+            if out.len() > super::RESULT_BYTES_MAX {
+                check_size(out.len())?;
+            }
         }
         copied = group(0).end;
     }

@@ -1,6 +1,6 @@
 //! Functions of strings, in the C locale: only ASCII letters have a case.
 
-use super::{Call, Function, check_product, check_size, lax, strict};
+use super::{Call, Function, check_size, lax, strict};
 use crate::raw::{self, IntoValue, raw};
 use crate::{Error, Result, Value, state, text};
 use base64::Engine;
@@ -61,18 +61,21 @@ pub(super) static FUNCTIONS: &[Function] = &[
         call.text(0)?.starts_with(call.text(1)?).into_value()
     }),
     strict("split_part text text int4 -> text", |call| {
-        let parts = split(call.text(0)?, call.text(1)?);
-        let part = match call.integer(2)? {
+        let (text, separator) = (call.text(0)?, call.text(1)?);
+        let index = match call.integer(2)? {
             0 => return Err(Error::invalid_argument("field position must not be zero")),
-            number @ 1.. => parts.get(number as usize - 1),
-            number => parts.iter().rev().nth(number.unsigned_abs() as usize - 1),
+            number @ 1.. => Some(number as usize - 1),
+            number => split(text, separator)
+                .count()
+                .checked_sub(number.unsigned_abs() as usize),
         };
-        part.copied().unwrap_or_default().into_value()
+        let part = index.and_then(|index| split(text, separator).nth(index));
+        part.unwrap_or_default().into_value()
     }),
     strict("translate text text text -> text", |call| {
         let (text, from, to) = (call.text(0)?, call.text(1)?, call.text(2)?);
-        check_product(text.len(), from.len())?;
         let map = |letter| {
+            orion_heap::checkpoint(from.len() + 1);
             from.chars()
                 .position(|it| it == letter)
                 .map_or(Some(letter), |at| to.chars().nth(at))
@@ -205,22 +208,19 @@ fn padded<'a>(call: &Call<'a>) -> Result<(&'a str, String)> {
     ))
 }
 
-fn split<'a>(text: &'a str, separator: &str) -> Vec<&'a str> {
-    match (text, separator) {
-        ("", _) => Vec::new(),
-        (_, "") => vec![text],
-        _ => text.split(separator).collect(),
-    }
-}
-
-fn join(parts: &[Cow<'_, str>], separator: &str) -> Result<Value> {
-    check_size(parts.len().saturating_mul(separator.len()))?;
-    parts.join(separator).into_value()
+fn split<'a>(text: &'a str, separator: &'a str) -> impl Iterator<Item = &'a str> {
+    let count = match (text, separator) {
+        ("", _) => 0,
+        (_, "") => 1,
+        _ => usize::MAX,
+    };
+    text.splitn(count, separator)
+        .inspect(|_| orion_heap::checkpoint(8))
 }
 
 fn joined(call: &Call<'_>, first: usize, separator: &str) -> Result<Value> {
     let parts = (first..call.arguments.len()).filter_map(|index| call.output(index).transpose());
-    join(&parts.collect::<Result<Vec<_>>>()?, separator)
+    text::enclosed("", parts, separator, "").into_value()
 }
 
 fn format(call: &Call<'_>) -> Result<Value> {
@@ -240,6 +240,7 @@ fn format(call: &Call<'_>) -> Result<Value> {
             }
         };
         next += 1;
+        orion_heap::checkpoint(1);
         if next == call.arguments.len() {
             return Err(Error::invalid_argument("too few arguments for format()"));
         }
@@ -277,6 +278,7 @@ fn parse_identifier(call: &Call<'_>) -> Result<Value> {
     let (name, mut parts) = (call.text(0)?, Vec::new());
     let mut rest = name;
     while let Some((part, after)) = first_identifier(rest.trim_ascii_start()) {
+        orion_heap::checkpoint(rest.len());
         parts.push(part);
         rest = match after.trim_ascii_start() {
             "" => return call.array_of(parts.iter().map(String::as_str)),
@@ -284,7 +286,10 @@ fn parse_identifier(call: &Call<'_>) -> Result<Value> {
             _ => break,
         };
     }
-    let message = format_args!("string is not a valid identifier: \"{name}\"");
+    let message = format_args!(
+        "string is not a valid identifier: \"{}\"",
+        crate::error::excerpt(name)
+    );
     Err(Error::new(state::INVALID_PARAMETER_VALUE, message))
 }
 
@@ -322,27 +327,23 @@ fn string_to_array(call: &Call<'_>) -> Result<Value> {
         return Ok(Value::Null);
     }
     let (text, null) = (call.text(0)?, call.output(2)?);
-    let parts = if call.has(1) {
-        split(text, call.text(1)?)
-    } else {
-        text.split_inclusive(|_| true).collect()
-    };
-    call.array_of(
-        parts
-            .into_iter()
-            .map(|part| Some(part).filter(|part| Some(*part) != null.as_deref())),
-    )
+    let element = |part| Some(part).filter(|part| Some(*part) != null.as_deref());
+    match call.has(1) {
+        true => call.array_of(split(text, call.text(1)?).map(element)),
+        false => call.array_of(text.split_inclusive(|_| true).map(element)),
+    }
 }
 
 fn array_to_string(call: &Call<'_>) -> Result<Value> {
     if !call.has(0) || !call.has(1) {
         return Ok(Value::Null);
     }
-    let (elements, null) = (call.elements(0)?, call.output(2)?);
-    check_size(elements.len().saturating_mul(null.as_deref().map_or(0, str::len)))?;
-    let parts = elements.iter().filter_map(|element| match element {
-        Value::Null => null.clone().map(Ok),
-        _ => Some(text::output(raw(element), call.types[0].element(), &call.zone)),
-    });
-    join(&parts.collect::<Result<Vec<_>>>()?, call.text(1)?)
+    let null = call.output(2)?;
+    let part = |element: Result<Value>| match element? {
+        Value::Null => Ok(null.as_deref().map(Cow::from)),
+        element => text::output(raw(&element), call.types[0].element(), &call.zone)
+            .map(|text| Some(text.into_owned().into())),
+    };
+    let parts = call.elements(0)?.map(part).filter_map(Result::transpose);
+    text::enclosed("", parts, call.text(1)?, "").into_value()
 }

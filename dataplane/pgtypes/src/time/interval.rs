@@ -94,6 +94,7 @@ impl Interval {
     fn parse_iso(mut rest: &str) -> Option<Interval> {
         let (mut sum, mut is_time) = (None::<Interval>, false);
         while !rest.is_empty() {
+            orion_heap::checkpoint(50);
             if let Some(after) = rest.strip_prefix('t') {
                 (rest, is_time) = (after, true);
             }
@@ -120,6 +121,7 @@ impl Interval {
             .map_or((text, false), |text| (text, true));
         let (mut rest, mut sum, mut seen) = (text.trim_ascii(), Interval::default(), 0_u32);
         while !rest.is_empty() {
+            orion_heap::checkpoint(50);
             let (amount, after) = rest.split_at(
                 rest.find(|it| !"+-.:0123456789".contains(it))
                     .unwrap_or(rest.len()),

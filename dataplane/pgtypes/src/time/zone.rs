@@ -158,7 +158,7 @@ pub(super) fn parse_offset(text: &str) -> Option<i32> {
             .split_at_checked(digits.len() - 2)
             .map(<[_; 2]>::from)?
             .into(),
-        _ => digits.split(':').collect(),
+        _ => digits.splitn(4, ':').collect(),
     };
     let mut seconds = 0;
     for (index, part) in parts.iter().enumerate() {

@@ -24,7 +24,7 @@
 
 mod arrival;
 mod promotion;
-mod pull;
+pub(crate) mod pull;
 mod serve;
 mod standby;
 

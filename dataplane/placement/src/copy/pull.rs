@@ -127,6 +127,7 @@ impl Puller {
                     "the source encrypts its data and this group does not; turn encryption on here",
                 ));
             }
+            seal_secrets(&self.hosted.group, &mut batch).await?;
             let length = batch.bytes();
             if !matches!(batch.state, Some(MoveState::Aborted(_))) {
                 self.store(&mut batch, length).await?;
@@ -290,6 +291,22 @@ pub(crate) async fn store_batch(writer: &mut Writer, batch: &mut Batch) -> Resul
             true => writer.delete_record(&record.key).await?,
             false => (writer.put_record(&record.key, record.expires_at_ms, &record.value)).await?,
         }
+    }
+    Ok(())
+}
+
+/// Gives the secrets in a batch from another root the form in which this group stores them.
+pub(crate) async fn seal_secrets(
+    group: &orion_group::group::Group,
+    batch: &mut Batch,
+) -> Result<(), StepError> {
+    let released = match &mut batch.state {
+        Some(MoveState::Released(offer)) => Some(&mut **offer),
+        _ => None,
+    };
+    for offer in released.into_iter().chain([&mut batch.offer]) {
+        offer.secret =
+            (group.sealed_secret(&offer.secret).await).map_err(orion_storage::base::Error::from)?;
     }
     Ok(())
 }

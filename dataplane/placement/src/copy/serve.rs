@@ -382,6 +382,7 @@ impl Granted<'_> {
         let offer = group
             .catalog
             .offer_at(&snapshot, object.flatten().map(|it| it.name), &database, None);
+        let offer = offer.and_then(|offer| group.for_other_root(offer));
         batch.offer = offer.ok_or_else(|| Error::new(Code::Unavailable, "the group has no secret yet"))?;
         (batch.state, batch.token_keys) = (state, self.placement.auth.public_keys().unwrap_or_default());
         batch.is_encrypted = group.catalog.is_encrypted();
@@ -408,7 +409,10 @@ impl Granted<'_> {
                         .mailbox(id, record.epoch, operation)
                         .offer::<Offer>()
                         .await;
-                    let offer = offer.map_err(|why| self.failed(why))?.map(Box::new);
+                    let offer = offer.map_err(|why| self.failed(why))?;
+                    let offer = offer
+                        .and_then(|it| self.hosted.group.for_other_root(it))
+                        .map(Box::new);
                     Some(offer.map_or(MoveState::Fenced(()), MoveState::Released))
                 }
             };

@@ -46,7 +46,7 @@ impl Listing<'_> {
         };
         let mut groups = self.fleet.groups(age).await?;
         // The servers of a drained group may be gone.
-        groups.retain(|group| query.include_deleted || !super::is_emptied(group));
+        groups.retain(|group| query.include_deleted || !group.is_emptied());
         for group in groups {
             match self
                 .fleet

@@ -332,11 +332,6 @@ fn misfit(group: &FleetGroup, all: &[FleetGroup]) -> Option<String> {
         .then(|| format!("it has none of the token keys of group \"{}\"", largest.name))
 }
 
-/// Whether a group was drained to the end, so that nothing depends on it any more.
-fn is_emptied(report: &FleetGroup) -> bool {
-    report.databases == 0 && report.moving == 0 && report.closed.is_some()
-}
-
 fn no_fleet() -> Error {
     let message = "this server is in no fleet; set `fleet.name` in its configuration";
     Error::new(Code::InvalidRequest, message)

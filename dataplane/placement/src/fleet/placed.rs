@@ -104,6 +104,10 @@ impl Placement {
         Databases::catch_up_with(&hosted.group).await?;
         let missing = || failed(&hosted, LifecycleError::NotFound(name.to_string()));
         let database = hosted.group.catalog.find(name.as_str()).ok_or_else(missing)?;
+        // The target may have completed the move already.
+        if self.node.get(name.as_str()).is_ok_and(|info| info.is_fenced) {
+            return Err(orion_session::Error::moving().into());
+        }
         let has_manifest = manifest_objects(&hosted.group.catalog).contains_key(&database.id);
         if let Some(is_pinned) = pinned {
             self.fleet().ok_or_else(no_fleet)?;

@@ -257,7 +257,7 @@ pub(crate) fn offer<T>(mut all: Vec<T>, load_and_size: impl Fn(&T) -> (f64, u64)
 /// Why no planned move may start now. A report counts as fresh for `interval_ms` three times over.
 pub(crate) fn waiting(groups: &[FleetGroup], now_ms: u64, interval_ms: u64) -> Option<String> {
     let moved_at_ms = groups.iter().map(|group| group.moved_at_ms).max()?;
-    let mut active = groups.iter().filter(|group| !super::is_emptied(group));
+    let mut active = groups.iter().filter(|group| !group.is_emptied());
     active.find_map(|group| {
         let why = match &group.unsettled {
             _ if now_ms.saturating_sub(group.reported_at_ms) > 3 * interval_ms => "has stopped reporting",

@@ -385,6 +385,7 @@ impl Copies {
             };
             let damaged = StepError::State("a reply of the source does not match its checksum");
             let mut batch = Batch::from_reply(&remote.send(&request).await?).ok_or(damaged)?;
+            crate::copy::pull::seal_secrets(group, &mut batch).await?;
             // Manifest objects belong to the source's own operator.
             batch.offer.object = None;
             if batch.offer.version == 0 {

@@ -451,6 +451,8 @@ impl Round<'_> {
             };
             // The standby counts the records itself.
             all.offer.expiries.clear();
+            // Its copy has the secret already.
+            all.offer.secret.clear();
             for _ in 0..READS_MAX {
                 let mut batch = cursor.advance(&group.pages, &newest, pull).await.ok()?;
                 all.pages.append(&mut batch.pages);

@@ -202,7 +202,7 @@ impl<'a> Rows<'a> {
                             .filter(|_| written != self.copy.null.as_bytes()),
                     );
                     start = rest;
-                    if end.is_none() {
+                    if end.is_none() || row.len() > self.columns.len() {
                         return row;
                     }
                 }
@@ -243,7 +243,7 @@ impl<'a> Rows<'a> {
                     let is_null = may_be_null && value == self.copy.null.as_bytes();
                     row.push(Some(std::mem::take(&mut value).into()).filter(|_| !is_null));
                     was_quoted = false;
-                    if end.is_none() {
+                    if end.is_none() || row.len() > self.columns.len() {
                         return row;
                     }
                 }

@@ -1,12 +1,12 @@
 //! Cuts the text of a query into commands, in the dialect that the connection has at each one.
 
 use super::command::{self, Command};
-use super::tokens::{Statements, escaped_length};
+use super::tokens::Statements;
 use crate::Dialect;
 use crate::error::Error;
 use crate::values::Kind;
 use orion_core::contention::block_in_place_if;
-use orion_lexer::is_of_word;
+use orion_lexer::postgres::token;
 
 /// The first words of the statements that the front end handles in both dialects.
 const CONTROL: [&str; 19] = [
@@ -150,39 +150,4 @@ fn calls_session_function(text: &str) -> bool {
                 && !name.eq_ignore_ascii_case(crate::advisory::UNLOCK_ALL)
         })
         && words.next() == Some("(")
-}
-
-/// The length of the first token by PostgreSQL's rules, and whether it is white space or a comment. A token
-/// that is not closed takes the rest, and the parser reports it.
-fn token(text: &str) -> Option<(usize, bool)> {
-    let bytes = text.as_bytes();
-    let length = match bytes {
-        [b'/', b'*', ..] => {
-            let (mut depth, mut at) = (1, 2);
-            while depth > 0 && at < bytes.len() {
-                (depth, at) = match bytes[at..] {
-                    [b'/', b'*', ..] => (depth + 1, at + 2),
-                    [b'*', b'/', ..] => (depth - 1, at + 2),
-                    _ => (depth, at + 1),
-                };
-            }
-            return Some((at, depth == 0));
-        }
-        [b'e' | b'E', b'\'', ..] => escaped_length(&bytes[1..]).map(|length| length + 1),
-        [b'$', rest @ ..] if !rest.first().is_some_and(u8::is_ascii_digit) => {
-            let tag = rest
-                .iter()
-                .take_while(|byte| is_of_word(**byte) && **byte != b'$')
-                .count();
-            match text.get(..tag + 2).filter(|opening| opening.ends_with('$')) {
-                Some(opening) => text[opening.len()..]
-                    .find(opening)
-                    .map(|at| at + 2 * opening.len()),
-                None => Some(1),
-            }
-        }
-        [b'[' | b'`', ..] => Some(1),
-        _ => return orion_lexer::first(bytes).map(|token| (token.length, token.is_blank())),
-    };
-    Some((length.unwrap_or(text.len()), false))
 }

@@ -3,6 +3,7 @@
 //! The rules are SQLite's, plus `::`, `E'…'` and PostgreSQL's operators for regular expressions.
 
 use crate::error::{Error, state};
+use orion_lexer::postgres::escaped_length;
 use orion_lexer::{Kind, is_of_word};
 use std::borrow::Cow;
 
@@ -274,18 +275,6 @@ fn token(text: &[u8]) -> Option<(Token, usize)> {
             }
         }
     })
-}
-
-/// The length of a string in which a backslash escapes the next character.
-pub(super) fn escaped_length(text: &[u8]) -> Option<usize> {
-    let mut at = 1;
-    loop {
-        at += text.get(at..)?.iter().position(|byte| b"'\\".contains(byte))?;
-        if text[at] == b'\'' && text.get(at + 1) != Some(&b'\'') {
-            return Some(at + 1);
-        }
-        at += 2;
-    }
 }
 
 /// Returns the content of a string, with or without escapes.

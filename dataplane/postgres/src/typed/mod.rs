@@ -17,7 +17,7 @@ use orion_api::Value;
 use orion_api::hrana::Statement;
 use orion_dialect::now_micros;
 use orion_pgtypes::{Base, Type, Zone, binary, text, timestamp_of_micros};
-use orion_translate::Argument;
+use orion_translate::{Argument, Plan};
 use std::sync::Arc;
 
 pub(crate) type Belief = orion_dialect::Belief<Arc<[Column]>>;
@@ -63,6 +63,30 @@ fn decode(row: &[Option<Bytes>], types: &[Type], formats: &[i16], zone: &Zone) -
             (Some(bytes), Format::Text) => Ok(text::input(crate::values::utf8(bytes)?, *ty, zone)?),
         };
     row.iter().zip(types).enumerate().map(value).collect()
+}
+
+/// The statements of a plan for each row of parameters. `own` has the arguments that the front end supplies.
+fn statements(plan: &Plan, call: Call<'_>, own: &[Value], zone: &Zone) -> Result<Vec<Statement>, Error> {
+    let mut statements = Vec::with_capacity(plan.steps.len() * call.rows.len());
+    for (index, row) in call.rows.iter().enumerate() {
+        let decoded = decode(row, &plan.parameters, call.formats, zone);
+        let mut arguments = decoded.map_err(|error| Error {
+            step: index,
+            ..error.by_schema()
+        })?;
+        arguments.extend_from_slice(own);
+        for (number, step) in (1..).zip(&plan.steps) {
+            let mut given = if number == plan.steps.len() {
+                std::mem::take(&mut arguments)
+            } else {
+                arguments.clone()
+            };
+            given.truncate(step.arguments);
+            statements.push(Statement::new(step.sql.clone()).with_args(given));
+            orion_heap::checkpoint(64);
+        }
+    }
+    Ok(statements)
 }
 
 impl Executor {
@@ -121,24 +145,9 @@ impl Executor {
             .iter()
             .map(|argument| self.argument(argument))
             .collect();
-        let mut statements = Vec::with_capacity(plan.steps.len() * call.rows.len());
-        for (index, row) in call.rows.iter().enumerate() {
-            let decoded = decode(row, &plan.parameters, call.formats, &zone);
-            let mut arguments = decoded.map_err(|error| Error {
-                step: index,
-                ..error.by_schema()
-            })?;
-            arguments.extend_from_slice(&own);
-            for (number, step) in (1..).zip(&plan.steps) {
-                let mut given = if number == plan.steps.len() {
-                    std::mem::take(&mut arguments)
-                } else {
-                    arguments.clone()
-                };
-                given.truncate(step.arguments);
-                statements.push(Statement::new(step.sql.clone()).with_args(given));
-            }
-        }
+        let bytes = call.rows.iter().flatten().flatten().map(Bytes::len).sum();
+        let (statements, _charge) =
+            (self.belief.limits()).run(bytes, || statements(plan, call, &own, &zone))?;
         let effect = match plan.effect {
             orion_translate::Effect::Reads => Effect::Reads,
             orion_translate::Effect::Locks => Effect::Locks,

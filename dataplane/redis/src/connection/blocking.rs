@@ -2,7 +2,8 @@
 //! before it wakes it, it probes its keys with a read. It pops only if it finds something, so a wait never
 //! takes the write lock, except once to record the consumer of a stream.
 //!
-//! A push through any node, or through SQL, ends the wait, and writers do no work for waiting clients.
+//! A push through any node, or through SQL, ends the wait, and writers do no work for waiting clients. If the
+//! database is on other nodes, the first client of each line has the leader there wait for the next commit.
 //!
 //! LIMIT: a pop that has started also completes if its client hangs up, even while it waits for the lock.
 
@@ -11,6 +12,7 @@ use crate::batch::Batch;
 use crate::commands::{Awaited, Command, LAST_ID, Wait};
 use crate::error::Error;
 use crate::number;
+use crate::pubsub::remote::Remote;
 use crate::resp::{Reply, Request};
 use crate::waiters::Place;
 use bytes::{Bytes, BytesMut};
@@ -21,6 +23,7 @@ use orion_engine::database::Access;
 use orion_listener::Ended;
 use orion_session::Authorized;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -29,7 +32,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 /// commits for other keys do not keep the waiting clients of a busy database probing all the time.
 const SPACING_STEP: Duration = Duration::from_millis(1);
 
-/// A node that relays commands for a moved database sees none of its commits, and polls at this interval.
+/// A client also polls at this interval if no node can tell it of commits.
 const SPACING_MAX: Duration = Duration::from_millis(25);
 
 /// A node that is cut off from its leader sees no new version. A probe after this time reports that, unless
@@ -65,7 +68,7 @@ struct Blocked {
     command: Batch,
     probes: Batch,
     awaited: Awaited,
-    /// `None` if the database is on other nodes.
+    /// `None` if the database could not be found.
     place: Option<Place>,
     is_new: bool,
     has_run: bool,
@@ -98,6 +101,11 @@ impl Connection {
             return Err(Error::no_memory().into());
         }
         let (mut blocked, mut spacing) = (self.line_up(command, wait).await?, Duration::ZERO);
+        let (server, session, mut seen) = (
+            Arc::clone(&self.server),
+            self.session().await?.clone(),
+            Bytes::new(),
+        );
         loop {
             let database = self.authorized().await.map(|it| it.database().clone());
             // This exists before the attempt, so that no commit goes unnoticed.
@@ -111,12 +119,18 @@ impl Connection {
             }
             blocked.is_new = false;
             let woken = async {
-                let (Some(changed), Some(place)) = (changed, &mut blocked.place) else {
+                let Some(place) = &mut blocked.place else {
                     return sleep(SPACING_MAX).await;
                 };
                 place.block();
                 let committed = async {
-                    changed.await;
+                    match changed {
+                        Some(changed) => changed.await,
+                        None => match Box::pin(Remote::next_version(&server, &session, seen.clone())).await {
+                            Ok(version) => seen = version,
+                            Err(_) => sleep(SPACING_MAX).await,
+                        },
+                    }
                     if tried.elapsed() < spacing {
                         sleep_until(tried + spacing).await;
                     }
@@ -149,7 +163,15 @@ impl Connection {
             let message = "this token may only read; use one that may write";
             return Err(Error::orion(Code::AuthForbidden, message));
         }
-        let database = authorized.map(|it| it.database().id());
+        let database = match authorized {
+            Some(it) => Some(it.database().id()),
+            None => {
+                let server = Arc::clone(&self.server);
+                Box::pin(Remote::database(&server, self.session().await?))
+                    .await
+                    .ok()
+            }
+        };
         if let Awaited::Entries { streams } = wait.awaited {
             self.resolve_ids(&mut command.request.words, streams).await?;
         }

@@ -76,9 +76,7 @@ impl Connection {
         };
         match control {
             Some(Quit | Reset) => Ok(command),
-            Some(Auth | Hello | Subscribe(_) | Unsubscribe(_)) if self.queue.is_some() => {
-                not_allowed("inside MULTI")
-            }
+            Some(Auth | Hello | Subscribe(_)) if self.queue.is_some() => not_allowed("inside MULTI"),
             Some(Ping | Subscribe(_) | Unsubscribe(_)) if self.only_listens() => Ok(command),
             _ if self.only_listens() => not_allowed("while subscribed; use another connection, or RESP3"),
             Some(Auth | Hello) => Ok(command),

@@ -22,6 +22,7 @@ use crate::pubsub::Subscriber;
 use crate::resp::{Parser, Reply, Request, Version};
 use bytes::{Buf, Bytes, BytesMut};
 use orion_api::Code;
+use orion_core::traffic;
 use orion_listener::{Ended, Socket};
 use orion_session::Session;
 use pipeline::Pending;
@@ -134,6 +135,7 @@ impl Connection {
         let Some(name) = request.words.first() else {
             return Ok(());
         };
+        traffic::REDIS.request();
         // A web page can send HTTP to this port, and the lines of its body would pass for inline commands.
         if name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:") {
             Box::pin(self.run_pending()).await?;
@@ -162,6 +164,7 @@ impl Connection {
         match result {
             Err(error) if error.code() == Some(Code::Moved) => return Err(error.into()),
             result => result
+                .inspect_err(|_| traffic::REDIS.error())
                 .unwrap_or_else(Reply::from)
                 .encode(self.version, &mut self.output),
         }
@@ -170,6 +173,9 @@ impl Connection {
 
     /// Appends an encoded reply to the output. A large one is sent at once, while its memory is reserved.
     async fn write(&mut self, encoded: &[u8]) -> Result<(), Close> {
+        if encoded.starts_with(b"-") {
+            traffic::REDIS.error();
+        }
         if self.output.len() + encoded.len() >= OUTPUT_BYTES {
             self.flush().await?;
         }

@@ -25,6 +25,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 /// How long a poll waits for a message. Each poll checks the token.
 const POLL: Duration = Duration::from_secs(1);
 
+/// How long the leader waits for a commit on behalf of a blocked client.
+const COMMIT_WAIT: Duration = Duration::from_secs(4);
+
 /// A proxy expires when it has had no call for this long.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
@@ -54,6 +57,15 @@ impl Remote {
     /// The id of the session's database.
     pub(crate) async fn database(server: &Arc<Server>, session: &Session) -> Result<DatabaseId, Error> {
         Link::new(server, session).ask_id("find").await
+    }
+
+    /// Returns the database's version once it is not `seen`, or after a few seconds.
+    pub(crate) async fn next_version(
+        server: &Arc<Server>,
+        session: &Session,
+        seen: Bytes,
+    ) -> Result<Bytes, Error> {
+        Link::new(server, session).call("wait", &[seen]).await
     }
 
     /// Opens a proxy whose messages go to the subscriber's mailbox.
@@ -172,6 +184,18 @@ pub(crate) async fn answer(server: &Server, request: &Authorized, mut body: &[u8
     };
     match &verb[..] {
         b"find" => {}
+        b"wait" => {
+            let version = || {
+                let durable = database.group().durable_snapshot(database.entry());
+                let newest = durable.unwrap_or_else(|| database.entry().published.load_full());
+                Bytes::from(format!("{}.{}", newest.epoch, newest.version))
+            };
+            let changed = database.changed();
+            if names.first() == Some(&version()) {
+                let _ = tokio::time::timeout(COMMIT_WAIT, changed).await;
+            }
+            return Ok(version());
+        }
         b"open" => {
             let client = server.next_client_id.fetch_add(1, Ordering::Relaxed);
             let reservation = server.gateway.sessions().service.new_reservation(database);

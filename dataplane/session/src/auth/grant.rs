@@ -27,6 +27,8 @@ pub struct Grant {
     admin: Option<Access>,
     /// Whether it may read the past of its databases without being an admin.
     history: bool,
+    /// Whether its requests must name their database.
+    shuns_default: bool,
     /// Its rights by table in each of those databases. Without them it has all.
     rights: Option<Arc<Rights>>,
 }
@@ -179,6 +181,18 @@ impl Grant {
     /// Whether it covers all databases without being an admin's.
     pub(super) fn is_unscoped(&self) -> bool {
         self.broadly("").is_some() && self.admin.is_none()
+    }
+
+    /// Keeps a token for many databases from using the default database without naming it.
+    pub(super) fn without_default(self) -> Grant {
+        Grant {
+            shuns_default: self.is_broad(),
+            ..self
+        }
+    }
+
+    pub(super) fn shuns_default(&self) -> bool {
+        self.shuns_default
     }
 
     /// Removes the access to the admin API.

@@ -6,14 +6,16 @@
 use super::jwt::{Audience, TOKEN_BYTES_MAX};
 use super::signer::TokenHash;
 use super::{AuthError, Claims, Right, Rights};
+use crate::outbound::{self, Outbound};
 use arc_swap::ArcSwap;
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::{Algorithm, DecodingKey};
-use orion_api::client::{Client, Trust};
+use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -35,7 +37,7 @@ pub struct IssuerSettings {
     pub issuer: String,
     /// Where the keys are published.
     pub url: String,
-    /// The claim `aud` must have this value.
+    /// The claim `aud` must have this value. In a token without `aud`, `client_id` must.
     pub audience: String,
     /// The claim with the name of a database, or with a list of names.
     pub database_claim: String,
@@ -54,8 +56,9 @@ pub struct IssuerSettings {
 #[derive(Debug)]
 pub struct Issuer {
     settings: IssuerSettings,
-    client: Client,
-    path: String,
+    outbound: Outbound,
+    /// Why the keys may not be current.
+    failure: Mutex<Option<String>>,
     keys: ArcSwap<Keys>,
     /// When the last fetch began, and whether it succeeded.
     fetched: tokio::sync::Mutex<Option<(Instant, bool)>>,
@@ -109,7 +112,7 @@ impl Key {
 
 impl PartialEq for Issuer {
     fn eq(&self, other: &Issuer) -> bool {
-        self.settings == other.settings
+        (&self.settings, &self.outbound) == (&other.settings, &other.outbound)
     }
 }
 
@@ -134,13 +137,9 @@ impl Issuer {
         {
             return Err("issuer, audience and database_claim must not be empty".to_owned());
         }
-        let client = Client::trusting(&url.origin().ascii_serialization(), None, &Trust::default());
         Ok(Issuer {
-            client: client
-                .map_err(|why| why.to_string())?
-                .within(FETCH_TIMEOUT)
-                .taking(KEYS_BYTES_MAX),
-            path: url[url::Position::BeforePath..url::Position::AfterQuery].to_owned(),
+            outbound: Outbound::default(),
+            failure: Mutex::new(Some("this node has not asked for them yet".to_owned())),
             settings,
             keys: ArcSwap::from_pointee(Keys {
                 all: Vec::new(),
@@ -148,6 +147,11 @@ impl Issuer {
             }),
             fetched: tokio::sync::Mutex::default(),
         })
+    }
+
+    /// Fetches the keys with this client.
+    pub fn through(self, outbound: Outbound) -> Issuer {
+        Issuer { outbound, ..self }
     }
 
     /// Returns the issuer that a token names, and the token's claims, which are not verified.
@@ -171,10 +175,15 @@ impl Issuer {
     ) -> Result<Claims, AuthError> {
         let keys = self.keys.load();
         if keys.signed.get(&hash).is_none() {
-            keys.check_signature(token)?;
+            keys.check_signature(token)
+                .map_err(|error| match self.failure.lock().clone() {
+                    Some(why) if error == UNKNOWN_KEY => AuthError::NoKeys(why),
+                    _ => error,
+                })?;
             keys.signed.insert(hash, ());
         }
-        let audience = Audience::deserialize(&said["aud"]);
+        // An access token of Amazon Cognito has no `aud`, and names its application in `client_id`.
+        let audience = Audience::deserialize(said.get("aud").unwrap_or(&said["client_id"]));
         if !audience.is_ok_and(|it| it.names().contains(&self.settings.audience)) {
             return Err(AuthError::Invalid(
                 "its audience (aud) is not the one that auth.jwks has for its issuer",
@@ -197,7 +206,7 @@ impl Issuer {
             .iter()
             .flat_map(Audience::names)
             .filter(|name| !name.is_empty());
-        let names = Vec::from_iter(names.map(|name| [&settings.database_prefix, name.as_str()].concat()));
+        let names = Vec::from_iter(names.map(|name| database_of(&settings.database_prefix, name)));
         if names.is_empty() && !is_admin {
             return Err(AuthError::Invalid(
                 "it names no database in the claim that auth.jwks has for its issuer",
@@ -232,7 +241,10 @@ impl Issuer {
         let had_failed = fetched
             .replace((Instant::now(), false))
             .is_some_and(|(_, succeeded)| !succeeded);
-        match self.fetch().await {
+        let result = tokio::time::timeout(FETCH_TIMEOUT, self.fetch()).await;
+        let result = result.unwrap_or_else(|_| Err(format!("no reply in {} s", FETCH_TIMEOUT.as_secs())));
+        let failure = result.as_ref().err().cloned();
+        match result {
             Ok(all) => {
                 self.keys.store(Arc::new(Keys {
                     all,
@@ -247,6 +259,7 @@ impl Issuer {
                 "cannot fetch an issuer's keys; the known ones stay valid"
             ),
         }
+        *self.failure.lock() = failure;
     }
 
     /// Whether the keys are old, or the last fetch has failed.
@@ -258,12 +271,18 @@ impl Issuer {
     }
 
     async fn fetch(&self) -> Result<Vec<Key>, String> {
-        let text = self
-            .client
-            .text(&self.path)
-            .await
-            .map_err(|why| why.to_string())?;
-        let set: Value = serde_json::from_str(&text).map_err(|why| why.to_string())?;
+        let request = http::Request::get(&self.settings.url).body(Vec::new());
+        let reply = self
+            .outbound
+            .send(request.map_err(|why| why.to_string())?)
+            .await?;
+        if !reply.status().is_success() {
+            return Err(format!("the provider returned {}", reply.status()));
+        }
+        let body = outbound::read_body(reply, KEYS_BYTES_MAX).await?;
+        let text = orion_api::text::decode(&body).map_err(|why| why.to_string())?;
+        let set: Value =
+            serde_json::from_str(&text).map_err(|why| format!("the reply is not JSON: {why}"))?;
         let keys = set["keys"].as_array().ok_or("the reply has no list of keys")?;
         Ok(keys.iter().filter_map(Key::of).collect())
     }
@@ -294,11 +313,36 @@ impl Keys {
 pub(super) const UNKNOWN_KEY: AuthError =
     AuthError::Stranger("it is not signed by a key that its issuer publishes");
 
-/// The claim of this name, or else the one that its dots lead to.
-fn claim<'a>(claims: &'a Value, name: &str) -> &'a Value {
-    claims
-        .get(name)
-        .unwrap_or_else(|| name.split('.').fold(claims, |within, part| &within[part]))
+/// The claim that a path leads to. A dot is part of a name if a claim has that name, and else separates two names.
+fn claim<'a>(claims: &'a Value, path: &str) -> &'a Value {
+    let below =
+        |(dot, _)| Some(claim(claims.get(&path[..dot])?, &path[dot + 1..])).filter(|it| !it.is_null());
+    let found = claims
+        .get(path)
+        .or_else(|| path.rmatch_indices('.').find_map(below));
+    found.unwrap_or(&Value::Null)
+}
+
+/// The name of the database for a claim's value. A value with characters that no name may have gets its hash as a
+/// suffix.
+///
+/// INVARIANT: different values give different names, so a value that looks like such a name gets a suffix too. Tested
+/// by `different_values_of_a_claim_open_different_databases`.
+fn database_of(prefix: &str, value: &str) -> String {
+    let is_allowed = |c: char| matches!(c, 'a'..='z' | '0'..='9' | '-' | '_' | '.');
+    let is_hash = |(_, end): (&str, &str)| end.len() == 16 && end.bytes().all(|it| it.is_ascii_hexdigit());
+    if value.chars().all(is_allowed) && !value.rsplit_once("__").is_some_and(is_hash) {
+        return [prefix, value].concat();
+    }
+    let lowered = value
+        .chars()
+        .map(|c| c.to_ascii_lowercase())
+        .skip_while(|c| !c.is_ascii_alphanumeric());
+    let readable = String::from_iter(lowered.map(|c| if is_allowed(c) { c } else { '-' }).take(64));
+    let hash = Sha256::digest(value)[..8]
+        .iter()
+        .fold(0u64, |hash, byte| hash << 8 | u64::from(*byte));
+    format!("{prefix}{readable}__{hash:016x}")
 }
 
 /// A claim that is configured must be present, or a provider's mistake would grant everything.
@@ -312,5 +356,41 @@ fn optional<T: DeserializeOwned>(
         _ => Err(AuthError::Invalid(
             "its claim for the access or the permissions is missing or malformed",
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn different_values_of_a_claim_open_different_databases() {
+        assert_eq!(database_of("t-", "acme.eu"), "t-acme.eu");
+        let encoded = database_of("", "org_9ybsU1");
+        let values = [
+            "org_9ybsU1",
+            "org_9ybsu1",
+            "ORG_9ybsU1",
+            &encoded,
+            "auth0|7",
+            "auth0-7",
+            "Zürich",
+            "東京",
+        ];
+        let names = std::collections::BTreeSet::from(values.map(|it| database_of("t-", it)));
+        assert_eq!(names.len(), values.len());
+        assert!(
+            names
+                .iter()
+                .all(|it| it.parse::<orion_api::DatabaseName>().is_ok()),
+            "{names:?}"
+        );
+    }
+
+    #[test]
+    fn a_path_reaches_claims_below_dotted_names() {
+        let claims = serde_json::json!({"a.b": {"c": 1, "d.e": {"f": 2}}, "a": {"b": {"g": 3}}});
+        let found = ["a.b.c", "a.b.d.e.f", "a.b.g", "a.b.x"].map(|path| claim(&claims, path).as_u64());
+        assert_eq!(found, [Some(1), Some(2), Some(3), None]);
     }
 }

@@ -102,6 +102,9 @@ pub enum AuthError {
     /// may accept it.
     #[error("the token is not accepted: {0}")]
     Stranger(&'static str),
+    /// The keys of the token's identity provider cannot be fetched, so the token may well be valid.
+    #[error("the token cannot be checked now, because its issuer's keys cannot be fetched: {0}")]
+    NoKeys(String),
     /// The token is valid, but does not allow this operation.
     #[error("the token does not allow {0}")]
     Forbidden(&'static str),
@@ -113,6 +116,7 @@ impl AuthError {
         match self {
             AuthError::Missing => Code::AuthMissing,
             AuthError::Invalid(_) | AuthError::Stranger(_) => Code::AuthInvalid,
+            AuthError::NoKeys(_) => Code::Unavailable,
             AuthError::Forbidden(_) => Code::AuthForbidden,
         }
     }

@@ -46,6 +46,13 @@ impl SharedAuth {
         claims?.grant().into_only_database()
     }
 
+    /// Whether a request with this token must name its database.
+    pub(crate) fn shuns_default(&self, token: Option<&str>) -> bool {
+        let auth = self.0.load();
+        matches!(&**auth, Auth::Enabled(verifier) if verifier.signing_key.is_some())
+            && auth.verify(token).is_ok_and(|grant| grant.shuns_default())
+    }
+
     /// If an identity provider has signed the token with a key that this node lacks, waits for its keys.
     pub async fn learn_key_of(&self, token: Option<&str>) {
         let issuer = match (&**self.0.load(), token) {
@@ -54,7 +61,8 @@ impl SharedAuth {
             }
             _ => None,
         };
-        if let Some(issuer) = issuer.filter(|_| self.verify(token) == Err(UNKNOWN_KEY)) {
+        let may_help = |error| error == UNKNOWN_KEY || matches!(error, AuthError::NoKeys(_));
+        if let Some(issuer) = issuer.filter(|_| self.verify(token).is_err_and(may_help)) {
             Box::pin(issuer.refresh()).await;
         }
     }

@@ -80,10 +80,11 @@ impl Signer {
     /// INVARIANT: neither a database's own key nor the server's key grants the admin API. Tested by
     /// `a_databases_own_key_is_good_for_it_alone` and `the_servers_key_makes_no_admin_and_no_provisioner`.
     pub(super) fn limit(self, grant: Grant, database: Option<&TokenKeys>) -> Result<Grant, AuthError> {
-        let grant = if matches!(self, Signer::Group | Signer::Issuer) {
-            grant
-        } else {
-            grant.without_admin()
+        let grant = match self {
+            Signer::Group | Signer::Issuer => grant,
+            // All tenants have one host name, at which a group token of Turso's API would reach the default.
+            Signer::Server => grant.without_admin().without_default(),
+            Signer::Database | Signer::LaterKey => grant.without_admin(),
         };
         match matches!(self, Signer::Database | Signer::LaterKey | Signer::Issuer)
             || database.is_none_or(|keys| keys.with_group)

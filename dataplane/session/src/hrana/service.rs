@@ -250,6 +250,7 @@ impl<T: Target> Service<T> {
             return self.dry_run(database, request.baton.as_deref(), plan).await;
         }
         if let [hrana::Request::FetchRows] = request.requests[..] {
+            database.check_reads(options)?;
             return Box::pin(self.fetch_rows(database, request.baton.as_deref())).await;
         }
         let (lease, mut stream) = match self.stream(database, request.baton.as_deref(), options).await {

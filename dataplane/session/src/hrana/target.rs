@@ -6,6 +6,7 @@ use orion_api::{Code, DatabaseId, Moment, NodeId, Version};
 use orion_core::entry::TokenKeys;
 use orion_core::secret::Secret;
 use orion_engine::database::{self, Access, Account, Error, ForwardTo, RequestOptions, Work, WorkResult};
+use orion_sqlite::vfs::TempSpace;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,6 +64,11 @@ pub trait Target: Clone + Send + Sync + 'static {
     /// What it has recently used of the node's cores.
     fn account(&self) -> Option<&Arc<Account>> {
         None
+    }
+
+    /// Fails if reads are blocked.
+    fn check_reads(&self, _options: &RequestOptions) -> Result<(), Error> {
+        Ok(())
     }
 
     /// Charges a body or a result of this size to the CPU quota, and waits if the database is over quota.
@@ -123,6 +129,11 @@ pub trait Databases: Send + Sync + 'static {
     /// Whether there is more than one database.
     fn has_several(&self) -> bool {
         false
+    }
+
+    /// Room on the disk for a large request, within the quotas of its database if this node has that.
+    fn temp_space(&self, _database: Option<&Self::Database>) -> Option<TempSpace> {
+        None
     }
 
     /// Fails until the node has joined its groups, and so can know all databases and their keys.
@@ -194,6 +205,10 @@ impl Target for Arc<database::Database> {
         database::Database::predecessors(self)
     }
 
+    fn check_reads(&self, options: &RequestOptions) -> Result<(), Error> {
+        database::Database::check_reads(self, options)
+    }
+
     fn pay_for(&self, bytes: u64) -> impl Future<Output = ()> + Send {
         database::Database::pay_for(self, bytes)
     }
@@ -231,6 +246,10 @@ impl StreamTarget for database::Stream {
 
 impl Databases for Arc<database::Databases> {
     type Database = Arc<database::Database>;
+
+    fn temp_space(&self, database: Option<&Self::Database>) -> Option<TempSpace> {
+        Some(database::Databases::temp_space(self, database.map(Arc::as_ref)))
+    }
 
     async fn find(&self, name: &str) -> Result<Option<Arc<database::Database>>, Error> {
         match database::Databases::find(self, name) {

@@ -20,7 +20,7 @@ use crate::{
 };
 use bytes::Bytes;
 use futures::FutureExt;
-use orion_api::hrana::{Error, Outcome, PipelineRequest, ReadPolicy, Request};
+use orion_api::hrana::{Error, Outcome, PipelineRequest, ReadPolicy, Request, Statement};
 use orion_api::{Code, DatabaseId, Moment};
 use orion_core::contention;
 use orion_core::memory_pool::Reservation;
@@ -404,6 +404,38 @@ impl<D: Databases> Session<D> {
 }
 
 impl Session {
+    /// The limits for the work that a front end does for this session.
+    pub async fn work_limits(&self) -> orion_heap::Limits {
+        match self.admit(Purpose::Look).await {
+            Ok(admitted) => admitted.database.work_limits(),
+            Err(_) => self.sessions().databases.work_limits(),
+        }
+    }
+
+    /// Fails unless the client may still read, for rows that a front end has kept from an earlier request.
+    pub async fn check_reads(&self) -> Result<(), Error> {
+        if let Ok(it) = self.admit(Purpose::default()).await
+            && it.database.check_reads(&it.options).is_ok()
+        {
+            return Ok(());
+        }
+        // The node that has the database gives the error, if there is one.
+        let (baton, requests) = (
+            None,
+            vec![Request::Execute(Statement::new("SELECT 1")), Request::Close],
+        );
+        match self
+            .pipeline(PipelineRequest { baton, requests }, 0)
+            .await?
+            .outcomes
+            .into_iter()
+            .next()
+        {
+            Some(Outcome::Error(error)) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// Checks the token again, and finds the database on this node.
     pub async fn authorize(&self) -> Result<Authorized, database::Error> {
         Ok(Authorized {

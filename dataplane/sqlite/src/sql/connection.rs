@@ -193,6 +193,8 @@ impl Connection {
         self.link.watch_reads(move || watch.ends_reads());
         let watch = Arc::clone(&self.watch);
         self.link.watch_heap(move || watch.is_late());
+        let watch = Arc::clone(&self.watch);
+        self.link.watch_functions(move || watch.is_over());
         let policy = Arc::clone(&self.policy);
         vfs::set_authorizer(&mut self.inner, move |context, is_nested| {
             policy.authorize(context, is_nested)

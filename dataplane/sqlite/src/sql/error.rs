@@ -396,10 +396,7 @@ fn of_fault(fault: &Fault) -> (Kind, Option<String>) {
         ),
         Fault::Refused(Refusal::ReadOnly) => with(Kind::ReadOnly, "this connection may not write"),
         Fault::Interrupted => with(Kind::Interrupted, "interrupted"),
-        Fault::HeapFull => with(
-            Kind::TooLarge,
-            "the statement needs more memory than is available to its connection, its database, or the node (limits.heap_bytes_total)",
-        ),
+        Fault::HeapFull => (Kind::TooLarge, Some(orion_heap::Exceeded::Memory.to_string())),
         Fault::TempFull => with(
             Kind::TooLarge,
             "temporary files would exceed the database's half of limits.temp_bytes_total, or its share of the node's open files (ulimit -n); large results that nobody has read count for five minutes",

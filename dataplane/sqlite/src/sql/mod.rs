@@ -69,6 +69,7 @@ pub use arguments::Args;
 pub use audit::Write;
 pub use budget::Budget;
 pub use budget::reply_bytes;
+pub use change_feed::may_have_change_feed;
 pub use connection::{Connection, InterruptHandle};
 pub use deprecated::TransactionStep;
 pub use dump::{DumpError, dump};

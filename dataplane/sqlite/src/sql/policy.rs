@@ -12,7 +12,7 @@ use super::pragmas::{self, Rule};
 use super::rights::{MAY_READ, Rights};
 use super::targets::Targets;
 use crate::vfs::Link;
-use orion_libsqlite::{MAY_DELETE, USES_TABLE};
+use orion_libsqlite::{BUILDS_INDEX, MAY_DELETE, USES_TABLE};
 use parking_lot::Mutex;
 use rusqlite::ffi;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
@@ -77,6 +77,8 @@ struct State {
     facts: Facts,
     /// The facts of the running statement.
     runs: Facts,
+    /// The statement is prepared within a transaction.
+    is_in_transaction: bool,
     /// The statement runs inline.
     is_inline: bool,
     /// It wrote a table that was none of its own when it was prepared.
@@ -113,6 +115,7 @@ impl Policy {
                 asked: false,
                 facts: Facts::default(),
                 runs: Facts::default(),
+                is_in_transaction: false,
                 is_inline: false,
                 wrote_more: false,
                 is_outgrown: false,
@@ -124,18 +127,20 @@ impl Policy {
     }
 
     /// A client's statement is prepared next, to be run.
-    pub(super) fn begin_prepare(&self) {
-        self.begin(Phase::Prepare);
+    pub(super) fn begin_prepare(&self, is_in_transaction: bool) {
+        self.begin(Phase::Prepare, is_in_transaction);
     }
 
     /// A client's statement is prepared next, only to be described.
     pub(super) fn begin_describe(&self) {
-        self.begin(Phase::Describe);
+        // A pragma that is only described has no effect, as within a transaction.
+        self.begin(Phase::Describe, true);
     }
 
-    fn begin(&self, phase: Phase) {
+    fn begin(&self, phase: Phase, is_in_transaction: bool) {
         *self.state.lock() = State {
             phase,
+            is_in_transaction,
             asked: false,
             facts: Facts::default(),
             runs: Facts::default(),
@@ -235,7 +240,8 @@ impl Policy {
         if let Some(rights) = &*self.rights.lock() {
             let state = &mut *self.state.lock();
             if state.phase != Phase::Internal
-                && let Err(reason) = rights.check(context, is_nested, &mut state.own_table)
+                && let Err(reason) =
+                    rights.check(context, is_nested, state.is_in_transaction, &mut state.own_table)
             {
                 state.denied.get_or_insert(reason);
                 return Authorization::Deny;
@@ -244,7 +250,7 @@ impl Policy {
         if matches!(
             context.action,
             AuthAction::Unknown {
-                code: USES_TABLE | MAY_DELETE,
+                code: USES_TABLE | MAY_DELETE | BUILDS_INDEX,
                 ..
             }
         ) {

@@ -135,6 +135,40 @@ pub(super) fn acts_when_prepared(name: &str) -> bool {
     matches!(rule, Rule::Connection | Rule::File) || name == "auto_vacuum"
 }
 
+/// Whether a token without rights on the whole schema may give the pragma this value. The other settings can
+/// turn off a constraint, or change what a constraint, a trigger or a view does.
+pub(super) fn is_harmless(name: &str, value: &str, is_in_transaction: bool) -> bool {
+    let is_on = ["1", "on", "yes", "true"]
+        .iter()
+        .any(|on| value.eq_ignore_ascii_case(on));
+    match rule(name) {
+        // Within a transaction it applies only to DROP TABLE, which needs its own right.
+        ("foreign_keys", _) => is_on || is_in_transaction,
+        // Turning it off makes SQLite forget the violations that it has deferred.
+        ("defer_foreign_keys", _) => is_on,
+        (
+            ""
+            | "analysis_limit"
+            | "automatic_index"
+            | "cell_size_check"
+            | "count_changes"
+            | "data_version"
+            | "empty_result_callbacks"
+            | "full_column_names"
+            | "max_page_count"
+            | "query_only"
+            | "read_uncommitted"
+            | "reverse_unordered_selects"
+            | "secure_delete"
+            | "short_column_names"
+            | "trusted_schema",
+            _,
+        ) => true,
+        (_, Rule::Connection) => is_off(value),
+        _ => true,
+    }
+}
+
 /// The ways to say "off" that are taken.
 pub(super) fn is_off(value: &str) -> bool {
     ["0", "off", "no", "false"]

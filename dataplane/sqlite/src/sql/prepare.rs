@@ -159,7 +159,9 @@ impl Connection {
     ) -> (rusqlite::Result<T>, Option<Facts>) {
         let may_wait = self.may_wait_to_read();
         match purpose {
-            For::Running if !self.has_lost_transaction() => self.policy.begin_prepare(),
+            For::Running if !self.has_lost_transaction() => {
+                self.policy.begin_prepare(!self.inner.is_autocommit())
+            }
             For::Running | For::Looking | For::Describing => self.policy.begin_describe(),
         }
         let prepared = self.despite_migrations(prepare);

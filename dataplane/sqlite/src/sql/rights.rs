@@ -11,7 +11,7 @@ use super::facts::Facts;
 use super::schema_change::SchemaChange;
 use orion_api::permissions::Action::{self, *};
 use orion_api::permissions::Permissions;
-use orion_libsqlite::{MAY_DELETE, USES_TABLE};
+use orion_libsqlite::{BUILDS_INDEX, MAY_DELETE, USES_TABLE};
 use rusqlite::hooks::{AuthAction, AuthContext};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, LazyLock};
@@ -86,6 +86,7 @@ impl Rights {
         &self,
         context: &AuthContext<'_>,
         is_nested: bool,
+        is_in_transaction: bool,
         own: &mut Option<String>,
     ) -> Result<(), String> {
         let on_all = |action: Action| self.permissions.check(action, None);
@@ -187,13 +188,25 @@ impl Rights {
             | AuthAction::DropTempIndex { table_name, .. }
             | AuthAction::DropTrigger { table_name, .. }
             | AuthAction::DropTempTrigger { table_name, .. }
-            | AuthAction::Analyze { table_name } => on(SchemaUpdate, table_name),
+            | AuthAction::Analyze { table_name }
+            | AuthAction::Unknown {
+                code: BUILDS_INDEX,
+                arg1: Some(table_name),
+                ..
+            } => on(SchemaUpdate, table_name),
             AuthAction::Pragma { pragma_name, .. }
                 if pragma_name.to_ascii_lowercase().ends_with("_check") =>
             {
                 on_all(DataRead)
             }
-            // `Connection::check_rights` sees whether a pragma writes. CREATE INDEX reindexes too.
+            AuthAction::Pragma {
+                pragma_name,
+                pragma_value: Some(value),
+            } if !super::pragmas::is_harmless(pragma_name, value, is_in_transaction) => on_all(SchemaUpdate)
+                .map_err(|why| {
+                    format!("PRAGMA {pragma_name} = {value:.20} can bypass the schema's rules, and {why}")
+                }),
+            // `Connection::check_rights` sees whether a pragma writes. `BUILDS_INDEX` names a REINDEX's table.
             AuthAction::Pragma { .. }
             | AuthAction::Reindex { .. }
             | AuthAction::Select

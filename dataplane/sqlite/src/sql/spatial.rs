@@ -141,7 +141,8 @@ fn search(
             false => nearest(sqlite, &index, call, extent(call)?),
         }
     })?;
-    Ok(caller.into_held().with(
+    Ok(crate::vfs::holding(
+        caller.into_held(),
         rows.into_iter()
             .flat_map(|(id, distance)| [id.into(), distance.into()]),
     ))

@@ -3,9 +3,9 @@
 //! SQLite passes only an error code from the file to the caller. The link keeps the cause as a [`Fault`],
 //! from which `sql::Error` is built.
 
-use super::heap::{Meter, Metered, take_flag};
 use super::{Backend, Quota, ReadError, Refusal, TempSpace};
 use orion_core::page::PageNo;
+use orion_heap::{Meter, Metered};
 use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -84,6 +84,12 @@ pub struct Link {
     ends_reads: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
 }
 
+/// Reads and clears a flag. Each statement reads several that are rarely set, and a load is cheaper than a
+/// swap.
+fn take_flag(flag: &AtomicBool) -> bool {
+    flag.load(Ordering::Relaxed) && flag.swap(false, Ordering::Relaxed)
+}
+
 impl Link {
     /// A link that no file uses yet.
     pub fn new(backend: Arc<dyn Backend>, settings: Settings) -> Arc<Link> {
@@ -146,6 +152,11 @@ impl Link {
         let link = Arc::downgrade(self);
         self.meter
             .watch(move || is_late() && link.upgrade().is_some_and(|link| !link.has_committed()));
+    }
+
+    /// Makes a function that is written in Rust end as soon as `is_over` returns true.
+    pub(crate) fn watch_functions(&self, is_over: impl Fn() -> bool + Send + Sync + 'static) {
+        self.meter.watch_work(is_over);
     }
 
     pub(super) fn ends_reads(&self) -> bool {

@@ -49,13 +49,13 @@ mod pragma;
 mod preupdate;
 mod private_file;
 mod private_statement;
-mod quota;
 mod registry;
 mod scratch;
 mod spill;
 mod table;
 mod table_function;
 mod temp_file;
+mod temp_space;
 #[cfg(test)]
 mod tests;
 
@@ -66,23 +66,24 @@ pub use counters::Counters;
 #[cfg(test)]
 pub(crate) use function::without_sqlites_chance;
 pub use function::{Answer, Answers, Argument, Buffer, Call, Failure, Function, IsOver, Reads, add_function};
-pub use heap::{Held, STACK_BYTES, for_nobody};
 pub use link::{Fault, Link, Settings};
 pub(crate) use main_file::code_of_refusal;
 #[allow(deprecated, reason = "released API")]
 pub use matches::{Auxiliary, FoundRow, Match, add_auxiliaries};
 pub(crate) use on_demand::{Caller, add_functions_on_demand};
 pub use orion_core::backend::{Backend, Batch, ReadError, Refusal, SpilledPages, View};
+pub use orion_heap::{Held, Quota, STACK_BYTES, for_nobody};
 pub(crate) use preupdate::{Operation, RowChange, Side, enable_row_reports, reporting_rows};
 pub(crate) use private_file::open_private;
 pub(crate) use private_statement::PrivateStatement;
-pub use quota::{Quota, TempSpace};
 pub use registry::open;
-pub(crate) use scratch::ScratchFile;
+pub use scratch::ScratchFile;
+pub use table::fail_scan;
 pub(crate) use table::remove_table;
 pub use table::{Rows, Table, add_table};
-pub(crate) use table_function::{TableBody, TableFunction, Values, add_table_function};
+pub(crate) use table_function::{TableBody, TableFunction, Values, add_table_function, holding};
 pub(crate) use temp_file::failed as scratch_failed;
+pub use temp_space::TempSpace;
 
 /// Starts SQLite with the VFS and the heap limit. It must be called before any other use of SQLite in the
 /// process, and [`open`] calls it too. Returns false if SQLite had already started, in which case the heap is

@@ -23,7 +23,7 @@ const RESERVE_BYTES_MAX: u64 = 1 << 30;
 
 /// One open file.
 #[derive(Debug)]
-pub(crate) struct ScratchFile {
+pub struct ScratchFile {
     space: TempSpace,
     /// Created when the first bytes leave the buffer.
     file: Option<PrivateFile>,
@@ -36,7 +36,7 @@ pub(crate) struct ScratchFile {
 
 impl ScratchFile {
     /// An empty file that keeps up to `buffer_bytes_max` in memory.
-    pub(crate) fn new(space: &TempSpace, buffer_bytes_max: usize) -> ScratchFile {
+    pub fn new(space: &TempSpace, buffer_bytes_max: usize) -> ScratchFile {
         ScratchFile {
             space: space.clone(),
             file: None,
@@ -48,12 +48,12 @@ impl ScratchFile {
     }
 
     /// Bytes in the file.
-    pub(crate) fn size(&self) -> u64 {
+    pub fn size(&self) -> u64 {
         self.size
     }
 
     /// Fills `out`, with zeros past the end.
-    pub(crate) fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), Fault> {
+    pub fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), Fault> {
         let before = |end: u64| end.saturating_sub(offset).min(out.len() as u64) as usize;
         let (on_disk, present) = (before(self.buffered_from()), before(self.size));
         if let Some(file) = self.file.as_ref().filter(|_| on_disk > 0) {
@@ -68,7 +68,7 @@ impl ScratchFile {
     }
 
     /// Writes at the end.
-    pub(crate) fn append(&mut self, bytes: &[u8]) -> Result<(), Fault> {
+    pub fn append(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         self.write(self.size, bytes)
     }
 

@@ -35,6 +35,13 @@ pub struct Table {
     pub rows: Arc<Rows>,
 }
 
+struct ScanFailure(String);
+
+/// Makes the statement that has called a table's [`Rows`] fail with this message.
+pub fn fail_scan(message: String) -> ! {
+    std::panic::resume_unwind(Box::new(ScanFailure(message)))
+}
+
 /// Makes the table known to a connection. A table of the database with the same name wins over it.
 pub fn add_table(connection: &Connection, table: Table) -> Result<()> {
     const MODULE: Module<Served> = Module::eponymous_only_module();
@@ -122,8 +129,12 @@ struct Scan {
 unsafe impl VTabCursor for Scan {
     fn filter(&mut self, _idx_num: c_int, _idx_str: Option<&CStr>, _args: &Filters<'_>) -> Result<()> {
         self.at = 0;
-        self.rows = catch_unwind(AssertUnwindSafe(|| (self.source)()))
-            .map_err(|_| Error::ModuleError("cannot read the rows of this table".to_owned()))?;
+        self.rows = catch_unwind(AssertUnwindSafe(|| (self.source)())).map_err(|payload| match payload
+            .downcast::<ScanFailure>(
+        ) {
+            Ok(failure) => Error::ModuleError(failure.0),
+            Err(_) => Error::ModuleError("cannot read the rows of this table".to_owned()),
+        })?;
         Ok(())
     }
 

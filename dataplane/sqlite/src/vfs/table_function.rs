@@ -7,7 +7,7 @@
 
 #![allow(unsafe_code, reason = "rusqlite's traits of virtual tables are unsafe")]
 
-use super::Caller;
+use super::{Caller, Held};
 use orion_functions::{Call, Rows};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::vtab::{
@@ -80,17 +80,15 @@ impl TableFunction {
         }
         let caller = Caller::on(connection);
         let rows = caller.with(self.name, &arguments, body)?;
-        Ok(caller.into_held().with(rows.flatten()))
+        Ok(holding(caller.into_held(), rows.flatten()))
     }
 }
 
-impl super::Held {
-    /// Keeps the memory counted for as long as a cursor has the values.
-    pub(crate) fn with(self, values: impl Iterator<Item = Value> + 'static) -> Values {
-        Box::new(values.inspect(move |_| {
-            let _keeps = &self;
-        }))
-    }
+/// Keeps the memory counted for as long as a cursor has the values.
+pub(crate) fn holding(held: Held, values: impl Iterator<Item = Value> + 'static) -> Values {
+    Box::new(values.inspect(move |_| {
+        let _keeps = &held;
+    }))
 }
 
 /// Registers the function on a connection. A table of the database with the same name takes precedence.

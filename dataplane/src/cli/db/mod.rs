@@ -19,6 +19,7 @@ pub(super) mod tables;
 mod tenants;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 pub(super) use sections::with_sections;
 

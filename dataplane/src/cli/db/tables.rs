@@ -20,7 +20,10 @@ pub(in crate::cli) fn databases(all: &[Database]) -> Rows {
         );
         let mut cells = vec![
             database.name.to_string(),
-            database.state.as_str().to_owned(),
+            match &database.controls.block {
+                Some(block) => format!("{},{}", database.state.as_str(), block.label()),
+                None => database.state.as_str().to_owned(),
+            },
             database.group.to_string(),
             format!("{}.{}", database.epoch, database.version),
             size(database.size_bytes),

@@ -1,9 +1,9 @@
 //! The commands for a database's tokens, usage, quotas, block, protection and labels.
 
 use super::tables::fields;
-use crate::cli::output::{Format, Rows, quantity};
+use crate::cli::output::Format;
 use crate::cli::token::{Lifetime, parse_lifetime};
-use orion_api::admin::{Block, BlockScope, ChangeDatabase, CreateToken, GetUsage, QuotasChange, Usage};
+use orion_api::admin::{Block, BlockScope, ChangeDatabase, CreateToken, GetUsage, QuotasChange};
 use orion_api::client::Client;
 use orion_api::permissions::{Permission, Permissions};
 use orion_api::{DatabaseId, DatabaseName, Moment};
@@ -17,7 +17,11 @@ pub(super) enum Command {
     /// Show what a database's clients have used, by hour. Hours older than a week are merged into days.
     Usage {
         /// The name of the database. It may have been dropped.
-        name: DatabaseName,
+        #[arg(required_unless_present = "all")]
+        name: Option<DatabaseName>,
+        /// Show the sum for each database that you manage, in all groups of a fleet, also for dropped ones.
+        #[arg(long, conflicts_with_all = ["name", "id"])]
+        all: bool,
         /// The start, such as 2027-01-01T00:00:00Z or -24h [default: the start of this month in UTC].
         #[arg(long, allow_hyphen_values = true, value_name = "TIME", value_parser = parse_time)]
         from: Option<u64>,
@@ -169,18 +173,22 @@ pub(super) async fn ask(
         Command::Tokens(Tokens::Revoke { name }) => {
             return format.print(&client.revoke_tokens(name).await?, fields, out);
         }
-        Command::Usage { name, from, to, id } => {
-            let usage = client
-                .usage(
-                    name,
-                    GetUsage {
-                        from_ms: *from,
-                        to_ms: *to,
-                        id: *id,
-                    },
-                )
-                .await?;
-            return format.print(&usage, periods, out);
+        Command::Usage {
+            name, from, to, id, ..
+        } => {
+            let query = GetUsage {
+                from_ms: *from,
+                to_ms: *to,
+                id: *id,
+            };
+            return match name {
+                Some(name) => format.print(&client.usage(name, query).await?, super::usage::periods, out),
+                None => format.print(
+                    &super::usage::of_all(client, query).await?,
+                    |all| super::usage::sums(all),
+                    out,
+                ),
+            };
         }
         Command::SetQuotas {
             name,
@@ -202,6 +210,7 @@ pub(super) async fn ask(
                 BlockScope::All
             };
             change.block = Some(Some(Block {
+                keeps_writes: false,
                 scope,
                 reason: reason.clone(),
             }));
@@ -221,37 +230,4 @@ pub(super) async fn ask(
         }
     };
     format.print(&client.change_database(name, &change).await?, fields, out)
-}
-
-/// A line for each period, and one for their sum.
-fn periods(usage: &Usage) -> Rows {
-    let [cpu, stored] = ["cpu_us", "stored_bytes"].map(|name| quantity(name, 0).0.to_uppercase());
-    let mut rows = Rows::new(&[
-        "FROM",
-        "HOURS",
-        "ROWS_READ",
-        "ROWS_WRITTEN",
-        "REQUESTS",
-        &cpu,
-        &stored,
-    ]);
-    let named = usage
-        .periods
-        .iter()
-        .map(|it| (Moment::TimeMs(it.from_ms).to_string(), it));
-    for (name, it) in named.chain([("total".to_owned(), &usage.total)]) {
-        let counts = [
-            (it.to_ms - it.from_ms) / 3_600_000,
-            it.rows_read,
-            it.rows_written,
-            it.requests,
-        ];
-        let mut cells = Vec::from_iter([name].into_iter().chain(counts.map(|count| count.to_string())));
-        cells.extend([
-            quantity("cpu_us", it.cpu_us).1,
-            quantity("stored_bytes", it.stored_bytes).1,
-        ]);
-        rows.add(cells);
-    }
-    rows
 }

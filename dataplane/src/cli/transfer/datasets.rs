@@ -26,9 +26,9 @@ const AT_ONCE: usize = 4;
 #[derive(Clone, Debug, clap::Args)]
 #[group(skip)]
 pub(super) struct Options {
-    /// What to write.
-    #[arg(long, value_enum, default_value_t)]
-    format: Kind,
+    /// What to write [default: sqlite].
+    #[arg(long, value_enum)]
+    format: Option<Kind>,
     /// Parquet and Iceberg: export only this table or view. Repeat the option for several. A database that
     /// lacks one fails.
     #[arg(long, value_name = "NAME")]
@@ -54,17 +54,22 @@ enum Kind {
 }
 
 impl Options {
+    pub(super) fn names_format(&self) -> bool {
+        self.format.is_some()
+    }
+
     /// `None` for SQLite files.
     pub(super) fn format(&self) -> anyhow::Result<Option<Format>> {
+        let kind = self.format.unwrap_or_default();
         ensure!(
-            self.format == Kind::Iceberg || self.keep_snapshots.is_none(),
+            kind == Kind::Iceberg || self.keep_snapshots.is_none(),
             "--keep-snapshots needs --format iceberg"
         );
         ensure!(
-            self.format != Kind::Sqlite || (self.table.is_empty() && !self.prune),
+            kind != Kind::Sqlite || (self.table.is_empty() && !self.prune),
             "--table and --prune need --format parquet or iceberg"
         );
-        Ok(match self.format {
+        Ok(match kind {
             Kind::Sqlite => None,
             Kind::Parquet => Some(Format::Parquet),
             Kind::Iceberg => Some(Format::Iceberg),

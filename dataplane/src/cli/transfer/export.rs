@@ -70,6 +70,13 @@ pub(in crate::cli) async fn export(client: &Client, options: &Export) -> anyhow:
         };
         return datasets::export(client, &databases, &place, (format, &options.datasets), signals).await;
     }
+    if let Some(path) = options
+        .file
+        .as_deref()
+        .filter(|_| !options.datasets.names_format())
+    {
+        check_extension(path)?;
+    }
     match (&options.all, &options.name, &options.file) {
         (Some(prefix), ..) => export_all(client, prefix, options, signals).await,
         (None, Some(name), Some(path)) => match Object::at(path)? {
@@ -84,6 +91,27 @@ pub(in crate::cli) async fn export(client: &Client, options: &Export) -> anyhow:
         },
         _ => bail!("name a database and a file, or pass --all"),
     }
+}
+
+/// Refuses a name that promises something else than an SQLite file.
+fn check_extension(path: &Path) -> anyhow::Result<()> {
+    let extension = path
+        .extension()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_lowercase();
+    let help = match extension.as_str() {
+        "sql" | "dump" | "txt" => "for SQL, run `orion db shell <name> .dump` and redirect its output",
+        "csv" | "tsv" | "json" | "jsonl" | "ndjson" | "xlsx" => {
+            "for the rows of a table, run a SELECT with `orion db shell <name> --output csv`"
+        }
+        "parquet" => "pass --format parquet and a directory",
+        "gz" | "bz2" | "xz" | "zst" | "zip" | "tgz" | "tar" => "compress the file after the export",
+        _ => return Ok(()),
+    };
+    bail!(
+        "an export is an SQLite file, and the name ends with .{extension}\nhelp: {help}; --format sqlite keeps this name"
+    )
 }
 
 /// A database that fails does not keep the others from being exported.

@@ -33,6 +33,8 @@ pub(super) struct Blocks {
     database: DatabaseId,
     /// The keys of the tables that the base had when it was opened.
     held: OnceLock<Vec<(DatabaseId, Arc<Key>)>>,
+    /// Whether all those tables are of databases that were always encrypted. A plain block is then a forgery.
+    refuses_plain: OnceLock<bool>,
 }
 
 impl Blocks {
@@ -41,6 +43,7 @@ impl Blocks {
             keys: keys.clone(),
             database,
             held: OnceLock::new(),
+            refuses_plain: OnceLock::new(),
         })
     }
 
@@ -55,7 +58,8 @@ impl Blocks {
         let sources = manifest.into_iter().flat_map(garbage::sources);
         let all = BTreeSet::from_iter(sources.map(|((id, _), _)| id).chain([self.database]));
         let find = |id| async move { Ok::<_, Error>(self.keys.find(id).await?.map(|key| (id, key))) };
-        let found = futures::future::try_join_all(all.into_iter().map(find)).await?;
+        let found = futures::future::try_join_all(all.iter().copied().map(find)).await?;
+        (self.refuses_plain).get_or_init(|| all.iter().all(|id| self.keys.covers_all(*id)));
         self.held.get_or_init(|| found.into_iter().flatten().collect());
         Ok(())
     }
@@ -88,7 +92,12 @@ impl BlockTransformer for Blocks {
 
     async fn decode(&self, block: Bytes) -> Result<Bytes, slatedb::Error> {
         let Some(sealed) = block.strip_prefix(&ENCRYPTED) else {
-            return Ok(block);
+            return match self.refuses_plain.get() {
+                Some(true) => Err(slatedb::Error::data(
+                    "an encrypted database has a plain block".to_owned(),
+                )),
+                _ => Ok(block),
+            };
         };
         let plain = self.open(sealed).map(Bytes::from);
         plain.ok_or_else(|| slatedb::Error::data("an encrypted block does not open".to_owned()))

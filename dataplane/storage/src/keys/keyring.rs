@@ -91,7 +91,8 @@ impl Keys {
         self.0.fingerprints.lock().clone()
     }
 
-    pub(super) async fn master(&self) -> Result<&Key, Error> {
+    /// The key that wraps the others. The first call reads the keyring.
+    pub async fn master(&self) -> Result<&Key, Error> {
         if self.0.master.get().is_none() {
             self.open_keyring().await?;
         }

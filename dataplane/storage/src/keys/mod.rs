@@ -91,10 +91,20 @@ pub enum Coverage {
     All = 1,
 }
 
+impl Coverage {
+    /// Reads the flags of a key's object.
+    fn of(stored: &[u8]) -> Coverage {
+        match stored.get(1) == Some(&(Coverage::All as u8)) {
+            true => Coverage::All,
+            false => Coverage::Later,
+        }
+    }
+}
+
 /// What a node knows about a database's key.
 #[derive(Clone, Debug)]
 enum Known {
-    Key(Arc<Key>),
+    Key(Arc<Key>, Coverage),
     /// It had none when this node last looked.
     Absent,
     /// It has none, but has encrypted data.
@@ -162,7 +172,7 @@ impl Keys {
     /// The key of a database, if it is in memory.
     pub fn cached(&self, database: DatabaseId) -> Option<Arc<Key>> {
         match self.known(database)? {
-            Known::Key(key) => Some(key),
+            Known::Key(key, _) => Some(key),
             Known::Absent | Known::Needed | Known::Forgotten => None,
         }
     }
@@ -171,10 +181,20 @@ impl Keys {
     /// that nobody has.
     pub fn for_sealing(&self, database: DatabaseId) -> Option<Arc<Key>> {
         match self.known(database)? {
-            Known::Key(key) => Some(key),
+            Known::Key(key, _) => Some(key),
             Known::Absent | Known::Needed => None,
             Known::Forgotten => Some(Arc::new(Key::random())),
         }
+    }
+
+    /// Whether the database's key is in memory, and has sealed everything that the database has written.
+    pub(crate) fn covers_all(&self, database: DatabaseId) -> bool {
+        matches!(self.known(database), Some(Known::Key(_, Coverage::All)))
+    }
+
+    /// The key that seals the secrets of groups and databases, if it is in memory.
+    pub fn cached_master(&self) -> Option<&Key> {
+        self.0.master.get()
     }
 
     /// Records that an encrypted block of a database was found, and its key was not.
@@ -268,19 +288,14 @@ impl Keys {
         self.0
             .known
             .write()
-            .insert(database, Known::Key(Arc::clone(&key)));
+            .insert(database, Known::Key(Arc::clone(&key), Coverage::of(stored)));
         Ok(key)
     }
 
     /// What a database's key protects or has protected. `None` if it never had one. This needs no root key.
     pub async fn coverage(&self, database: DatabaseId) -> Result<Option<Coverage>, Error> {
         let stored = self.0.store.get(&path(database)).await?;
-        Ok(
-            stored.map(|stored| match stored.get(1) == Some(&(Coverage::All as u8)) {
-                true => Coverage::All,
-                false => Coverage::Later,
-            }),
-        )
+        Ok(stored.map(|stored| Coverage::of(&stored)))
     }
 
     /// Replaces a database's key with a tombstone, if it has one. This may be repeated.

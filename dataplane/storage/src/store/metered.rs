@@ -1,9 +1,11 @@
 //! [`Metered`] wraps an object store and records metrics and health for each request. An upload first waits
-//! for its permit (`uploads.rs`), and is measured from then on. Requests and responses pass through
-//! unchanged.
+//! for its permit (`uploads.rs`), and is measured from then on. A remote store also gets its rewrites
+//! spaced (`rewrites.rs`), and errors lose its address (`redact.rs`).
 
 use super::Kind;
 use super::metrics::{Area, Metrics, Operation};
+use super::redact::redact;
+use super::rewrites::Rewrites;
 use super::uploads::{Lane, Uploads};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -11,7 +13,7 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
+    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, PutMode,
     PutMultipartOptions, PutOptions, PutPayload, PutResult, RenameOptions, Result, UploadPart,
 };
 use std::fmt;
@@ -26,14 +28,21 @@ pub(super) struct Metered {
     inner: Arc<dyn ObjectStore>,
     metrics: Arc<Metrics>,
     uploads: Uploads,
+    rewrites: Option<Arc<Rewrites>>,
 }
 
 impl Metered {
-    pub(super) fn new(inner: Arc<dyn ObjectStore>, metrics: Arc<Metrics>, uploads: Uploads) -> Metered {
+    pub(super) fn new(
+        inner: Arc<dyn ObjectStore>,
+        metrics: Arc<Metrics>,
+        uploads: Uploads,
+        rewrites: Option<Arc<Rewrites>>,
+    ) -> Metered {
         Metered {
             inner,
             metrics,
             uploads,
+            rewrites,
         }
     }
 
@@ -52,7 +61,7 @@ impl Metered {
         let counted = async move {
             let first = count(&metrics, Operation::List, area, list.try_next()).await?;
             Result::<_>::Ok(match first {
-                Some(first) => stream::iter([Ok(first)]).chain(list).boxed(),
+                Some(first) => stream::iter([Ok(first)]).chain(list.map_err(redact)).boxed(),
                 None => stream::empty().boxed(),
             })
         };
@@ -81,7 +90,7 @@ async fn count<T>(
         .and_then(|_| metrics.problem());
     metrics.health.answered(operation, known.or(failure));
     drop(waiting);
-    outcome
+    outcome.map_err(redact)
 }
 
 /// "Not found" and "already exists" are not failures of the store. Neither is an unsupported put: SlateDB
@@ -102,11 +111,17 @@ impl fmt::Display for Metered {
 #[async_trait]
 impl ObjectStore for Metered {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
-        let bytes = payload.content_length() as u64;
-        let _permit = self.uploads.clone().acquire(Lane::of(path, bytes), bytes).await;
-        self.metrics.moved(Operation::Put, Area::of(path), bytes);
-        let put = self.inner.put_opts(path, payload, options);
-        self.count(Operation::Put, path, put).await
+        let (bytes, creates) = (payload.content_length() as u64, options.mode == PutMode::Create);
+        let write = async {
+            let _permit = self.uploads.clone().acquire(Lane::of(path, bytes), bytes).await;
+            self.metrics.moved(Operation::Put, Area::of(path), bytes);
+            let put = self.inner.put_opts(path, payload, options);
+            self.count(Operation::Put, path, put).await
+        };
+        match &self.rewrites {
+            Some(rewrites) => rewrites.pace(path, creates, write).await,
+            None => write.await,
+        }
     }
 
     async fn put_multipart_opts(
@@ -156,7 +171,7 @@ impl ObjectStore for Metered {
         let metrics = self.metrics.clone();
         let deleted = self.inner.delete_stream(Box::pin(counted));
         // An error does not say of which object it is.
-        Box::pin(deleted.inspect_err(move |error| {
+        Box::pin(deleted.map_err(redact).inspect_err(move |error| {
             if failure(Operation::Delete, error).is_some() {
                 metrics.failed(Operation::Delete, Area::Other);
             }

@@ -19,7 +19,9 @@ mod metered;
 mod metrics;
 mod pieces;
 mod put_if_absent;
+mod redact;
 mod response_check;
+mod rewrites;
 mod uploads;
 
 use bytes::Bytes;
@@ -67,7 +69,7 @@ impl Store {
         Ok(Store {
             timeout: config.retry.total,
             clock,
-            ..Store::over(objects, uploads)
+            ..Store::over(objects, uploads, config.is_remote().then(Arc::default))
         })
     }
 
@@ -78,18 +80,23 @@ impl Store {
 
     /// Counts what goes to `objects`, which must be able to put if absent and to put if matching.
     pub fn wrap(objects: Arc<dyn ObjectStore>) -> Store {
-        Store::over(objects, Uploads::local())
+        Store::over(objects, Uploads::local(), None)
     }
 
-    fn over(objects: Arc<dyn ObjectStore>, uploads: Uploads) -> Store {
+    fn over(
+        objects: Arc<dyn ObjectStore>,
+        uploads: Uploads,
+        rewrites: Option<Arc<rewrites::Rewrites>>,
+    ) -> Store {
         let metrics = Arc::new(Metrics::default());
         Store {
             throttled: Arc::new(Metered::new(
                 objects.clone(),
                 metrics.clone(),
                 uploads.throttled(),
+                rewrites.clone(),
             )),
-            objects: Arc::new(Metered::new(objects, metrics.clone(), uploads)),
+            objects: Arc::new(Metered::new(objects, metrics.clone(), uploads, rewrites)),
             metrics,
             timeout: Retry::default().total,
             clock: CheckedClock::default(),

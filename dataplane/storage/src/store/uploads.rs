@@ -134,6 +134,7 @@ mod tests {
         Store::over(
             Arc::new(ThrottledStore::new(InMemory::new(), slow)),
             Uploads::remote(),
+            None,
         )
     }
 

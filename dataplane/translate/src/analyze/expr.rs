@@ -56,6 +56,7 @@ impl Analyzer<'_> {
             true => this.mysql_expr(expr),
             false => this.any_expr(expr),
         })?;
+        orion_heap::checkpoint(typed.sql.len() / 8 + self.scope().groups.len());
         if typed.sql.len() > SQL_BYTES_MAX {
             return Err(reader::too_complex("is too long once it is translated"));
         }
@@ -563,7 +564,10 @@ impl Analyzer<'_> {
             .map(|item| item.value().cloned())
             .collect::<Option<Vec<_>>>()
         {
-            Some(values) => Ok(Typed::constant(array::write(&values, ty)?, ty)),
+            Some(values) => Ok(Typed::constant(
+                array::write(Vec::into_iter(values).map(Ok), ty)?,
+                ty,
+            )),
             None => Ok(self.runtime("_array", &items, ty)),
         }
     }

@@ -71,6 +71,8 @@ pub(crate) enum Origin {
 
 impl Typed {
     pub fn new(sql: String, ty: Type) -> Typed {
+        // Every part of the analysis makes expressions.
+        orion_heap::checkpoint(64 + sql.len() / 8);
         Typed {
             sql,
             ty,
@@ -163,6 +165,8 @@ pub(crate) struct Analyzer<'a> {
     /// In MySQL's dialect, the text of the statement and the connection's modes.
     pub source: &'a str,
     pub modes: Modes,
+    /// The rows of a [long INSERT](crate::long_insert) that follow those in its tree.
+    pub later_rows: &'a [&'a str],
     /// What is known of the statement so far.
     pub plan: Plan,
     parameters: Vec<Option<Type>>,
@@ -194,6 +198,7 @@ impl<'a> Analyzer<'a> {
             dialect: schema.dialect(),
             source: "",
             modes: Modes::default(),
+            later_rows: &[],
             plan: Plan::default(),
             parameters,
             uses_zone: false,
@@ -208,6 +213,7 @@ impl<'a> Analyzer<'a> {
 
     /// Returns the plan without its steps. A parameter that has met no type is a text.
     pub fn finish(self) -> Plan {
+        assert!(self.later_rows.is_empty(), "an INSERT has left out rows");
         Plan {
             parameters: self
                 .parameters
@@ -227,6 +233,7 @@ impl<'a> Analyzer<'a> {
         if self.depth == DEPTH_MAX {
             return Err(reader::too_complex("is nested too deeply"));
         }
+        orion_heap::checkpoint(256);
         self.depth += 1;
         let result = stacker::maybe_grow(FRAME_BYTES, 8 * FRAME_BYTES, || work(self));
         self.depth -= 1;

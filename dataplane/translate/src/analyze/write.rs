@@ -7,7 +7,7 @@ use super::query::with_clause;
 use super::scope::Relation;
 use super::{Analyzer, Field, Rows, Typed};
 use crate::Effect;
-use crate::reader::{self, name_of, parts_of, unsupported};
+use crate::reader::{self, Reader, name_of, parts_of, unsupported};
 use crate::schema::{Column, Numbering, Rule, Table, no_column};
 use crate::sql::{list, literal, names, quoted, required};
 use orion_pgtypes::cast::{self, Context};
@@ -281,32 +281,59 @@ impl<'a> Analyzer<'a> {
         overrides: bool,
     ) -> Result<String> {
         let count = rows.first().map_or(0, |row| row.len());
-        if rows.iter().any(|row| row.len() != count) {
-            return Err(Error::new(
-                state::SYNTAX_ERROR,
-                "VALUES lists must all be the same length",
-            ));
+        if let Some(index) = rows.iter().position(|row| row.len() != count) {
+            return Err(self.unlike_row(index + 1));
         }
         self.complete(table, positions, count)?;
         let is_stored = |position: &usize| table.columns[*position].clause(&Rule::Generated).is_none();
-        let mut sql = Vec::with_capacity(rows.len());
-        for row in rows {
+        let mut sql = String::from("VALUES ");
+        let mut add = |this: &mut Self, row: &[Expr]| {
             let mut values = Vec::with_capacity(positions.len());
             for (index, position) in positions.iter().enumerate() {
                 match row.get(index).filter(|expr| !is_default(expr)) {
                     Some(expr) => {
                         check_settable(&table.columns[*position], overrides)?;
-                        let value = self.expr(expr)?;
-                        values.push(self.assign_at(value, table, *position)?);
+                        let value = this.expr(expr)?;
+                        values.push(this.assign_at(value, table, *position)?);
                     }
-                    None if is_stored(position) => values.push(self.default(table, *position)?),
+                    None if is_stored(position) => values.push(this.default(table, *position)?),
                     None => {}
                 }
             }
-            sql.push(format!("({})", list(values)));
+            orion_heap::checkpoint(64 * values.len());
+            let separator = if sql.ends_with(')') { ", " } else { "" };
+            sql.extend([separator, "(", &list(values), ")"]);
+            Ok(())
+        };
+        rows.iter().try_for_each(|row| add(self, row))?;
+        for (text, number) in std::mem::take(&mut self.later_rows).iter().zip(rows.len() + 1..) {
+            reader::read_in(self.dialect, text, |reader| {
+                reader.expect("(")?;
+                let row = if reader.sees(")") {
+                    Vec::new()
+                } else {
+                    reader.list(&mut Reader::expr)?
+                };
+                reader.expect(")")?;
+                match row.len() == count {
+                    true => add(self, &row),
+                    false => Err(self.unlike_row(number)),
+                }
+            })?;
         }
         positions.retain(is_stored);
-        Ok(format!("VALUES {}", list(sql)))
+        Ok(sql)
+    }
+
+    /// The error for a row of VALUES whose length differs from that of the first. Only MySQL gives its number.
+    fn unlike_row(&self, number: usize) -> Error {
+        match self.is_mysql() {
+            true => Error::new(
+                state::VALUE_COUNT,
+                format_args!("Column count doesn't match value count at row {number}"),
+            ),
+            false => Error::new(state::SYNTAX_ERROR, "VALUES lists must all be the same length"),
+        }
     }
 
     pub(crate) fn inserted_rows(

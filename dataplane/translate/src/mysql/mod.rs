@@ -19,6 +19,7 @@ pub use script::{Script, Slot, Statement};
 
 use crate::analyze::{Analyzer, Destination};
 use crate::define::Change;
+use crate::long_insert::LongInsert;
 use crate::reader::{self, Reader};
 use crate::{Dialect, Plan, Schema, statement};
 use orion_pgtypes::{Error, Result, Type, Zone, state};
@@ -51,10 +52,15 @@ pub struct Modes {
 pub fn translate(text: &str, schema: &Schema, modes: Modes, slots: &[Option<Type>]) -> Result<Plan> {
     let zone = Zone::default();
     let query = show::query(text, schema)?;
-    let text = query.as_deref().unwrap_or(text);
+    let long = LongInsert::of(Dialect::Mysql, text);
+    let text = query
+        .as_ref()
+        .or(long.as_ref().map(|long| &long.text))
+        .map_or(text, String::as_str);
     let (plan, steps) = reader::read_in(Dialect::Mysql, text, |reader| {
         let mut analyzer = Analyzer::new(schema, &zone, Destination::Statement, slots.to_vec());
         (analyzer.source, analyzer.modes) = (text, modes);
+        analyzer.later_rows = long.as_ref().map_or(&[], |long| &long.rows);
         let steps = steps(reader, &mut analyzer, schema, &zone)?;
         Ok((analyzer.finish(), steps))
     })?;

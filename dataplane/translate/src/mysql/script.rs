@@ -4,6 +4,7 @@ use super::lexer::{Kind, Lexer, unquoted};
 use orion_pgtypes::{Error, Result, state, text};
 
 /// The statements of one message.
+#[derive(Clone, Copy)]
 pub struct Script<'a>(&'a [u8]);
 
 /// One statement.
@@ -61,6 +62,11 @@ impl<'a> Script<'a> {
         Script(bytes)
     }
 
+    /// The bytes that are left.
+    pub fn bytes_left(&self) -> usize {
+        self.0.len()
+    }
+
     /// Whether only semicolons and comments are left.
     pub fn is_done(&self) -> bool {
         Lexer::new(self.0).all(|(_, at)| self.0[at] == *b";")
@@ -73,6 +79,7 @@ impl<'a> Script<'a> {
         let mut blank_start = 0;
         for (kind, at) in Lexer::new(bytes) {
             check_hints(&bytes[std::mem::replace(&mut blank_start, at.end)..at.start])?;
+            orion_heap::checkpoint(16);
             let lexeme = &bytes[at.clone()];
             match kind {
                 Kind::Symbol if lexeme == b";" => {

@@ -5,6 +5,7 @@
 //! precedences.
 
 use super::lexer::{Kind, Lexer, unquoted};
+use crate::grammar::{STEPS, as_in};
 use orion_pgtypes::{Error, Result, state, text};
 use sqlparser::ast::{BinaryOperator, CastKind, DataType, Expr, UnaryOperator};
 use sqlparser::dialect::{Dialect, MySqlDialect, Precedence};
@@ -56,6 +57,7 @@ pub(crate) fn is_among(word: &str, words: &str) -> bool {
 pub(crate) fn tokens(source: &str, count_max: usize) -> Result<Vec<TokenWithSpan>> {
     let (mut tokens, mut slots, mut divisions) = (Vec::<TokenWithSpan>::new(), 0, 0);
     for (kind, at) in Lexer::new(source.as_bytes()).take(count_max + 1) {
+        orion_heap::checkpoint(STEPS);
         let lexeme = &source[at.clone()];
         let invalid = || {
             let near = &source[at.start..];
@@ -171,38 +173,23 @@ pub(crate) fn items(source: &str) -> Vec<String> {
 #[derive(Debug)]
 pub(crate) struct Syntax;
 
-macro_rules! as_in_mysql {
-    ($($name:ident)*) => {
-        $(fn $name(&self) -> bool {
-            MySqlDialect {}.$name()
-        })*
-    };
-}
-
 type Parsed<T> = Option<std::result::Result<T, ParserError>>;
 
 impl Dialect for Syntax {
-    as_in_mysql! {
+    as_in! {
+        MySqlDialect {};
         supports_string_literal_concatenation supports_bitwise_shift_operators supports_singular_value_keyword
         require_interval_qualifier supports_limit_comma supports_insert_set supports_table_hints supports_match_against
         supports_select_modifiers supports_update_order_by supports_cross_join_constraint
         supports_left_associative_joins_without_parens
     }
 
-    fn dialect(&self) -> std::any::TypeId {
-        MySqlDialect {}.dialect()
-    }
-
-    fn is_identifier_start(&self, letter: char) -> bool {
-        MySqlDialect {}.is_identifier_start(letter)
-    }
-
-    fn is_identifier_part(&self, letter: char) -> bool {
-        MySqlDialect {}.is_identifier_part(letter)
-    }
-
-    fn is_table_factor_alias(&self, is_explicit: bool, keyword: &Keyword, parser: &mut Parser) -> bool {
-        MySqlDialect {}.is_table_factor_alias(is_explicit, keyword, parser)
+    as_in! {
+        MySqlDialect {},
+        dialect() -> std::any::TypeId;
+        is_identifier_start(letter: char) -> bool;
+        is_identifier_part(letter: char) -> bool;
+        is_table_factor_alias(is_explicit: bool, keyword: &Keyword, parser: &mut Parser) -> bool;
     }
 
     fn prec_value(&self, precedence: Precedence) -> u8 {
@@ -216,6 +203,7 @@ impl Dialect for Syntax {
     }
 
     fn get_next_precedence(&self, parser: &Parser) -> Parsed<u8> {
+        orion_heap::checkpoint(STEPS);
         Some(Ok(match &parser.peek_token_ref().token {
             Token::ShiftLeft | Token::ShiftRight => self.prec_value(Precedence::Ampersand) + 1,
             Token::Arrow | Token::LongArrow => PREFIX + 1,

@@ -191,7 +191,8 @@ impl Database {
     pub fn secret(&self) -> &Secret {
         let replayed = self.standby.get().and_then(|it| it.replayed.as_ref());
         let catalog = replayed.map_or(&self.group.catalog, |(source, _)| source);
-        self.entry.secret.as_ref().unwrap_or(catalog.secret())
+        let secret = self.entry.secret.as_ref().unwrap_or(catalog.secret());
+        secret.opened(self.group.keys().cached_master())
     }
 
     /// The id and the secret of each other database that has had its name in one of this node's groups.
@@ -200,6 +201,7 @@ impl Database {
         for group in self.groups.all().iter() {
             for other in group.catalog.named(self.name()) {
                 let secret = other.secret.as_ref().unwrap_or(group.catalog.secret());
+                let secret = secret.opened(group.keys().cached_master());
                 found.extend((other.id != self.entry.id).then(|| (other.id, secret.clone())));
             }
         }
@@ -296,6 +298,18 @@ impl Database {
     /// The longest time that a request can ask for.
     pub fn statement_time_max(&self) -> Duration {
         self.queue.statement_time_max()
+    }
+
+    /// The limits for a request's work outside of SQLite.
+    pub fn work_limits(&self) -> orion_heap::Limits {
+        orion_heap::Limits {
+            heap: Arc::clone(&self.queue.quotas.heap),
+            time: self.queue.statement_time(),
+        }
+    }
+
+    pub(super) fn quotas(&self) -> &super::settings::Quotas {
+        &self.queue.quotas
     }
 
     /// The write that holds the write lock or is being stored. This node must lead.

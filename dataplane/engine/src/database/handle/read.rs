@@ -36,7 +36,9 @@ impl Database {
     /// `a_transaction_that_needs_a_page_of_the_base_reads_one_version`.
     pub(super) async fn read<W: Work>(&self, mut work: W, unit: Unit, sees: Sees) -> Result<Read<W>, Error> {
         self.queue.throttle.note_request();
-        if self.hints.is_inline(unit)
+        // A system view can wait for other servers.
+        if self.tables.get().is_none()
+            && self.hints.is_inline(unit)
             && let Some(until) = self.queue.inline_until()
             && let Some(mut reader) = self.readers.take()
         {

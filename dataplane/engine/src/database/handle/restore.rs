@@ -47,8 +47,8 @@ impl Content {
         }
     }
 
-    /// This may block.
-    fn page(&self, pages: &Pages, no: PageNo) -> Result<Image, ReadError> {
+    /// Reads a page. This may block.
+    pub fn page(&self, pages: &Pages, no: PageNo) -> Result<Image, ReadError> {
         match self {
             Content::Shared(snapshot) => pages.page(snapshot, no),
             Content::File(file, extent) => {

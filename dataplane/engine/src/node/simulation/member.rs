@@ -141,7 +141,11 @@ impl Member {
         };
         tokio::spawn(companion.run(ends.clone()));
         tokio::spawn(Arc::clone(&group).keep_log_short(ends.clone()));
-        tokio::spawn(first_entries::keep_secret(Arc::clone(&group), ends.clone()));
+        tokio::spawn(first_entries::keep_secret(
+            Arc::clone(&group),
+            false,
+            ends.clone(),
+        ));
         tokio::spawn(first_entries::end_changes(Arc::clone(&group), ends.clone()));
         tokio::spawn(first_entries::keep_format_level(
             Arc::clone(&group),

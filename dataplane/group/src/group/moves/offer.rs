@@ -35,7 +35,7 @@ impl Catalog {
         database: &Database,
         target_token_keys: Option<TokenKeys>,
     ) -> Option<Offer> {
-        let secret = database.secret.as_ref().unwrap_or(self.secret()).bytes()?;
+        let secret = database.secret.as_ref().unwrap_or(self.secret()).stored()?;
         let object = object.and_then(|name| {
             let kind = DATABASE_OBJECTS.to_owned();
             self.objects.get(&ObjectKey { kind, name })
@@ -53,7 +53,7 @@ impl Catalog {
             policy: Some(database.policy()),
             source_token_keys: database.token_keys.load().as_deref().cloned(),
             target_token_keys,
-            secret: Bytes::copy_from_slice(&secret),
+            secret,
             origins: origins.map(|at| (at.epoch.0, at.start_version.0)).collect(),
             expiries: snapshot.expiries.iter().collect(),
             object: object.map(|object| entry::SetObject {
@@ -91,7 +91,7 @@ impl Database {
         });
         let database = Database {
             first_base: base_epoch,
-            secret: Some(Secret::from_bytes(offer.secret.as_ref().try_into().ok()?)),
+            secret: Some(Secret::from_stored(&offer.secret)?),
             origins: origins.collect(),
             ..Database::new(&create, id, create.name.parse().ok()?)
         };

@@ -46,7 +46,7 @@ pub(super) const NAME: &str = "snapshot";
 pub(super) struct Loaded {
     pub(super) format_level: u32,
     pub(super) departed: BTreeSet<u64>,
-    pub(super) signing_key: Option<[u8; 32]>,
+    pub(super) signing_key: Option<bytes::Bytes>,
     pub(super) archived_below: u64,
     pub(super) has_ended: bool,
     pub(super) databases: Vec<Arc<Database>>,
@@ -67,7 +67,7 @@ pub(crate) struct Captured {
     pub(super) membership: StoredMembership,
     pub(super) format_level: u32,
     pub(super) departed: BTreeSet<u64>,
-    pub(super) signing_key: Option<[u8; 32]>,
+    pub(super) signing_key: Option<bytes::Bytes>,
     pub(super) archived_below: u64,
     pub(super) has_ended: bool,
     pub(super) databases: Vec<CapturedDatabase>,

@@ -99,12 +99,9 @@ impl ReadSnapshot for SnapshotFile {
         frames.end()?;
         let signing_key = match head.signing_key.len() {
             0 => None,
-            _ => Some(
-                head.signing_key
-                    .as_ref()
-                    .try_into()
-                    .map_err(|_| corrupt(self, "a signing key of the wrong length"))?,
-            ),
+            _ => Secret::from_stored(&head.signing_key)
+                .ok_or_else(|| corrupt(self, "a signing key of the wrong length"))?
+                .stored(),
         };
         let moves = head
             .moves
@@ -249,7 +246,7 @@ fn restore(message: DatabaseMessage) -> Option<Database> {
     let base_epoch = message.base_epoch.map_or(epoch, Epoch);
     let secret = match message.secret.is_empty() {
         true => None,
-        false => Some(Secret::from_bytes(message.secret.as_ref().try_into().ok()?)),
+        false => Some(Secret::from_stored(&message.secret)?),
     };
     let base_page_count = message
         .checkpoint

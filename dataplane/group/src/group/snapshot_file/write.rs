@@ -120,9 +120,7 @@ impl Captured {
             format_level: self.format_level,
             departed: self.departed.iter().copied().collect(),
             databases: self.databases.len() as u64,
-            signing_key: self
-                .signing_key
-                .map_or_else(Bytes::new, |key| Bytes::copy_from_slice(&key)),
+            signing_key: self.signing_key.clone().unwrap_or_default(),
             archived_below: self.archived_below,
             objects: self.objects.len() as u64,
             has_ended: self.has_ended,
@@ -215,7 +213,7 @@ impl CapturedDatabase {
             }),
             _ => None,
         };
-        let secret = database.secret.as_ref().and_then(|secret| secret.bytes());
+        let secret = database.secret.as_ref().and_then(|secret| secret.stored());
         let record = |(key, record): (&Bytes, &StoredRecord)| RecordMessage {
             version: record.version.0,
             record: Some(entry::Record {
@@ -270,7 +268,7 @@ impl CapturedDatabase {
             token_keys: self.token_keys.as_deref().cloned(),
             policy: Some(self.policy).filter(|policy| *policy != Policy::default()),
             base_epoch: Some(database.base_of(snapshot).0).filter(|base| *base != database.epoch.0),
-            secret: secret.map_or_else(Bytes::new, |secret| Bytes::copy_from_slice(&secret)),
+            secret: secret.unwrap_or_default(),
             is_fenced: self.state == State::Fenced,
             standby: match self.state {
                 State::Standby { is_leaving } => Some(is_leaving),

@@ -53,7 +53,7 @@ pub(crate) fn round_trip(snapshot: &Snapshot) -> Snapshot {
         membership: StoredMembership::default(),
         format_level: 1,
         departed: BTreeSet::new(),
-        signing_key: Some([7; 32]),
+        signing_key: Some(Bytes::from_static(&[7; 32])),
         archived_below: 0,
         has_ended: false,
         databases: vec![Captured::database(&database)],

@@ -1,42 +1,41 @@
 //! MySQL's functions of JSON. A path names one value: it has no wildcards and no ranges.
 
 use crate::functions::{Call, Function, lax, strict};
-use crate::json::{Jsonb, unquoted};
+use crate::json::{self, Json, Kind, normalized};
 use crate::mysql::json::{of_value, parse};
 use crate::mysql::{Class, format};
 use crate::raw::IntoValue;
 use crate::{Error, Result, Value, state};
-use std::mem::discriminant;
+use std::borrow::Cow;
 
 pub(in crate::functions) static FUNCTIONS: &[Function] = &[
     strict("_my__to_json any -> json", |call| value(call, 0)?.into_value()),
     // Less than zero, zero or more. The last argument says whether only equality counts.
     strict("_my__json_order json json bool -> int8", |call| {
         let (left, right) = (call.jsonb(0)?, call.jsonb(1)?);
-        let rank = |json: &Jsonb| match json {
-            Jsonb::Null => 0,
-            Jsonb::Number(_) => 1,
-            Jsonb::String(_) => 2,
-            Jsonb::Object(_) => 3,
-            Jsonb::Array(_) => 4,
-            Jsonb::Bool(_) => 5,
+        let rank = |json: Json<'_>| match json.kind() {
+            Kind::Null => 0,
+            Kind::Number => 1,
+            Kind::String => 2,
+            Kind::Object => 3,
+            Kind::Array => 4,
+            Kind::Bool => 5,
         };
-        if rank(&left) == rank(&right) && (3..5).contains(&rank(&left)) && !call.boolean(2)? {
+        if left.kind() == right.kind() && !left.is_scalar() && !call.boolean(2)? {
             return Err(Error::unsupported("the order of JSON arrays and objects"));
         }
-        (rank(&left).cmp(&rank(&right)).then(left.compare(&right)) as i64).into_value()
+        (rank(left).cmp(&rank(right)).then_with(|| left.compare(right)) as i64).into_value()
     }),
     strict("_my_json_extract json text -> json", |call| {
-        let mut json = call.jsonb(0)?;
-        find(&mut json, &path(call.text(1)?)?).cloned().into_value()
+        find(call.json(0)?, &path(call.text(1)?)?).into_value()
     }),
-    strict("_my_json_unquote json -> text", |call| match call.jsonb(0)? {
-        Jsonb::String(text) => text.into_value(),
+    strict("_my_json_unquote json -> text", |call| match call.json(0)? {
+        string if string.kind() == Kind::String => string.unquoted().into_value(),
         other => other.into_value(),
     }),
     strict("_my_json_unquote text -> text", |call| match call.text(0)? {
         text if text.len() > 1 && text.starts_with('"') && text.ends_with('"') => {
-            unquoted(text)?.into_value()
+            Json::parse(text)?.unquoted().into_value()
         }
         text => text.into_value(),
     }),
@@ -45,65 +44,68 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
         (is_text && parse(call.text(0)?).is_ok()).into_value()
     }),
     strict("_my_json_type json -> text", |call| {
-        match call.jsonb(0)? {
-            Jsonb::Null => "NULL",
-            Jsonb::String(_) => "STRING",
-            Jsonb::Number(number) if number.scale() > 0 => "DOUBLE",
-            Jsonb::Number(_) => "INTEGER",
-            Jsonb::Bool(_) => "BOOLEAN",
-            Jsonb::Array(_) => "ARRAY",
-            Jsonb::Object(_) => "OBJECT",
+        let json = call.json(0)?;
+        match json.kind() {
+            Kind::Null => "NULL",
+            Kind::String => "STRING",
+            Kind::Number if json.number()?.scale() > 0 => "DOUBLE",
+            Kind::Number => "INTEGER",
+            Kind::Bool => "BOOLEAN",
+            Kind::Array => "ARRAY",
+            Kind::Object => "OBJECT",
         }
         .into_value()
     }),
-    strict("_my_json_length json -> int8", |call| match call.jsonb(0)? {
-        Jsonb::Array(items) => items.len().into_value(),
-        Jsonb::Object(members) => members.len().into_value(),
-        _ => 1_i64.into_value(),
+    strict("_my_json_length json -> int8", |call| {
+        let json = call.json(0)?;
+        match json.kind() {
+            Kind::Array => json.items().count().into_value(),
+            Kind::Object => json.members().len().into_value(),
+            _ => 1_i64.into_value(),
+        }
     }),
-    strict("_my_json_keys json -> json", |call| match call.jsonb(0)? {
-        Jsonb::Object(members) => {
-            Jsonb::Array(members.into_iter().map(|it| Jsonb::String(it.0)).collect()).into_value()
+    strict("_my_json_keys json -> json", |call| match call.json(0)? {
+        object if object.kind() == Kind::Object => {
+            normalized(&json::array_of(object.members().map(|(key, _)| key))).into_value()
         }
         _ => Ok(Value::Null),
     }),
     strict("_my_json_contains json json -> bool", |call| {
-        contains(&call.jsonb(0)?, &call.jsonb(1)?).into_value()
+        contains(call.jsonb(0)?, call.jsonb(1)?).into_value()
     }),
     lax("_my_json_array -> json", |_| "[]".into_value()),
     lax("_my_json_array any ... -> json", |call| {
         let items = (0..call.arguments.len()).map(|index| value(call, index));
-        Jsonb::Array(items.collect::<Result<_>>()?).into_value()
+        crate::text::enclosed("[", items, ", ", "]").into_value()
     }),
     lax("_my_json_object -> json", |_| "{}".into_value()),
     lax("_my_json_object any any ... -> json", |call| {
         let member = |at: usize| match call.has(at) && at + 1 < call.arguments.len() {
             true => Ok((
-                format::string(call.arguments[at], call.types[at])?.into_owned(),
+                json::quoted(&format::string(call.arguments[at], call.types[at])?),
                 value(call, at + 1)?,
             )),
             false => Err(Error::invalid_argument(
                 "json_object() needs pairs of a name and a value",
             )),
         };
-        Jsonb::object(
-            (0..call.arguments.len())
-                .step_by(2)
-                .map(member)
-                .collect::<Result<_>>()?,
-        )
-        .into_value()
+        let members = (0..call.arguments.len()).step_by(2).map(member);
+        normalized(&json::object_of(members.collect::<Result<Vec<_>>>()?)).into_value()
     }),
     lax("_my_json_set json text any ... -> json", set),
     strict("_my_json_remove json text -> json", |call| {
-        let (mut json, mut steps) = (call.jsonb(0)?, path(call.text(1)?)?);
+        let (json, mut steps) = (call.json(0)?, path(call.text(1)?)?);
         let last = steps.pop().ok_or_else(|| bad_path("$"))?;
-        match (find(&mut json, &steps), last) {
-            (Some(Jsonb::Object(members)), Step::Key(key)) => members.retain(|it| it.0 != key),
-            (Some(Jsonb::Array(items)), Step::Index(at)) if at < items.len() => drop(items.remove(at)),
-            _ => {}
+        match (find(json, &steps), last) {
+            (Some(object), Step::Key(name)) if object.kind() == Kind::Object => {
+                let kept = object.written_members().filter(|(key, _)| !key.is_string(&name));
+                json.replacing(object, &json::object_of(kept)).into_value()
+            }
+            (Some(array), Step::Index(at)) if array.items().nth(at).is_some() => {
+                json.replacing(array, &json::without_item(array, at)).into_value()
+            }
+            _ => json.into_value(),
         }
-        json.into_value()
     }),
 ];
 
@@ -112,7 +114,7 @@ enum Step {
     Index(usize),
 }
 
-fn value(call: &Call<'_>, index: usize) -> Result<Jsonb> {
+fn value(call: &Call<'_>, index: usize) -> Result<String> {
     of_value(call.arguments[index], call.types[index])
 }
 
@@ -145,6 +147,7 @@ fn path(text: &str) -> Result<Vec<Step>> {
                 }
                 _ => return None,
             };
+            orion_heap::checkpoint(length);
             steps.push(step);
             rest = &rest[1 + length..];
         }
@@ -154,14 +157,11 @@ fn path(text: &str) -> Result<Vec<Step>> {
 }
 
 /// A value that is no array counts as an array of itself.
-fn find<'j>(json: &'j mut Jsonb, steps: &[Step]) -> Option<&'j mut Jsonb> {
-    steps.iter().try_fold(json, |json, step| match (json, step) {
-        (Jsonb::Object(members), Step::Key(key)) => {
-            members.iter_mut().find(|it| it.0 == *key).map(|it| &mut it.1)
-        }
-        (Jsonb::Array(items), Step::Index(at)) => items.get_mut(*at),
-        (other, Step::Index(0)) => Some(other),
-        _ => None,
+fn find<'j>(json: Json<'j>, steps: &[Step]) -> Option<Json<'j>> {
+    steps.iter().try_fold(json, |json, step| match step {
+        Step::Key(key) => json.member(key),
+        Step::Index(at) if json.kind() == Kind::Array => json.items().nth(*at),
+        Step::Index(at) => (*at == 0).then_some(json),
     })
 }
 
@@ -175,41 +175,37 @@ fn set(call: &Call<'_>) -> Result<Value> {
     if !call.has(0) || !(1..count).step_by(2).all(|at| call.has(at)) {
         return Ok(Value::Null);
     }
-    let mut json = call.jsonb(0)?;
+    let mut text = Cow::from(call.text(0)?);
     for at in (1..count).step_by(2) {
         let (mut steps, new) = (path(call.text(at)?)?, value(call, at + 1)?);
-        if let Some(old) = find(&mut json, &steps) {
-            *old = new;
-        } else {
-            match (steps.pop(), find(&mut json, &steps)) {
-                (Some(Step::Key(key)), Some(object)) => {
-                    if let Jsonb::Object(members) = object {
-                        members.push((key, new));
-                        *object = Jsonb::object(std::mem::take(members));
-                    }
-                }
-                (Some(Step::Index(_)), Some(Jsonb::Array(items))) => items.push(new),
-                (Some(Step::Index(_)), Some(other)) => *other = Jsonb::Array(vec![other.clone(), new]),
-                _ => {}
+        let json = Json::parse(&text)?;
+        let (old, new) = match (find(json, &steps), steps.pop(), find(json, &steps)) {
+            (Some(old), ..) => (old, new),
+            (_, Some(Step::Key(key)), Some(object)) if object.kind() == Kind::Object => {
+                (object, json::with_member(object, &key, &new))
             }
-        }
-        // This keeps the depth within its limit.
-        json = Jsonb::parse(&json.to_string())?;
+            (_, Some(Step::Index(_)), Some(array)) if array.kind() == Kind::Array => (
+                array,
+                json::array_of(array.items().map(Json::text).chain([&*new])),
+            ),
+            (_, Some(Step::Index(_)), Some(other)) => (other, json::array_of([other.text(), &new])),
+            _ => (json, json.text().to_owned()),
+        };
+        text = json.replacing(old, &new)?.into();
     }
-    json.into_value()
+    text.into_value()
 }
 
-fn contains(target: &Jsonb, wanted: &Jsonb) -> bool {
-    let has = |own: &[Jsonb], item: &Jsonb| {
-        let is_alike = |it: &&Jsonb| discriminant(*it) == discriminant(item);
-        own.iter().filter(is_alike).any(|it| contains(it, item))
+fn contains(target: Json<'_>, wanted: Json<'_>) -> bool {
+    let has = |item: Json<'_>| {
+        target
+            .items()
+            .any(|own| own.kind() == item.kind() && contains(own, item))
     };
-    match (target, wanted) {
-        (Jsonb::Array(own), Jsonb::Array(items)) => items.iter().all(|item| has(own, item)),
-        (Jsonb::Array(own), item) => has(own, item),
-        (Jsonb::Object(own), Jsonb::Object(members)) => {
-            (members.iter()).all(|(key, value)| own.iter().any(|it| it.0 == *key && contains(&it.1, value)))
-        }
+    match (target.kind(), wanted.kind()) {
+        (Kind::Array, Kind::Array) => wanted.items().all(has),
+        (Kind::Array, _) => has(wanted),
+        (Kind::Object, Kind::Object) => target.has_members_of(wanted, contains),
         _ => target.compare(wanted).is_eq(),
     }
 }

@@ -1,6 +1,7 @@
 //! MySQL's functions of strings. Those that search heed the collation of their first argument.
 
-use crate::functions::{Call, Function, check_product, check_size, lax, patterns, strict};
+use crate::functions::{Call, Function, check_size, lax, patterns, strict};
+use crate::json::{Json, Kind};
 use crate::mysql::{Strictness, collation};
 use crate::raw::{self, IntoValue};
 use crate::{Error, Raw, Result, Value, state, text};
@@ -24,11 +25,15 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
     strict("_my__member any text text -> text", member),
     // The texts as JSON, and their separator.
     lax("_my__join text text -> text", |call| {
-        let texts: Vec<Option<String>> = serde_json::from_str(call.text(0)?).unwrap_or_default();
-        let texts = Vec::from_iter(texts.into_iter().flatten());
+        let texts = Json::parse(call.text(0)?)?
+            .items()
+            .filter(|item| item.kind() == Kind::String);
+        let mut texts = texts.map(Json::content).peekable();
         let separator = call.text(1)?;
-        check_size(texts.len().saturating_mul(separator.len()))?;
-        (!texts.is_empty()).then(|| texts.join(separator)).into_value()
+        let has_texts = texts.peek().is_some();
+        has_texts
+            .then(|| text::enclosed("", texts, separator, ""))
+            .into_value()
     }),
     // The result of GROUP_CONCAT, and `group_concat_max_len`.
     strict("_my__shorten text int8 -> text", |call| {
@@ -40,11 +45,11 @@ pub(in crate::functions) static FUNCTIONS: &[Function] = &[
     }),
     lax("_my_concat_ws text text ... -> text", |call| {
         let present = (1..call.arguments.len()).filter(|index| call.has(*index));
-        let texts = present
-            .map(|index| call.text(index))
-            .collect::<Result<Vec<_>>>()?;
+        let texts = present.map(|index| call.text(index));
         let separator = call.has(0).then(|| call.text(0)).transpose()?;
-        separator.map(|it| texts.join(it)).into_value()
+        separator
+            .map(|separator| text::enclosed("", texts, separator, ""))
+            .into_value()
     }),
     strict("_my_upper text -> text", |call| {
         // Unicode 9, which MySQL follows, has no capitals for Georgian.
@@ -123,7 +128,6 @@ fn padded(call: &Call<'_>) -> Result<Option<(String, String)>> {
 
 fn like(call: &Call<'_>, text: &str, pattern: &str) -> Result<Value> {
     let escape = call.text(2)?;
-    check_product(text.len(), pattern.len() * 8)?;
     if escape.chars().count() > 1 {
         return Err(Error::invalid_argument("Incorrect arguments to ESCAPE"));
     }
@@ -132,6 +136,7 @@ fn like(call: &Call<'_>, text: &str, pattern: &str) -> Result<Value> {
     // `retry` has the pattern after the last `%`, and the text from which that was last tried.
     let (mut text, mut pattern, mut retry) = (text.chars(), pattern.chars(), None);
     loop {
+        orion_heap::checkpoint(4);
         let is_match = match pattern.next() {
             Some('%') => {
                 retry = Some((pattern.clone(), text.clone()));
@@ -179,10 +184,6 @@ fn regexp(call: &Call<'_>) -> Result<Value> {
 
 fn locate(call: &Call<'_>) -> Result<Value> {
     let (text, wanted, first) = (call.text(0)?, call.text(1)?, call.integer(2)?);
-    check_product(
-        text.len(),
-        wanted.len().saturating_mul(wanted.len()).saturating_mul(8),
-    )?;
     let is_plain = |text: &str| text.bytes().all(|it| (b' '..=b'~').contains(&it));
     let (is_caseless, are_plain) = (
         call.types[0].traits.is_caseless,
@@ -193,10 +194,14 @@ fn locate(call: &Call<'_>) -> Result<Value> {
         true if are_plain => (rest.get(..wanted.len())).is_some_and(|it| it.eq_ignore_ascii_case(wanted)),
         true => {
             let ends = rest.char_indices().map(|(at, letter)| at + letter.len_utf8());
-            (ends.take(3 * wanted.len())).any(|end| collation::compare(&rest[..end], wanted).is_eq())
+            let mut ends = ends
+                .take(3 * wanted.len())
+                .inspect(|end| orion_heap::checkpoint(8 * end));
+            ends.any(|end| collation::compare(&rest[..end], wanted).is_eq())
         }
     };
     let starts = text.char_indices().map(|it| it.0).chain(once(text.len()));
+    let starts = starts.inspect(|_| orion_heap::checkpoint(wanted.len()));
     let mut starts = (1_i64..).zip(starts).filter(|it| first > 0 && it.0 >= first);
     (starts.find(|it| is_at(&text[it.1..])).map_or(0, |it| it.0)).into_value()
 }

@@ -15,9 +15,11 @@
 
 mod ddl;
 mod events;
+mod inherited;
 mod log;
 mod switch;
 
+pub use inherited::may_have_change_feed;
 pub(super) use switch::{DEFINITION, QUERY, Switch, TABLE, changes_the_log};
 
 use super::connection::Connection;

@@ -107,5 +107,5 @@ fn collect(rows: impl Iterator<Item = rusqlite::Result<Value>>) -> rusqlite::Res
         }
         keys.push(key);
     }
-    Ok(held.with(keys.into_iter()))
+    Ok(crate::vfs::holding(held, keys.into_iter()))
 }

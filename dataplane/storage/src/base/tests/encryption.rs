@@ -54,6 +54,26 @@ async fn a_key_that_cannot_be_fetched_is_no_damage() {
 }
 
 #[tokio::test]
+async fn a_plain_block_is_damage_if_the_database_was_always_encrypted() {
+    let store = Store::memory();
+    for coverage in [Coverage::Later, Coverage::All] {
+        let (id, without_key) = (DatabaseId::random(), Bases::new(store.clone(), options()));
+        let at = written(without_key.writer(id, EPOCH).await.expect("open"), 7, 20).await;
+        node(&store)
+            .await
+            .keys()
+            .create(id, coverage)
+            .await
+            .expect("a key");
+        let read = node(&store).await.page(&at, no(1)).await;
+        assert_eq!(
+            read.err().map(|it| it.kind()),
+            (coverage == Coverage::All).then_some(Kind::Corrupt)
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_branch_keeps_the_key_of_its_purged_parent_until_it_goes() {
     let store = Store::memory();
     let bases = node(&store).await;

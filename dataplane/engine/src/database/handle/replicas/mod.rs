@@ -106,6 +106,7 @@ impl Database {
         }
         self.wait_for_policy(&options).await?;
         self.check_reads(&options)?;
+        self.check_rate(&options, false)?;
         options.check_all_tables(&[orion_api::permissions::Action::DataRead])?;
         let snapshot = self.durable_snapshot(&options).await?;
         self.check_served()?;

@@ -105,6 +105,7 @@ pub(super) async fn serve<D: Databases>(
     client: Client<D>,
     subprotocol: Subprotocol,
 ) {
+    let _connected = orion_core::traffic::WEBSOCKET.connect();
     let (input, output) = tokio::io::split(upgraded.io);
     let mut reader = Some(Reader::new(input, &upgraded.unread, subprotocol.encoding));
     drop(upgraded.unread);
@@ -238,6 +239,7 @@ impl<D: Databases> Session<D> {
                 return Err(Closing::protocol("the first message must be hello"));
             }
             Received::Message(ClientMessage::Request { request_id, request }, cost) => {
+                orion_core::traffic::WEBSOCKET.request();
                 self.unanswered += 1;
                 self.dispatch(request_id, request, cost);
             }

@@ -273,6 +273,9 @@ impl<D: Databases> Session<D> {
     ) {
         let (encoding, request_id) = (self.subprotocol.encoding, ticket.request_id);
         let is_large = results.as_ref().is_some_and(|reservation| !reservation.is_free());
+        if result.is_err() {
+            orion_core::traffic::WEBSOCKET.error();
+        }
         let encode = || encoding.server_message(ServerMessage::Response { request_id, result });
         let message = contention::block_in_place_if(is_large, encode);
         if let Some(reservation) = &mut results {

@@ -1,9 +1,8 @@
-//! Hierarchical quotas for SQLite's heap, and for the size and number of temporary files.
+//! Hierarchical quotas for the heap, and for the size and number of temporary files.
 //!
 //! A [`Quota`] is a counter with a limit. Usage also counts against its parents, so that one charge covers
 //! the connection, the database and the node.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -23,6 +22,11 @@ impl Quota {
             used: AtomicU64::new(0),
             parent,
         })
+    }
+
+    /// A quota below `parent` with half of its limit.
+    pub fn half_of(parent: &Arc<Quota>) -> Arc<Quota> {
+        Quota::new(parent.limit / 2, Some(Arc::clone(parent)))
     }
 
     /// The limit.
@@ -59,18 +63,4 @@ impl Quota {
             parent.shrink(bytes);
         }
     }
-}
-
-/// Where the temporary files of a connection go.
-#[derive(Clone, Debug)]
-pub struct TempSpace {
-    /// A local directory; files have no name in it.
-    pub directory: PathBuf,
-    /// The connection's quota.
-    pub quota: Arc<Quota>,
-    /// The quota for the number of files. Each takes a descriptor, and one statement can have thousands of
-    /// sorters.
-    pub files: Arc<Quota>,
-    /// Whether the files are encrypted.
-    pub is_encrypted: bool,
 }
