@@ -277,3 +277,39 @@ tests:
   - expr: *firing
     eval_time: 30m
     exp_samples: [{labels: '{alertname="OrionObjectsUnhealthy", job="bad"}', value: 1}]
+
+- interval: 1m
+  input_series:
+  - {series: 'orion_webhooks_stopped{job="bad"}', values: 1+0x40}
+  - {series: 'orion_webhooks_stopped{job="good"}', values: 0+0x28 1 1 0+0x9}
+  promql_expr_test:
+  - expr: *firing
+    eval_time: 30m
+    exp_samples: [{labels: '{alertname="OrionWebhookStopped", job="bad"}', value: 1}]
+
+- interval: 1m
+  input_series:
+  - {series: 'orion_webhook_lag_milliseconds{job="bad"}', values: 0+60000x40}
+  - {series: 'orion_webhook_lag_milliseconds{job="good"}', values: 30000+0x40}
+  promql_expr_test:
+  - expr: *firing
+    eval_time: 30m
+    exp_samples: [{labels: '{alertname="OrionWebhookLagging", job="bad"}', value: 1}]
+
+- interval: 1m
+  input_series:
+  - {series: 'orion_saga_age_milliseconds{job="bad"}', values: 0+60000x40}
+  - {series: 'orion_saga_age_milliseconds{job="good"}', values: 2000+0x40}
+  promql_expr_test:
+  - expr: *firing
+    eval_time: 30m
+    exp_samples: [{labels: '{alertname="OrionSagaStuck", job="bad"}', value: 1}]
+
+- interval: 1m
+  input_series:
+  - {series: 'orion_schedules_failing{job="bad"}', values: 1+0x40}
+  - {series: 'orion_schedules_failing{job="good"}', values: 0+0x25 1+0x5 0+0x9}
+  promql_expr_test:
+  - expr: *firing
+    eval_time: 30m
+    exp_samples: [{labels: '{alertname="OrionScheduleFailing", job="bad"}', value: 1}]

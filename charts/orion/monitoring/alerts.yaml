@@ -207,6 +207,40 @@ groups:
       summary: The node {{ $labels.instance }} could not write events to its audit log.
       runbook_url: docs/operate/alert-runbook.md#orionauditeventslost
 
+- name: orion-actions
+  rules:
+  - alert: OrionWebhookStopped
+    expr: sum by (namespace, job) (orion_webhooks_stopped) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $value }} webhooks of {{ $labels.job }} have stopped.'
+      runbook_url: docs/operate/alert-runbook.md#orionwebhookstopped
+
+  - alert: OrionWebhookLagging
+    expr: max by (namespace, job) (orion_webhook_lag_milliseconds) > 600000
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: 'A webhook of {{ $labels.job }} is more than ten minutes behind.'
+      runbook_url: docs/operate/alert-runbook.md#orionwebhooklagging
+
+  - alert: OrionSagaStuck
+    expr: max by (namespace, job) (orion_saga_age_milliseconds) > 900000
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: 'A saga of {{ $labels.job }} has run for more than 15 minutes.'
+      runbook_url: docs/operate/alert-runbook.md#orionsagastuck
+
+  - alert: OrionScheduleFailing
+    expr: sum by (namespace, job) (orion_schedules_failing) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: 'The last run of {{ $value }} schedules of {{ $labels.job }} has failed.'
+      runbook_url: docs/operate/alert-runbook.md#orionschedulefailing
+
 - name: orion-operator
   rules:
   - alert: OrionOperatorDown
