@@ -35,6 +35,7 @@ test: tools ## The short tier, which CI runs; installs what it needs from the pa
 	$(CARGO_TEST)
 	$(CLIENT_TESTS)
 	$(TEST_BINARY) tests/console/run
+	$(TEST_BINARY) tests/limits/run test_guards.py
 	$(TEST_BINARY) tests/packaging/run
 
 test-long: tools ## Every test with its full number of cases, the store emulators and all e2e scenarios
@@ -44,6 +45,7 @@ test-long: tools ## Every test with its full number of cases, the store emulator
 	$(TEST_BINARY) tests/packaging/run
 	ORION_TEST_KUBERNETES=$(OLDEST_KUBERNETES) $(CARGO_TEST) --test admission
 	tests/packaging/cargo-install
+	$(TEST_BINARY) tests/limits/run
 	$(TEST_BINARY) tests/postgres/run
 	$(TEST_BINARY) tests/mysql/run
 	$(TEST_BINARY) tests/functions/run
