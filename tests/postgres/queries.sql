@@ -61,6 +61,11 @@ SELECT json_agg(p ORDER BY item, n) FROM part p;
 SELECT json_object_agg(id, name ORDER BY id) FROM item;
 SELECT e.* FROM item, jsonb_each(doc) e WHERE id = 1;
 SELECT value FROM jsonb_array_elements_text('[1, "a", null]');
+SELECT jsonb_agg(e), array_agg(e::text), count(to_jsonb(e)) FROM jsonb_array_elements('[1, {"a": 2}]') e;
+SELECT e, e->>'a', e.value FROM jsonb_array_elements('[{"a": 1}, {"a": 2}]') e WHERE e->>'a' <> '2';
+SELECT jsonb_agg(t) FROM jsonb_array_elements_text('["a", "b"]') t(x) WHERE t = 'a';
+SELECT to_jsonb(e) FROM jsonb_array_elements('[1]') WITH ORDINALITY e;
+SELECT '[1, 2]'::jsonb->-1, '[1, 2]'::jsonb->>-2;
 
 -- Sets and recursion
 SELECT * FROM generate_series(1, 10, 4);

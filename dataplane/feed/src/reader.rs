@@ -19,6 +19,10 @@ const PAGE: &str =
 
 const LAST_ROW: &str = "(SELECT max(id) FROM _orion_changes)";
 
+/// The row without events with which a feed begins, until it expires. In a template's copy its id is not 0.
+const BEGINNING: &str =
+    "(SELECT id FROM (SELECT id, events FROM _orion_changes ORDER BY id LIMIT 1) WHERE length(events) = 0)";
+
 /// The last row of the oldest transaction, whose first rows may have expired.
 const END_OF_OLDEST: &str = "(SELECT id - 1 FROM _orion_changes \
     WHERE txn > (SELECT txn FROM _orion_changes ORDER BY id LIMIT 1) ORDER BY id LIMIT 1)";
@@ -113,7 +117,7 @@ impl Reader {
     ) -> Result<Reader, HttpError> {
         let position = match start {
             Start::After(position) => position,
-            Start::Beginning => end_of_row(&*source, "0").await?,
+            Start::Beginning => end_of_row(&*source, BEGINNING).await?,
             Start::Now => end_of_row(&*source, LAST_ROW).await?,
             Start::Oldest => end_of_row(&*source, &format!("coalesce({END_OF_OLDEST}, {LAST_ROW})")).await?,
         };

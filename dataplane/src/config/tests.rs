@@ -121,6 +121,8 @@ fn every_commented_key_of_the_template_is_known() {
             Some(rest) if rest.starts_with("tls:") => String::new(),
             Some("ca: /etc/orion/ca.pem" | "signing_key_file: /etc/orion/server.key") => String::new(),
             Some("key_file: /etc/orion/root.key") => String::new(),
+            // Only one of `ca_file` and `ca_bundle` may be set, and both need a certificate.
+            Some(rest) if rest.starts_with("ca_") => String::new(),
             // The template's store is a directory.
             Some(rest) if rest.starts_with("sse") => String::new(),
             // `# key: value` is an example of a key; a sentence has a space before its colon.

@@ -108,7 +108,24 @@ fn postgres_tokens(text: &str) -> Result<Vec<TokenWithSpan>> {
         .tokenize_with_location_into_buf_with_mapper(&mut tokens, counted)
         .map_err(|error| syntax(error.into()))?;
     strengthen_locks(&mut tokens);
-    Ok(tokens)
+    Ok(split_signs(tokens))
+}
+
+/// Reads `j->-1` as `j -> -1`. The tokenizer takes the sign for a part of the operator.
+fn split_signs(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let arrow = |token: &TokenWithSpan| match &token.token {
+        Token::CustomBinaryOperator(text) if text == "->-" => Some(Token::Arrow),
+        Token::CustomBinaryOperator(text) if text == "->>-" => Some(Token::LongArrow),
+        _ => None,
+    };
+    if tokens.iter().all(|token| arrow(token).is_none()) {
+        return tokens;
+    }
+    let split = |token: TokenWithSpan| match arrow(&token) {
+        Some(arrow) => [arrow, Token::Minus].map(|it| Some(TokenWithSpan::new(it, token.span))),
+        None => [Some(token), None],
+    };
+    tokens.into_iter().flat_map(split).flatten().collect()
 }
 
 /// Turns FOR NO KEY UPDATE and FOR KEY SHARE, which the parser lacks, into FOR UPDATE and FOR SHARE.

@@ -130,7 +130,8 @@ async fn a_database_sees_only_its_own_rows_of_the_views() {
             "database_placement",
             "database_usage",
             "idempotency_metrics",
-            "query_stats"
+            "query_stats",
+            "server_usage"
         ]
     );
     let counters =

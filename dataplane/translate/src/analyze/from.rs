@@ -341,7 +341,11 @@ impl Analyzer<'_> {
                 Typed::new(format!("({alias}.key + 1)"), Base::Int8.ty()),
             )
         }));
-        Ok((format!("{sql} AS {alias}"), relation(name, columns)))
+        let relation = Relation {
+            is_value: columns.len() == 1,
+            ..relation(name, columns)
+        };
+        Ok((format!("{sql} AS {alias}"), relation))
     }
 
     /// The call of one of SQLite's table functions, and its columns.

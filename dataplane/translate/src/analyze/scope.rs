@@ -43,6 +43,8 @@ pub(super) struct Relation {
     pub rowid: Option<String>,
     /// Set once an outer join can make it NULL: the SQL of a column that is NULL only then, if it has one.
     pub witness: Option<Option<String>>,
+    /// It is a function with one column, so its name stands for that value and not for a record.
+    pub is_value: bool,
 }
 
 /// A use of a column outside of an aggregate and of a grouped expression.
@@ -187,7 +189,12 @@ impl Analyzer<'_> {
             Some(_) if self.is_mysql() => Err(missing()),
             Some(table) => Err(no_relation(table)),
             None if self.is_mysql() => Err(missing()),
-            None => self.whole_row(name).map_err(|_| missing()),
+            None => {
+                let relation = self.scopes.iter().rev().find_map(|scope| scope.relation(name));
+                let is_value = relation.is_some_and(|it| it.is_value);
+                let mut row = self.whole_row(name).map_err(|_| missing())?;
+                Ok(if is_value { row.fields.remove(0).value } else { row })
+            }
         }
     }
 
@@ -234,6 +241,7 @@ impl Analyzer<'_> {
             table: Some(table.name.clone()),
             rowid: table.view.is_none().then(|| format!("{prefix}rowid")),
             witness: None,
+            is_value: false,
         }
     }
 }
