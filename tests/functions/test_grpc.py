@@ -55,7 +55,7 @@ def status(action):
 
 
 def test_the_servers_descriptors_are_those_of_the_proto_file(generated):
-    assert (ROOT / "dataplane/grpc/src/orion.binpb").read_bytes() == (generated / "orion.binpb").read_bytes()
+    assert (ROOT / "dataplane/protocols/grpc/src/orion.binpb").read_bytes() == (generated / "orion.binpb").read_bytes()
 
 
 def test_statements_batches_and_changes(client):

@@ -244,7 +244,7 @@ const HEADERS: [[&str; 2]; 16] = [
 
 /// The string literals that directly follow `prefix` in the source of the routes.
 fn literals_after(prefix: &str) -> Vec<String> {
-    let files = std::fs::read_dir(at_root("dataplane/http/src/http")).expect("the source");
+    let files = std::fs::read_dir(at_root("dataplane/protocols/http/src/http")).expect("the source");
     let sources = files.filter_map(|file| std::fs::read_to_string(file.ok()?.path()).ok());
     let sources = sources.map(|source| {
         source
@@ -275,7 +275,7 @@ fn routes() -> String {
 }
 
 fn bucket_routes() -> String {
-    let source = read("dataplane/buckets/src/routes/mod.rs");
+    let source = read("dataplane/services/buckets/src/routes/mod.rs");
     for route in source.split(".route(").skip(1) {
         let path = route
             .split('"')

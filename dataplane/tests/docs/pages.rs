@@ -87,7 +87,7 @@ async fn the_metrics_reference_is_current() {
     let table = reference::metrics(&scrape().await);
     server.stop().await;
 
-    for file in std::fs::read_dir(at_root("dataplane/src/metrics")).expect("the source") {
+    for file in std::fs::read_dir(at_root("dataplane/server/metrics")).expect("the source") {
         let source = std::fs::read_to_string(file.expect("a file").path()).expect("text");
         let literals = source.split("\"orion_").skip(1);
         for name in literals.filter_map(|rest| rest.split(['"', '{']).next()) {

@@ -7,7 +7,7 @@
 //! LIMIT: etcd does not sync to disk, and the controllers have higher rate limits than in a real cluster.
 
 mod guarded;
-#[path = "../../../dataplane/core/src/port.rs"]
+#[path = "../../../dataplane/kernel/core/src/port.rs"]
 mod port;
 mod server;
 
