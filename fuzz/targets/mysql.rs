@@ -2,8 +2,8 @@
 
 #![no_main]
 
-use orion_translate::mysql::{Modes, Script, translate};
-use orion_translate::{Object, Schema};
+use orion_sql_compiler::mysql::{Modes, Script, translate};
+use orion_sql_compiler::{Object, Schema};
 use std::sync::LazyLock;
 
 /// The table of the comparison with MySQL, whose scripts are good seeds.
@@ -23,8 +23,8 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     orion_mysql::fuzzing::messages(bytes);
     if let Ok(statement) = Script::new(bytes).take() {
-        let _ = orion_translate::mysql::Command::parse(&statement.text);
-        let types = vec![Some(orion_pgtypes::mysql::Class::Text.ty()); statement.slots.len()];
+        let _ = orion_sql_compiler::mysql::Command::parse(&statement.text);
+        let types = vec![Some(orion_sql_types::mysql::Class::Text.ty()); statement.slots.len()];
         let _ = translate(&statement.text, &SCHEMA, Modes::default(), &types);
     }
 });

@@ -2,8 +2,8 @@
 
 #![no_main]
 
-use orion_pgtypes::Zone;
-use orion_translate::{Object, Schema, translate};
+use orion_sql_types::Zone;
+use orion_sql_compiler::{Object, Schema, translate};
 use std::sync::LazyLock;
 
 /// The tables of the comparison with PostgreSQL, whose scripts are good seeds.

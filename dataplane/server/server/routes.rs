@@ -164,7 +164,7 @@ impl Routes<'_> {
             false => shared.guard_admin(metrics),
         };
         let add_ons = add_ons::router(config, self.feed);
-        let add_ons = add_ons.merge(orion_platform::router(loopback.client(), self.url));
+        let add_ons = add_ons.merge(orion_turso_api::router(loopback.client(), self.url));
         let others = (shared.guard_admin(admin).merge(metrics).merge(transfers))
             .merge(self.placement.fleet_router())
             .merge(self.front_ends)

@@ -8,10 +8,10 @@ use crate::prepared::Prepared;
 use crate::rows::{self, Format, Reply};
 use crate::wire::{Fields, Wire};
 use bytes::BufMut;
-use orion_dialect::{Error, state};
-use orion_pgtypes::mysql::Class;
-use orion_translate::Column;
-use orion_translate::mysql::{Command, Script, Slot, Statement};
+use orion_sql_compiler::Column;
+use orion_sql_compiler::mysql::{Command, Script, Slot, Statement};
+use orion_sql_executor::{Error, state};
+use orion_sql_types::mysql::Class;
 use std::collections::BTreeMap;
 
 const QUIT: u64 = 1;

@@ -4,8 +4,8 @@ use crate::wire::{put_count, put_counted};
 use bytes::BufMut;
 use orion_api::Value;
 use orion_api::hrana::StatementResult;
-use orion_pgtypes::mysql::Tally;
-use orion_translate::{Counting, Number, Plan};
+use orion_sql_compiler::{Counting, Number, Plan};
+use orion_sql_types::mysql::Tally;
 
 /// Which rows of an update a client wants counted.
 #[derive(Clone, Copy, PartialEq, Eq)]

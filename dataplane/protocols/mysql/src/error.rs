@@ -2,9 +2,9 @@
 
 use crate::variables::Typed;
 use orion_api::Value;
-use orion_dialect::{Error, state};
-use orion_translate::mysql::DEFINITION;
-use orion_translate::{Assigned, Plan, Schema};
+use orion_sql_compiler::mysql::DEFINITION;
+use orion_sql_compiler::{Assigned, Plan, Schema};
+use orion_sql_executor::{Error, state};
 
 /// Messages can quote a whole statement. MySQL's own client library keeps this much.
 const MESSAGE_BYTES_MAX: usize = 511;

@@ -6,9 +6,9 @@ use crate::rows::{Format, encode};
 use crate::wire::{Fields, take};
 use bytes::BytesMut;
 use orion_core::memory_pool::{MemoryPool, Reservation};
-use orion_dialect::Memory;
-use orion_translate::Column;
-use orion_translate::mysql::{Command, Script};
+use orion_sql_compiler::Column;
+use orion_sql_compiler::mysql::{Command, Script};
+use orion_sql_executor::Memory;
 
 const BYTES_MAX: usize = 1 << 16;
 

@@ -11,7 +11,7 @@ use crate::rows::UTF8;
 use crate::variables::VERSION;
 use crate::wire::{Fields, Wire};
 use bytes::{BufMut, Bytes};
-use orion_dialect::{Error, state};
+use orion_sql_executor::{Error, state};
 
 pub(crate) const FOUND_ROWS: u32 = 1 << 1;
 const CONNECT_WITH_DB: u32 = 1 << 3;

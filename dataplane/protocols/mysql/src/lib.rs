@@ -1,10 +1,10 @@
-//! MySQL's wire protocol for Orion's databases. The SQL is in MySQL's dialect, which `orion-translate` types.
+//! MySQL's wire protocol for Orion's databases. The SQL is in MySQL's dialect, which `orion-sql-compiler` types.
 //!
 //! - `wire` reads and writes packets, and `handshake` negotiates TLS and logs the client in.
 //! - `connection` handles the commands, and `prepared` holds prepared statements and decodes their
 //!   parameters.
 //! - `executor` keeps the transaction state and the `variables`, and runs statements on a stream of
-//!   `orion-dialect`.
+//!   `orion-sql-executor`.
 //! - `rows` encodes results, `counts` computes what an OK packet reports, and `error` has MySQL's error
 //!   numbers.
 //!
@@ -23,11 +23,11 @@ mod variables;
 mod wire;
 
 use futures::future::BoxFuture;
-use orion_dialect::{Caches, Error, state};
 use orion_listener::{Protocol, Socket};
 use orion_session::Gateway;
 use orion_session::cancel::Registry;
-use orion_translate::Schema;
+use orion_sql_compiler::Schema;
+use orion_sql_executor::{Caches, Error, state};
 use std::sync::Arc;
 use wire::Wire;
 

@@ -7,10 +7,10 @@ use crate::variables::Typed;
 use crate::wire::Fields;
 use bytes::Bytes;
 use orion_api::Value;
-use orion_dialect::{Charge, Error, Memory, state};
-use orion_pgtypes::Raw;
-use orion_pgtypes::mysql::{Class, Strictness, convert};
-use orion_translate::mysql::{Command, Slot, Statement};
+use orion_sql_compiler::mysql::{Command, Slot, Statement};
+use orion_sql_executor::{Charge, Error, Memory, state};
+use orion_sql_types::Raw;
+use orion_sql_types::mysql::{Class, Strictness, convert};
 use std::collections::BTreeMap;
 
 /// The approximate size of a statement or of a piece of long data, without its text.

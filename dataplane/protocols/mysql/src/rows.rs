@@ -7,11 +7,11 @@ use bytes::BufMut;
 use chrono::Datelike;
 use orion_api::Value;
 use orion_core::memory_pool::Reservation;
-use orion_dialect::{Error, Translation, state};
-use orion_pgtypes::mysql::{self, Class, Name};
-use orion_pgtypes::{Base, Local, raw};
 use orion_session::MoreRows;
-use orion_translate::Column;
+use orion_sql_compiler::Column;
+use orion_sql_executor::{Error, Translation, state};
+use orion_sql_types::mysql::{self, Class, Name};
+use orion_sql_types::{Base, Local, raw};
 use std::sync::Arc;
 
 /// The ids of `utf8mb4_0900_ai_ci` and of `binary`.
@@ -231,7 +231,7 @@ pub(crate) fn encode(
         out.put_bytes(0, 1 + (columns.len() + 2).div_ceil(8));
     }
     for (index, (value, column)) in row.iter().zip(columns).enumerate() {
-        let named = |error: orion_pgtypes::Error| {
+        let named = |error: orion_sql_types::Error| {
             Error::new(
                 error.state,
                 format!("column '{}': {}", column.name, error.message),
@@ -247,7 +247,7 @@ pub(crate) fn encode(
     Ok(())
 }
 
-fn encode_binary(value: &Value, column: &Column, out: &mut Vec<u8>) -> orion_pgtypes::Result<()> {
+fn encode_binary(value: &Value, column: &Column, out: &mut Vec<u8>) -> orion_sql_types::Result<()> {
     let (ty, code) = (column.ty, type_of(column).0);
     match (code, value) {
         (_, Value::Integer(integer)) if let Some(bytes) = code::integer_bytes(code) => {
@@ -258,7 +258,7 @@ fn encode_binary(value: &Value, column: &Column, out: &mut Vec<u8>) -> orion_pgt
                     "the stored value {integer} does not fit {}",
                     ty.mysql_definition()
                 );
-                return Err(orion_pgtypes::Error::new(state::COLUMN_OUT_OF_RANGE, message));
+                return Err(orion_sql_types::Error::new(state::COLUMN_OUT_OF_RANGE, message));
             }
             out.put_int_le(*integer, bytes);
         }

@@ -4,10 +4,10 @@
 
 use crate::error::own;
 use orion_api::Value;
-use orion_dialect::{Charge, Error, Memory};
-use orion_pgtypes::mysql::Class;
-use orion_pgtypes::{Base, Type};
-use orion_translate::mysql::{Modes, string};
+use orion_sql_compiler::mysql::{Modes, string};
+use orion_sql_executor::{Charge, Error, Memory};
+use orion_sql_types::mysql::Class;
+use orion_sql_types::{Base, Type};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

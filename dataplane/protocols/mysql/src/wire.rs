@@ -2,8 +2,8 @@
 
 use crate::error;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use orion_dialect::{Error, state};
 use orion_listener::{Ended, Socket};
+use orion_sql_executor::{Error, state};
 
 /// The length and the sequence number.
 const HEADER_BYTES: usize = 4;

@@ -7,7 +7,7 @@ use crate::sql::{Command, Script};
 use crate::wire::Wire;
 use crate::{copy, rows};
 use orion_core::traffic;
-use orion_dialect::Memory;
+use orion_sql_executor::Memory;
 use pgwire::messages::PgWireFrontendMessage as Received;
 use pgwire::messages::data::ParameterDescription;
 use pgwire::messages::extendedquery::{

@@ -1,9 +1,9 @@
 //! Errors as PostgreSQL's clients get them.
 
-use orion_translate::Schema;
+use orion_sql_compiler::Schema;
 use pgwire::error::PgWireError;
 
-pub(crate) use orion_dialect::{Error, state};
+pub(crate) use orion_sql_executor::{Error, state};
 
 /// Messages can quote a whole statement, so they are cut at this length.
 const MESSAGE_BYTES_MAX: usize = 4 << 10;

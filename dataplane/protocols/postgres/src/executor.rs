@@ -15,7 +15,7 @@ use crate::typed::{Belief, Call, Cursors};
 use crate::values::Kind;
 use orion_api::Value;
 use orion_api::hrana::Statement;
-use orion_dialect::{Options, Savepoint, Stream, now_micros};
+use orion_sql_executor::{Options, Savepoint, Stream, now_micros};
 use pgwire::messages::response::TransactionStatus;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,7 +53,7 @@ pub(crate) struct Executor {
 #[derive(Default)]
 struct Transaction {
     is_explicit: bool,
-    sqlite: orion_dialect::Transaction,
+    sqlite: orion_sql_executor::Transaction,
     /// Whether SQLite was told to take the write lock.
     has_write_lock: bool,
     has_savepoints: bool,
@@ -144,7 +144,7 @@ impl Executor {
             ));
         }
         let plan = &Box::pin(self.translate_now(call.text, call.declared)).await?.plan;
-        if plan.tag != "SELECT" || plan.effect == orion_translate::Effect::Writes {
+        if plan.tag != "SELECT" || plan.effect == orion_sql_compiler::Effect::Writes {
             return Err(Error::syntax("a cursor needs a SELECT or VALUES"));
         }
         let output = Box::pin(self.run_typed(
@@ -390,9 +390,9 @@ impl Executor {
         };
         let declared: Vec<_> = parameters
             .iter()
-            .map(|kind| orion_pgtypes::Type::of_oid(kind.as_ref()?.info().oid))
+            .map(|kind| orion_sql_types::Type::of_oid(kind.as_ref()?.info().oid))
             .collect();
-        let translation = self.translate(text, &orion_pgtypes::Zone::default(), &declared);
+        let translation = self.translate(text, &orion_sql_types::Zone::default(), &declared);
         let Some(plan) = translation
             .as_ref()
             .ok()

@@ -3,8 +3,8 @@
 use crate::sql::Script;
 use crate::{Dialect, copy, wire};
 use bytes::BytesMut;
-use orion_pgtypes::{Type, Zone, binary, raw, text};
-use orion_translate::Schema;
+use orion_sql_compiler::Schema;
+use orion_sql_types::{Type, Zone, binary, raw, text};
 use pgwire::messages::{DecodeContext, PgWireFrontendMessage as Received};
 
 const BYTES_MAX: usize = 1 << 16;
@@ -35,7 +35,7 @@ fn statements(text: &str) {
 
 fn value(bytes: &[u8]) {
     let utc = Zone::default();
-    for ty in Type::all().filter(|ty| ty.shape != orion_pgtypes::Shape::Vector) {
+    for ty in Type::all().filter(|ty| ty.shape != orion_sql_types::Shape::Vector) {
         let as_text = std::str::from_utf8(bytes)
             .ok()
             .and_then(|text| text::input(text, ty, &utc).ok());
@@ -51,7 +51,8 @@ fn value(bytes: &[u8]) {
 fn rows(data: &[u8]) {
     for options in ["", "CSV HEADER", "CSV ESCAPE '\\'", "BINARY"] {
         let sql = format!("COPY (SELECT 1, 2) TO STDOUT {options}");
-        let plan = orion_translate::translate(&sql, &Schema::new(&[]), &Zone::default(), &[]).expect("valid");
+        let plan =
+            orion_sql_compiler::translate(&sql, &Schema::new(&[]), &Zone::default(), &[]).expect("valid");
         let read = |message_bytes: usize| {
             let (mut rows, mut all) = (
                 copy::Rows::new(plan.copy.as_ref()?, &plan.columns, BYTES_MAX),

@@ -5,7 +5,7 @@
 //! - `sql` classifies a statement. In SQLite's dialect it also translates the PostgreSQL syntax that drivers
 //!   generate, and infers types. `typed` runs PostgreSQL's dialect, and `copy` its COPY.
 //! - `executor` keeps the transaction state and the `settings`. It runs statements on a stream of
-//!   `orion-dialect`.
+//!   `orion-sql-executor`.
 //! - `advisory` has the connection's advisory locks, and `channels` its LISTEN and NOTIFY.
 //! - `values` converts values, `rows` describes and encodes results, and `catalog` emulates `pg_catalog` in
 //!   SQLite's dialect.

@@ -17,7 +17,7 @@ use crate::typed::{Call, Translation};
 use crate::values::{self, Format, Kind, ParameterType};
 use bytes::Bytes;
 use orion_api::Value;
-use orion_dialect::{Charge, Memory};
+use orion_sql_executor::{Charge, Memory};
 use parking_lot::Mutex;
 use pgwire::messages::extendedquery::{Bind, Parse};
 use postgres_types::Type;
@@ -36,7 +36,7 @@ pub(crate) struct Prepared {
     /// For each parameter, the type that the client gave it.
     declared: Vec<Option<Type>>,
     /// In PostgreSQL's dialect, the types of all parameters, once the client may have seen them.
-    settled: OnceLock<Vec<Option<orion_pgtypes::Type>>>,
+    settled: OnceLock<Vec<Option<orion_sql_types::Type>>>,
     description: OnceLock<Description>,
     /// Set once the client relies on the described types of the parameters.
     announced: OnceLock<()>,
@@ -118,11 +118,11 @@ impl Prepared {
     }
 
     /// The types that the client has declared or has been told, in PostgreSQL's dialect.
-    fn typed_parameters(&self) -> Result<Cow<'_, [Option<orion_pgtypes::Type>]>, Error> {
+    fn typed_parameters(&self) -> Result<Cow<'_, [Option<orion_sql_types::Type>]>, Error> {
         let typed = |declared: &Type| {
             let unsupported =
                 || Error::unsupported(format!("a parameter of type {declared} is not supported"));
-            orion_pgtypes::Type::of_oid(declared.oid()).ok_or_else(unsupported)
+            orion_sql_types::Type::of_oid(declared.oid()).ok_or_else(unsupported)
         };
         match self.settled.get() {
             Some(settled) => Ok(settled.into()),

@@ -14,8 +14,8 @@ use bytes::{BufMut, BytesMut};
 use orion_api::Value;
 use orion_api::hrana::{self, StatementResult};
 use orion_core::memory_pool::Reservation;
-use orion_pgtypes::{Type, Zone, binary, raw, text};
 use orion_session::MoreRows;
+use orion_sql_types::{Type, Zone, binary, raw, text};
 use pgwire::messages::data::{DataRow, FieldDescription, NoData, RowDescription};
 use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, NoticeResponse};
@@ -34,7 +34,7 @@ pub(crate) struct Column {
 }
 
 impl Column {
-    pub fn typed(column: &orion_translate::Column) -> Column {
+    pub fn typed(column: &orion_sql_compiler::Column) -> Column {
         let source = hrana::Column {
             name: None,
             decltype: None,
@@ -318,7 +318,7 @@ impl Output {
 
 fn encode_typed(
     row: &[Value],
-    columns: &[orion_translate::Column],
+    columns: &[orion_sql_compiler::Column],
     formats: &[i16],
     zone: &Zone,
     out: &mut BytesMut,
@@ -326,7 +326,7 @@ fn encode_typed(
     out.clear();
     let mut bytes = Vec::new();
     for (index, (value, column)) in row.iter().zip(columns).enumerate() {
-        let named = |error: orion_pgtypes::Error| {
+        let named = |error: orion_sql_types::Error| {
             Error::new(
                 error.state,
                 format!("column \"{}\": {}", column.name, error.message),

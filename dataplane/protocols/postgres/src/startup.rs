@@ -8,9 +8,9 @@ use crate::error::{Error, state};
 use crate::executor::Executor;
 use crate::settings::Settings;
 use crate::wire::Wire;
-use orion_dialect::{Belief, Stream};
 use orion_session::cancel::Registry;
 use orion_session::{Gateway, Login, Session};
+use orion_sql_executor::{Belief, Stream};
 use pgwire::messages::response::{GssEncResponse, SslResponse};
 use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, SecretKey, Startup,
@@ -83,7 +83,7 @@ pub(crate) async fn log_in(wire: &mut Wire, startup: Startup, server: &Server) -
 
     let registration = server.registry.register();
     let (pid, secret) = registration.key;
-    let limits = orion_dialect::Limits::new(session.work_limits().await);
+    let limits = orion_sql_executor::Limits::new(session.work_limits().await);
     let belief = Belief::new(Arc::clone(&server.caches), &database, limits);
     let settings = Settings::new(user, database, pid, server.dialect, parameters)?;
     wire.put(&BackendKeyData::new(pid, SecretKey::I32(secret)))?;

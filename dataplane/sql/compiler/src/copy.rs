@@ -5,7 +5,7 @@ use crate::reader::{self, Reader};
 use crate::schema::{Rule, no_column};
 use crate::sql::{list, names};
 use crate::{Column, Schema};
-use orion_pgtypes::{Error, Result, state, text};
+use orion_sql_types::{Error, Result, state, text};
 
 /// The format of the data of a COPY.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +77,7 @@ pub(crate) fn translate(
                 names(&columns)
             );
             // The client should learn of a mistake before it sends the data.
-            crate::translate(&text, schema, &orion_pgtypes::Zone::default(), &[])?;
+            crate::translate(&text, schema, &orion_sql_types::Zone::default(), &[])?;
             insert = Some(text);
         } else {
             let rows = reader::read(&format!("SELECT {} FROM {name}", names(&columns)), |it| {

@@ -5,7 +5,7 @@
 //! sees.
 
 use crate::reader::too_complex;
-use orion_pgtypes::Result;
+use orion_sql_types::Result;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 

@@ -11,7 +11,7 @@
 //!
 //! A caller limits the memory and the time of a translation with `orion-heap`.
 //!
-//! The crate does no I/O. The values and functions that a [`Plan`] uses are those of `orion-pgtypes`.
+//! The crate does no I/O. The values and functions that a [`Plan`] uses are those of `orion-sql-types`.
 
 mod analyze;
 mod catalog;

@@ -1,7 +1,7 @@
 //! The result of a translation.
 
 use crate::Copy;
-use orion_pgtypes::{Type, Value};
+use orion_sql_types::{Type, Value};
 use std::sync::Arc;
 
 /// How to run a statement on the schema that it was translated for.
@@ -61,7 +61,7 @@ pub enum Assigned {
 }
 
 /// How MySQL counts the rows of a write. From `Update` on, the write is the second of three steps, and the
-/// last one returns its [`Tally`](orion_pgtypes::mysql::Tally).
+/// last one returns its [`Tally`](orion_sql_types::mysql::Tally).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Counting {
     /// It changes the schema, or nothing.

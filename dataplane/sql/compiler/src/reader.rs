@@ -4,8 +4,8 @@
 //! parser, so that an option which we do not know is refused and cannot be overlooked.
 
 use crate::{Dialect, depth, grammar, mysql};
-use orion_pgtypes::text::NAME_BYTES_MAX;
-use orion_pgtypes::{Error, Result, Type, state};
+use orion_sql_types::text::NAME_BYTES_MAX;
+use orion_sql_types::{Error, Result, Type, state};
 use sqlparser::ast::{DataType, Expr, Ident, ObjectName, Query};
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::keywords::Keyword;
@@ -182,7 +182,7 @@ pub(crate) fn renamed(source: &str, old: &str, new: &str) -> String {
             Token::Word(word)
                 if is_column && name_of(&word.to_ident(sqlparser::tokenizer::Span::empty())) == old =>
             {
-                orion_pgtypes::functions::quote_identifier(new).into_owned()
+                orion_sql_types::functions::quote_identifier(new).into_owned()
             }
             other => other.to_string(),
         }

@@ -1,6 +1,6 @@
 //! Writes the pieces of SQLite's SQL.
 
-use orion_pgtypes::{Value, text};
+use orion_sql_types::{Value, text};
 
 pub(crate) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))

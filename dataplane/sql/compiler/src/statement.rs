@@ -6,7 +6,7 @@ use crate::long_insert::LongInsert;
 use crate::reader::{self, Reader, syntax};
 use crate::sql::parameter_count;
 use crate::{Column, Dialect, Plan, Schema, Step, copy};
-use orion_pgtypes::{Base, Error, Result, Type, Zone, state};
+use orion_sql_types::{Base, Error, Result, Type, Zone, state};
 use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Statement};
 
 /// A step that only checks the schema.

@@ -1,7 +1,7 @@
 //! Tests on an in-memory SQLite. `tests/postgres` compares the answers with those of a real PostgreSQL.
 
 use crate::{Argument, Object, Plan, Schema, translate};
-use orion_pgtypes::{Error, Raw, Result, Zone, state, text};
+use orion_sql_types::{Error, Raw, Result, Zone, state, text};
 use rusqlite::{Connection, params_from_iter};
 
 struct Database(Connection);
@@ -10,7 +10,7 @@ impl Database {
     /// `definitions` is in SQLite's dialect.
     fn new(definitions: &str) -> Database {
         let connection = Connection::open_in_memory().expect("opens");
-        orion_pgtypes::install(&connection).expect("installs");
+        orion_sql_types::install(&connection).expect("installs");
         connection.execute_batch(definitions).expect("valid");
         Database(connection)
     }
@@ -302,7 +302,7 @@ impl rusqlite::functions::WindowAggregate<(), i64> for Uncalled {
 
 #[test]
 fn every_function_can_be_called_with_the_types_of_its_signature() {
-    use orion_pgtypes::signature::Pattern;
+    use orion_sql_types::signature::Pattern;
     let shop = shop();
     for (name, function) in orion_functions::functions() {
         for count in function.arguments.clone().map(|count| count as i32) {

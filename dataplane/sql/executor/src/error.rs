@@ -3,7 +3,7 @@
 use orion_api::{Code, Kind, hrana};
 use orion_listener::Ended;
 
-pub use orion_pgtypes::state;
+pub use orion_sql_types::state;
 
 const OUTDATED: &str = "the schema kept changing while the statement began; run it again";
 
@@ -79,8 +79,8 @@ impl Error {
     }
 }
 
-impl From<orion_pgtypes::Error> for Error {
-    fn from(error: orion_pgtypes::Error) -> Error {
+impl From<orion_sql_types::Error> for Error {
+    fn from(error: orion_sql_types::Error) -> Error {
         Error::new(error.state, error.message)
     }
 }
@@ -103,7 +103,7 @@ impl From<hrana::Error> for Error {
         orion_session::replace_http_advice(&mut error, advice);
         match &*error.code {
             "SQLITE_SCHEMA" => return Error::outdated(),
-            "SQLITE_ERROR" if let Some(error) = orion_pgtypes::Error::from_sqlite(&error.message) => {
+            "SQLITE_ERROR" if let Some(error) = orion_sql_types::Error::from_sqlite(&error.message) => {
                 return error.into();
             }
             _ => {}

@@ -1,4 +1,4 @@
-//! What the PostgreSQL and MySQL front ends share: it runs the plans of `orion-translate` on a session.
+//! What the PostgreSQL and MySQL front ends share: it runs the plans of `orion-sql-compiler` on a session.
 //!
 //! - A [`Stream`] runs statements as Hrana pipelines, so they are authorized, limited and forwarded like
 //!   those of any other client.

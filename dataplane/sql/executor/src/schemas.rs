@@ -9,8 +9,8 @@ use crate::stream::{Options, Stream};
 use orion_api::Value;
 use orion_api::hrana::Statement;
 use orion_heap::Charge;
-use orion_pgtypes::{Fingerprint, Type};
-use orion_translate::{Argument, Object, Plan, Schema};
+use orion_sql_compiler::{Argument, Object, Plan, Schema};
+use orion_sql_types::{Fingerprint, Type};
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use std::hash::{BuildHasher, RandomState};
@@ -117,7 +117,7 @@ impl<C> Belief<C> {
         text: &str,
         settings: &str,
         declared: &[Option<Type>],
-        translate: impl Fn(&Schema) -> orion_pgtypes::Result<(C, Plan)>,
+        translate: impl Fn(&Schema) -> orion_sql_types::Result<(C, Plan)>,
     ) -> Result<Arc<Translation<C>>, Error> {
         let schema = self.schema().ok_or_else(Error::outdated)?;
         let key = (&*self.database, schema.fingerprint(), settings, declared, text);

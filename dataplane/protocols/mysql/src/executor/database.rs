@@ -3,11 +3,11 @@
 use super::Client;
 use crate::Server;
 use crate::variables::Typed;
-use orion_dialect::{Belief, Error, Limits, Stream, Translation};
 use orion_session::Login;
 use orion_session::cancel::secret_of;
-use orion_translate::Column;
-use orion_translate::mysql::{self, Modes};
+use orion_sql_compiler::Column;
+use orion_sql_compiler::mysql::{self, Modes};
+use orion_sql_executor::{Belief, Error, Limits, Stream, Translation};
 use std::net::IpAddr;
 use std::sync::Arc;
 

@@ -13,11 +13,11 @@ use crate::variables::{Typed, VERSION, Variables};
 use crate::wire::Wire;
 use database::Database;
 use orion_api::Value;
-use orion_dialect::{Error, Limits, Memory, Savepoint, state};
-use orion_pgtypes::mysql::Class;
 use orion_session::cancel::secret_of;
-use orion_translate::Column;
-use orion_translate::mysql::{Command, Operand, Script, Slot, Statement};
+use orion_sql_compiler::Column;
+use orion_sql_compiler::mysql::{Command, Operand, Script, Slot, Statement};
+use orion_sql_executor::{Error, Limits, Memory, Savepoint, state};
+use orion_sql_types::mysql::Class;
 use std::net::IpAddr;
 use transaction::Transaction;
 

@@ -11,10 +11,10 @@ use crate::rows::{Columns, Reply, Rows};
 use crate::variables::{Typed, size};
 use orion_api::Value;
 use orion_api::hrana::Statement;
-use orion_dialect::{Error, Options, Savepoint, Translation, now_micros, state};
-use orion_pgtypes::timestamp_of_micros;
-use orion_translate::mysql::DEFINITION;
-use orion_translate::{Argument, Effect, Plan};
+use orion_sql_compiler::mysql::DEFINITION;
+use orion_sql_compiler::{Argument, Effect, Plan};
+use orion_sql_executor::{Error, Options, Savepoint, Translation, now_micros, state};
+use orion_sql_types::timestamp_of_micros;
 use std::sync::Arc;
 
 /// SQLite heeds this only outside a transaction. It ends with the stream.
@@ -26,7 +26,7 @@ const NAME_BYTES_MAX: usize = 256;
 
 #[derive(Clone, Default)]
 pub(super) struct Transaction {
-    sqlite: orion_dialect::Transaction,
+    sqlite: orion_sql_executor::Transaction,
     /// Whether SQLite's has begun without foreign keys.
     ignores_references: bool,
     /// The names of the savepoints, each with its number. A name that is used again moves to the new one,
@@ -40,7 +40,7 @@ fn statements(plan: &Plan, values: &[Typed]) -> Vec<Statement> {
         _ => timestamp_of_micros(now_micros()),
     });
     let arguments = Vec::from_iter(values.iter().map(|it| it.value.clone()).chain(own));
-    let statement = |it: &orion_translate::Step| {
+    let statement = |it: &orion_sql_compiler::Step| {
         Statement::new(it.sql.clone())
             .with_args(arguments.iter().take(it.arguments).cloned().collect::<Vec<_>>())
     };

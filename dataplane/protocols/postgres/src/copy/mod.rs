@@ -13,7 +13,7 @@ use crate::rows::Output;
 use crate::typed::Call;
 use crate::wire::Wire;
 use bytes::Bytes;
-use orion_translate::{Copy, CopyFormat};
+use orion_sql_compiler::{Copy, CopyFormat};
 use pgwire::messages::PgWireFrontendMessage as Received;
 use pgwire::messages::copy::{CopyData, CopyDone, CopyInResponse, CopyOutResponse};
 

@@ -3,7 +3,7 @@
 use super::SIGNATURE;
 use crate::error::{Error, state};
 use bytes::{Buf, Bytes, BytesMut};
-use orion_translate::{Column, Copy, CopyFormat};
+use orion_sql_compiler::{Column, Copy, CopyFormat};
 
 type Row = Vec<Option<Bytes>>;
 

@@ -3,8 +3,8 @@
 use super::SIGNATURE;
 use crate::error::Error;
 use orion_api::Value;
-use orion_pgtypes::{Zone, binary, raw, text};
-use orion_translate::{Column, Copy, CopyFormat};
+use orion_sql_compiler::{Column, Copy, CopyFormat};
+use orion_sql_types::{Zone, binary, raw, text};
 
 /// The characters that the text format writes as a backslash and a letter.
 pub(super) const ESCAPES: [(u8, u8); 6] = [

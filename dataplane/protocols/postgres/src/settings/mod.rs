@@ -9,7 +9,7 @@ use crate::error::{Error, state};
 use crate::sql::{Modes, SetDuration};
 use orion_api::Value;
 use orion_api::hrana::{Column, StatementResult};
-use orion_pgtypes::Zone;
+use orion_sql_types::Zone;
 use rules::{DEFAULT_ONLY, FIXED, normalized, parse_duration};
 use std::collections::BTreeMap;
 use std::sync::Arc;

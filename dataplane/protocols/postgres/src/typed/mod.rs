@@ -1,4 +1,4 @@
-//! Runs statements in PostgreSQL's dialect, which `orion-translate` turns into SQLite's.
+//! Runs statements in PostgreSQL's dialect, which `orion-sql-compiler` turns into SQLite's.
 //!
 //! A statement is translated for the schema that the connection last saw, without asking the database. If it
 //! fails before it has had an effect, and the schema turns out to be another, it is translated again.
@@ -15,14 +15,14 @@ use crate::values::Format;
 use bytes::Bytes;
 use orion_api::Value;
 use orion_api::hrana::Statement;
-use orion_dialect::now_micros;
-use orion_pgtypes::{Base, Type, Zone, binary, text, timestamp_of_micros};
-use orion_translate::{Argument, Plan};
+use orion_sql_compiler::{Argument, Plan};
+use orion_sql_executor::now_micros;
+use orion_sql_types::{Base, Type, Zone, binary, text, timestamp_of_micros};
 use std::sync::Arc;
 
-pub(crate) type Belief = orion_dialect::Belief<Arc<[Column]>>;
-pub(crate) type Caches = orion_dialect::Caches<Arc<[Column]>>;
-pub(crate) type Translation = orion_dialect::Translation<Arc<[Column]>>;
+pub(crate) type Belief = orion_sql_executor::Belief<Arc<[Column]>>;
+pub(crate) type Caches = orion_sql_executor::Caches<Arc<[Column]>>;
+pub(crate) type Translation = orion_sql_executor::Translation<Arc<[Column]>>;
 
 /// A statement with its parameters as the client sent them.
 #[derive(Clone, Copy)]
@@ -109,7 +109,7 @@ impl Executor {
         declared: &[Option<Type>],
     ) -> Result<Arc<Translation>, Error> {
         self.belief.translate(text, zone.name(), declared, |schema| {
-            let plan = orion_translate::translate(text, schema, zone, declared)?;
+            let plan = orion_sql_compiler::translate(text, schema, zone, declared)?;
             Ok((plan.columns.iter().map(Column::typed).collect(), plan))
         })
     }
@@ -149,9 +149,9 @@ impl Executor {
         let (statements, _charge) =
             (self.belief.limits()).run(bytes, || statements(plan, call, &own, &zone))?;
         let effect = match plan.effect {
-            orion_translate::Effect::Reads => Effect::Reads,
-            orion_translate::Effect::Locks => Effect::Locks,
-            orion_translate::Effect::Writes => Effect::Writes,
+            orion_sql_compiler::Effect::Reads => Effect::Reads,
+            orion_sql_compiler::Effect::Locks => Effect::Locks,
+            orion_sql_compiler::Effect::Writes => Effect::Writes,
         };
         let work = Work {
             statements,

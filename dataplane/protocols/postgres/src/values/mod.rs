@@ -131,7 +131,7 @@ impl Kind {
 
     /// The kind for a type that the translator has inferred. A text may be a number in SQLite, as that of
     /// `->>` is.
-    pub fn of_inferred(ty: orion_pgtypes::Type) -> Option<Kind> {
+    pub fn of_inferred(ty: orion_sql_types::Type) -> Option<Kind> {
         Kind::of_type(&Type::from_oid(ty.oid())?).filter(|kind| !matches!(kind, Kind::Text | Kind::Json))
     }
 

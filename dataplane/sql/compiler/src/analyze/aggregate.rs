@@ -6,8 +6,8 @@ use super::overload::{DEFINITIONS, Kind};
 use super::{Analyzer, Typed};
 use crate::reader::{name_of, unsupported};
 use crate::sql::list;
-use orion_pgtypes::cast::Context;
-use orion_pgtypes::{Base, Error, Result, Value, state};
+use orion_sql_types::cast::Context;
+use orion_sql_types::{Base, Error, Result, Value, state};
 use sqlparser::ast::{
     DuplicateTreatment, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArgumentList,
     Ident, OrderByExpr, WindowFrame, WindowFrameBound, WindowFrameUnits, WindowSpec, WindowType,

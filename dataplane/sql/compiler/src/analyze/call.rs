@@ -6,8 +6,8 @@ use super::{Analyzer, Field, Typed};
 use crate::Argument;
 use crate::reader::{self, Reader, parts_of, unsupported};
 use crate::sql::list;
-use orion_pgtypes::cast::Context;
-use orion_pgtypes::{Base, Error, Result, Type, state};
+use orion_sql_types::cast::Context;
+use orion_sql_types::{Base, Error, Result, Type, state};
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, ObjectName};
 
 /// The call whose definition is being analyzed.

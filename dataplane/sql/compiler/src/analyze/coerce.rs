@@ -2,8 +2,8 @@
 
 use super::{Analyzer, Origin, Typed};
 use crate::sql::{list, string, unless};
-use orion_pgtypes::cast::{self, Context};
-use orion_pgtypes::{Base, Error, Result, Shape, Type, Value, array, raw, state, text};
+use orion_sql_types::cast::{self, Context};
+use orion_sql_types::{Base, Error, Result, Shape, Type, Value, array, raw, state, text};
 
 fn is_named_oid(ty: Type) -> bool {
     ty.scalar().is_some_and(|base| base.is_oid() && base != Base::Oid)
@@ -32,7 +32,7 @@ pub(super) fn common_type(types: &[Type], construct: &str) -> Result<Type> {
 }
 
 impl Analyzer<'_> {
-    /// Calls a function of `orion-pgtypes` whose arguments have their types already.
+    /// Calls a function of `orion-sql-types` whose arguments have their types already.
     pub(super) fn runtime(&mut self, name: &str, arguments: &[Typed], result: Type) -> Typed {
         let types = || arguments.iter().map(|argument| argument.ty).chain([result]);
         arguments

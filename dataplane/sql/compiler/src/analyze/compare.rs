@@ -4,10 +4,10 @@ use super::coerce::common_type;
 use super::{Analyzer, Typed};
 use crate::Dialect;
 use crate::sql::list;
-use orion_pgtypes::cast::Context;
-use orion_pgtypes::functions::like_to_glob;
-use orion_pgtypes::mysql::Name;
-use orion_pgtypes::{Base, Error, Result, Type, Value, array, state};
+use orion_sql_types::cast::Context;
+use orion_sql_types::functions::like_to_glob;
+use orion_sql_types::mysql::Name;
+use orion_sql_types::{Base, Error, Result, Type, Value, array, state};
 use sqlparser::ast::{OrderByExpr, OrderBySort};
 
 /// Fails unless SQLite can order values of this type as PostgreSQL does.

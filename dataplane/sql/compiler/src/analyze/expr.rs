@@ -2,8 +2,8 @@
 
 use super::{Analyzer, Field, SQL_BYTES_MAX, Typed, is_volatile, scope};
 use crate::reader::{self, name_of, parts_of, type_of, unsupported};
-use orion_pgtypes::cast::Context;
-use orion_pgtypes::{Base, Error, Result, Type, Value, array, state};
+use orion_sql_types::cast::Context;
+use orion_sql_types::{Base, Error, Result, Type, Value, array, state};
 use sqlparser::ast::{
     self, AccessExpr, BinaryOperator, CastKind, CeilFloorKind, DateTimeField, Expr, InTarget, Subscript,
     TrimWhereField, UnaryOperator,

@@ -9,7 +9,7 @@ use crate::reader::{self, Reader, name_of, parts_of, unsupported};
 use crate::schema::{Column, Table};
 use crate::sql::{list, quoted, unless};
 use crate::{Argument, Dialect, catalog, mysql};
-use orion_pgtypes::{Base, Error, Result, Type, state};
+use orion_sql_types::{Base, Error, Result, Type, state};
 use sqlparser::ast::{Expr, Join, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableWithJoins};
 use std::sync::Arc;
 
@@ -491,7 +491,7 @@ pub(crate) fn table_columns<'t>(schema: &crate::Schema, table: &'t Table) -> &'t
         return &table.columns;
     };
     view.typed.get_or_init(|| {
-        let zone = orion_pgtypes::Zone::default();
+        let zone = orion_sql_types::Zone::default();
         let mut analyzer = Analyzer::new(schema, &zone, Destination::Schema, Vec::new());
         analyzer.dialect = Dialect::Postgres;
         // SQLite has described the view, so it does not use itself.

@@ -34,7 +34,7 @@ use crate::mysql::Modes;
 use crate::schema::Schema;
 use crate::sql::literal;
 use crate::{Argument, Dialect, Effect, Plan, reader};
-use orion_pgtypes::{Base, Error, Result, Type, Value, Zone, cast, raw};
+use orion_sql_types::{Base, Error, Result, Type, Value, Zone, cast, raw};
 use scope::Scope;
 
 /// LIMIT: the depth of an expression, as in SQLite.

@@ -2,16 +2,16 @@
 //! PostgreSQL's manual.
 
 use super::coerce::common_type;
-use orion_pgtypes::cast::{self, Context};
-use orion_pgtypes::signature::{self, Pattern, Signature};
-use orion_pgtypes::{Base, Category, Error, Result, Type, functions, state};
+use orion_sql_types::cast::{self, Context};
+use orion_sql_types::signature::{self, Pattern, Signature};
+use orion_sql_types::{Base, Category, Error, Result, Type, functions, state};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 /// What the body of a definition is. `functions.txt` describes each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// A function of `orion-pgtypes`, which has no body here.
+    /// A function of `orion-sql-types`, which has no body here.
     Runtime,
     Sqlite,
     Macro,

@@ -6,9 +6,9 @@ use super::{Analyzer, Field, Typed, is_volatile};
 use crate::reader::{given_name, name_of, unsupported};
 use crate::sql::{list, unless};
 use crate::{Column, Dialect, Effect};
-use orion_pgtypes::cast::Context;
-use orion_pgtypes::mysql::Name;
-use orion_pgtypes::{Base, Error, Result, Type, Value, state};
+use orion_sql_types::cast::Context;
+use orion_sql_types::mysql::Name;
+use orion_sql_types::{Base, Error, Result, Type, Value, state};
 use sqlparser::ast::{
     Cte, CteAsMaterialized, Expr, LimitClause, NonBlock, OrderByExpr, OrderByKind, Query, SetExpr,
     SetOperator, SetQuantifier, TableAlias, With,

@@ -3,7 +3,7 @@
 use super::{Analyzer, Typed};
 use crate::schema::{Column, Table};
 use crate::sql::{quoted, string};
-use orion_pgtypes::{Base, Error, Result, state};
+use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::WindowSpec;
 
 /// A named value: a column of a table, of a result or of a record.
@@ -172,7 +172,7 @@ impl Analyzer<'_> {
                 Some(Some(relation)) => {
                     let sql = relation.rowid.clone().filter(|_| name == "rowid");
                     rowid =
-                        sql.map(|sql| Field::new("rowid", Typed::new(sql, orion_pgtypes::Base::Int8.ty())));
+                        sql.map(|sql| Field::new("rowid", Typed::new(sql, orion_sql_types::Base::Int8.ty())));
                     Some(
                         only(&relation.columns, name)?
                             .or(rowid.as_ref())

@@ -8,7 +8,7 @@ use super::{Analyzer, Field, Rows, Typed, scope};
 use crate::Dialect;
 use crate::reader::{given_name, name_of, parts_of, unsupported};
 use crate::sql::list;
-use orion_pgtypes::{Base, Error, Result, state};
+use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::{
     self, Distinct, Expr, GroupByExpr, NamedWindowExpr, OrderByExpr, Select, SelectItem,
     SelectItemQualifiedWildcardKind as Qualifier,

@@ -6,8 +6,8 @@
 use super::call::{function_name, plain_arguments};
 use super::{Analyzer, Destination, Field, Typed};
 use crate::SessionCall;
-use orion_pgtypes::cast::Context;
-use orion_pgtypes::{Base, Result, Value};
+use orion_sql_types::cast::Context;
+use orion_sql_types::{Base, Result, Value};
 use sqlparser::ast::{Expr, FunctionArguments};
 
 /// The types of the arguments and of the result. A text stands in for `void`.

@@ -5,8 +5,8 @@ use super::compare::{comparison_type, pairs};
 use super::expr::{array_of, not};
 use super::{Analyzer, Field, Rows, Typed};
 use crate::sql::{list, unless};
-use orion_pgtypes::cast::Context;
-use orion_pgtypes::{Base, Error, Result, state};
+use orion_sql_types::cast::Context;
+use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::{Expr, Query};
 
 impl Analyzer<'_> {

@@ -10,8 +10,8 @@ use crate::Effect;
 use crate::reader::{self, Reader, name_of, parts_of, unsupported};
 use crate::schema::{Column, Numbering, Rule, Table, no_column};
 use crate::sql::{list, literal, names, quoted, required};
-use orion_pgtypes::cast::{self, Context};
-use orion_pgtypes::{Base, Error, Result, Value, raw, state};
+use orion_sql_types::cast::{self, Context};
+use orion_sql_types::{Base, Error, Result, Value, raw, state};
 use sqlparser::ast::{
     self, Assignment, AssignmentTarget, ConflictTarget, Delete, Expr, FromTable, Insert, InsertOverriding,
     ObjectName, OnConflictAction, OnInsert, SelectItem, SetExpr, Statement, TableFactor, TableObject,

@@ -8,8 +8,8 @@ mod rows;
 
 pub(crate) use rows::rows;
 
-use orion_pgtypes::mysql::Class;
-use orion_pgtypes::{Base, Type};
+use orion_sql_types::mysql::Class;
+use orion_sql_types::{Base, Type};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 

@@ -4,8 +4,8 @@ use super::{CATALOG, ENTRIES, INFORMATION};
 use crate::analyze::table_columns;
 use crate::schema::{Clause, Column, Index, Numbering, PUBLIC, Part, Role, Rule, Schema, Table};
 use crate::sql::{list, string};
-use orion_pgtypes::functions::quote_identifier;
-use orion_pgtypes::{Base, Shape, Type};
+use orion_sql_types::functions::quote_identifier;
+use orion_sql_types::{Base, Shape, Type};
 use serde_json::{Value, json};
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ use super::{Change, Draft};
 use crate::reader::{self, Reader};
 use crate::schema::{Clause, Numbering, Role, Rule, no_column};
 use crate::sql::quoted;
-use orion_pgtypes::{Error, Result, cast, state};
+use orion_sql_types::{Error, Result, cast, state};
 use sqlparser::ast::{Expr, Ident};
 
 impl Change<'_> {

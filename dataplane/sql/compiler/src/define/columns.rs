@@ -6,7 +6,7 @@ use crate::reader::{Reader, syntax};
 use crate::schema::tokens::note;
 use crate::schema::{Clause, Column, Numbering, PRIVATE, Rule, is_storable};
 use crate::sql::{quoted, string};
-use orion_pgtypes::{Base, Error, Result, Type, state};
+use orion_sql_types::{Base, Error, Result, Type, state};
 use sqlparser::ast::{Expr, Value};
 
 const SERIALS: [(&str, Base); 6] = [
@@ -30,7 +30,7 @@ pub(super) struct Rest {
 
 /// A column with the clauses that its type needs.
 pub(super) fn new_column(name: &str, ty: Type) -> Result<Column> {
-    if !is_storable(ty.base) || ty.shape == orion_pgtypes::Shape::Vector {
+    if !is_storable(ty.base) || ty.shape == orion_sql_types::Shape::Vector {
         return Err(Error::unsupported(format_args!(
             "a column of type {}",
             ty.sql_name()

@@ -12,7 +12,7 @@ use crate::reader::{self, Reader};
 use crate::schema::tokens::{note, words};
 use crate::schema::{ACTIONS, Clause, Index, PRIVATE, Role, Rule, Table, new_name, no_column};
 use crate::sql::{names, quoted};
-use orion_pgtypes::{Base, Error, Result, Type, state};
+use orion_sql_types::{Base, Error, Result, Type, state};
 use sqlparser::ast::Expr;
 
 pub(super) struct Constraint {

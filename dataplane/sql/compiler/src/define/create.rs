@@ -8,7 +8,7 @@ use crate::reader::{Reader, name_of, parts_of};
 use crate::schema::tokens::note;
 use crate::schema::{Index, PUBLIC, Part, Table, no_column};
 use crate::sql::{list, quoted};
-use orion_pgtypes::{Base, Error, Result, state};
+use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::Expr;
 
 /// Each is a B-tree, except a `gist` index on one geometry. The method and the operator class of an index

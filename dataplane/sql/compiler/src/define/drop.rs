@@ -7,7 +7,7 @@ use crate::reader::Reader;
 use crate::schema::tokens::words;
 use crate::schema::{Clause, Index, PUBLIC, Role, Rule, Schema, Table};
 use crate::sql::quoted;
-use orion_pgtypes::{Error, Result, state};
+use orion_sql_types::{Error, Result, state};
 
 pub(super) fn depends(schema: &Schema, what: &str, dependent: &str) -> Error {
     let advice = match schema.dialect() {

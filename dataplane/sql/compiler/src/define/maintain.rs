@@ -7,8 +7,8 @@ use crate::analyze::{Analyzer, Field};
 use crate::reader::{self, Reader, parts_of};
 use crate::schema::{Schema, Table};
 use crate::sql::string;
-use orion_pgtypes::cast::Context;
-use orion_pgtypes::{Base, Error, Result, state};
+use orion_sql_types::cast::Context;
+use orion_sql_types::{Base, Error, Result, state};
 use sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Query, SelectItem, SetExpr};
 
 const LOCK_MODES: [&str; 8] = [

@@ -21,7 +21,7 @@ use crate::reader::Reader;
 use crate::schema::{Index, Schema, Table};
 use crate::sql::quoted;
 use crate::{Dialect, Effect};
-use orion_pgtypes::{Error, Result, Zone, state};
+use orion_sql_types::{Error, Result, Zone, state};
 
 pub(crate) struct Change<'a> {
     schema: Schema,

@@ -8,7 +8,7 @@ use super::{Change, Draft};
 use crate::mysql::definitions::sort_keys;
 use crate::schema::{Clause, Column, Index, PRIVATE, Rule, Table};
 use crate::sql::{list, quoted, required, string, unless};
-use orion_pgtypes::{Result, state};
+use orion_sql_types::{Result, state};
 
 fn is_fixed(clause: &&Clause) -> bool {
     matches!(clause.rule, Rule::Primary | Rule::Unique | Rule::Generated)

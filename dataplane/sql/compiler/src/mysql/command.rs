@@ -5,7 +5,7 @@ use super::script::variable;
 use super::syntax::is_among;
 use crate::Dialect;
 use crate::reader::{self, Reader, syntax};
-use orion_pgtypes::{Error, Result, Value, state};
+use orion_sql_types::{Error, Result, Value, state};
 use sqlparser::ast::{self, Expr};
 use sqlparser::tokenizer::Token;
 

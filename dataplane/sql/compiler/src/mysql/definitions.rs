@@ -2,8 +2,8 @@
 
 use super::lexer::{quoted, string, unquoted};
 use crate::schema::{Clause, Column, Index, Role, Rule, Schema, Table};
-use orion_pgtypes::Type;
-use orion_pgtypes::mysql::{Class, Name};
+use orion_sql_types::Type;
+use orion_sql_types::mysql::{Class, Name};
 
 pub(crate) const CASELESS: &str = "utf8mb4_0900_ai_ci";
 pub(crate) const BINARY: &str = "utf8mb4_0900_bin";

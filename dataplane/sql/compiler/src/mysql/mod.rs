@@ -22,7 +22,7 @@ use crate::define::Change;
 use crate::long_insert::LongInsert;
 use crate::reader::{self, Reader};
 use crate::{Dialect, Plan, Schema, statement};
-use orion_pgtypes::{Error, Result, Type, Zone, state};
+use orion_sql_types::{Error, Result, Type, Zone, state};
 
 /// The tag of a change of the schema, before which MySQL commits the open transaction.
 pub const DEFINITION: &str = "DEFINE";

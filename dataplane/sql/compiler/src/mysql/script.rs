@@ -1,7 +1,7 @@
 //! Splits what a client has sent into statements.
 
 use super::lexer::{Kind, Lexer, unquoted};
-use orion_pgtypes::{Error, Result, state, text};
+use orion_sql_types::{Error, Result, state, text};
 
 /// The statements of one message.
 #[derive(Clone, Copy)]

@@ -5,7 +5,7 @@ use super::syntax::is_among;
 use crate::reader::{self, Reader};
 use crate::sql::list;
 use crate::{Dialect, Schema};
-use orion_pgtypes::{Error, Result};
+use orion_sql_types::{Error, Result};
 
 /// The words after SHOW, the relation, and each column of the result with its source. `{}` is the database.
 #[rustfmt::skip]

@@ -6,7 +6,7 @@
 
 use super::lexer::{Kind, Lexer, unquoted};
 use crate::grammar::{STEPS, as_in};
-use orion_pgtypes::{Error, Result, state, text};
+use orion_sql_types::{Error, Result, state, text};
 use sqlparser::ast::{BinaryOperator, CastKind, DataType, Expr, UnaryOperator};
 use sqlparser::dialect::{Dialect, MySqlDialect, Precedence};
 use sqlparser::keywords::Keyword;

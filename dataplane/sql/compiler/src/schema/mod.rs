@@ -11,8 +11,8 @@ pub(crate) use index::{Index, Part, Role};
 pub(crate) use table::{ACTIONS, Clause, Column, Extras, Numbering, PRIVATE, Rule, Table};
 
 use crate::Dialect;
-use orion_pgtypes::text::NAME_BYTES_MAX;
-use orion_pgtypes::{Base, Error, Fingerprint, Result, state};
+use orion_sql_types::text::NAME_BYTES_MAX;
+use orion_sql_types::{Base, Error, Fingerprint, Result, state};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 

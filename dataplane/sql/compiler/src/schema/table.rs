@@ -3,8 +3,8 @@
 
 use super::tokens::{Token, has_phrase, items, note, span, tokens};
 use crate::sql::{list, quoted};
-use orion_pgtypes::mysql::Traits;
-use orion_pgtypes::{Base, Type};
+use orion_sql_types::mysql::Traits;
+use orion_sql_types::{Base, Type};
 use serde::{Deserialize, Serialize};
 use std::sync::OnceLock;
 

@@ -4,7 +4,7 @@ use super::SECOND;
 use crate::call::whole;
 use crate::{Call, Error, Result, Rows, TableFunction};
 use chrono::{Datelike, Months};
-use orion_pgtypes::{Base, Interval, Local, Zone};
+use orion_sql_types::{Base, Interval, Local, Zone};
 use rusqlite::types::{Value, ValueRef};
 
 const DAY: i64 = 86_400 * SECOND;
@@ -134,7 +134,7 @@ impl Grid {
             (_, false) if bucket % SECOND == 0 => Ok((bucket / SECOND).into()),
             (_, false) => Ok((bucket as f64 / SECOND as f64).into()),
             (_, true) => match Local(bucket).to_value(Base::Timestamp) {
-                Ok(orion_pgtypes::Value::Text(text)) => Ok(text.into()),
+                Ok(orion_sql_types::Value::Text(text)) => Ok(text.into()),
                 _ => Err(out_of_range()),
             },
         }

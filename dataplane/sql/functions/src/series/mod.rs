@@ -10,7 +10,7 @@ pub(crate) use buckets::BUCKETS;
 use crate::{Body, Call, Frame, Function, Result};
 use moments::Moments;
 use ordered::{End, Percentile, Series};
-use orion_pgtypes::{Base, Local, Zone};
+use orion_sql_types::{Base, Local, Zone};
 use rusqlite::types::{Value, ValueRef};
 
 pub(crate) static FUNCTIONS: &[Function] = &[

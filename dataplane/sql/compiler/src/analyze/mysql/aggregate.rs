@@ -5,8 +5,8 @@ use crate::analyze::aggregate::Decoration;
 use crate::analyze::compare::check_ordered;
 use crate::analyze::{Analyzer, Typed};
 use crate::sql::list;
-use orion_pgtypes::mysql::{Class, Name};
-use orion_pgtypes::{Error, Result, Value};
+use orion_sql_types::mysql::{Class, Name};
+use orion_sql_types::{Error, Result, Value};
 
 pub(super) const AGGREGATES: &str = "count sum avg min max group_concat json_arrayagg row_number rank dense_rank \
     percent_rank cume_dist ntile lag lead first_value last_value nth_value";

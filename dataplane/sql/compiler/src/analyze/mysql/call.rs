@@ -1,4 +1,4 @@
-//! MySQL's functions. Most are in `functions.txt` or in `orion-pgtypes`. Those here have a type that depends
+//! MySQL's functions. Most are in `functions.txt` or in `orion-sql-types`. Those here have a type that depends
 //! on more.
 
 use super::aggregate::AGGREGATES;
@@ -11,9 +11,9 @@ use crate::analyze::{Analyzer, Typed};
 use crate::mysql::syntax::is_among;
 use crate::reader::{name_of, unsupported};
 use crate::sql::list;
-use orion_pgtypes::mysql::Class;
-use orion_pgtypes::signature::Pattern;
-use orion_pgtypes::{Base, Error, Result, Value};
+use orion_sql_types::mysql::Class;
+use orion_sql_types::signature::Pattern;
+use orion_sql_types::{Base, Error, Result, Value};
 use sqlparser::ast::{Expr, Function, FunctionArguments, Interval};
 
 pub(super) const UNITS: &str = "year quarter month week day hour minute second microsecond";
@@ -87,7 +87,7 @@ impl Analyzer<'_> {
                 ))
             }
             ("greatest" | "least", 2..=100) => {
-                let kind = |it: &orion_pgtypes::Type| {
+                let kind = |it: &orion_sql_types::Type| {
                     Some(it.class().max(Class::Double)).filter(|_| it.class() != Class::Null)
                 };
                 let kinds = Vec::from_iter(types.iter().filter_map(kind));

@@ -6,8 +6,8 @@ use crate::analyze::coerce::nearest;
 use crate::analyze::compare::{any_of, keys};
 use crate::analyze::{Analyzer, Typed};
 use crate::sql::list;
-use orion_pgtypes::mysql::{COLLATION, Class, Name};
-use orion_pgtypes::{Base, Error, Result, Value};
+use orion_sql_types::mysql::{COLLATION, Class, Name};
+use orion_sql_types::{Base, Error, Result, Value};
 
 impl Analyzer<'_> {
     /// The SQL by which two values are compared.

@@ -6,8 +6,8 @@ use crate::analyze::{Analyzer, Destination, Typed};
 use crate::schema::Column;
 use crate::sql::{list, literal, string};
 use crate::{Assigned, Effect};
-use orion_pgtypes::mysql::{self, Class, Name, Strictness};
-use orion_pgtypes::{Base, Error, Result, Type, Value, raw, state};
+use orion_sql_types::mysql::{self, Class, Name, Strictness};
+use orion_sql_types::{Base, Error, Result, Type, Value, raw, state};
 
 /// The type of a text that is made of texts of these types, or by which they are compared.
 ///
@@ -116,7 +116,7 @@ impl Analyzer<'_> {
         }
     }
 
-    /// Calls a function of `orion-pgtypes` whose arguments have their types already.
+    /// Calls a function of `orion-sql-types` whose arguments have their types already.
     pub(super) fn helper(&self, name: &str, arguments: &[Typed], result: Type) -> Typed {
         let types = arguments.iter().map(|argument| argument.ty).chain([result]);
         let mark = if self.strictness() == Strictness::Strict {

@@ -19,8 +19,8 @@ use super::{Analyzer, Field, Typed};
 use crate::mysql::syntax;
 use crate::reader::{name_of, unsupported};
 use convert::cast_text;
-use orion_pgtypes::mysql::{Class, Name, Strictness};
-use orion_pgtypes::{Base, Error, Result, Type, Value, text};
+use orion_sql_types::mysql::{Class, Name, Strictness};
+use orion_sql_types::{Base, Error, Result, Type, Value, text};
 use sqlparser::ast::{
     self, BinaryOperator, CastKind, CeilFloorKind, DataType, DateTimeField, Expr, InTarget, Select,
     SelectItem, TrimWhereField, UnaryOperator,
@@ -452,8 +452,8 @@ fn number(digits: &str) -> Result<Typed> {
         true => Class::Double.ty(),
         false => Class::Decimal.ty().with_places(Some(places)),
     };
-    let value = orion_pgtypes::mysql::convert(
-        orion_pgtypes::Raw::Text(digits.as_bytes()),
+    let value = orion_sql_types::mysql::convert(
+        orion_sql_types::Raw::Text(digits.as_bytes()),
         Class::Text.ty(),
         ty,
         Strictness::Strict,

@@ -12,8 +12,8 @@ use crate::reader::{name_of, parts_of, unsupported};
 use crate::schema::{Column, Rule, Table};
 use crate::sql::{list, quoted, required, string};
 use crate::{Counting, Effect, Number};
-use orion_pgtypes::mysql::TALLY;
-use orion_pgtypes::{Error, Result, Value, state};
+use orion_sql_types::mysql::TALLY;
+use orion_sql_types::{Error, Result, Value, state};
 use sqlparser::ast::{
     self, Assignment, AssignmentTarget, Delete, Expr, FromTable, Insert, ObjectName, OnInsert, OrderByExpr,
     SetExpr, Statement, TableObject, TableWithJoins, Update, With,

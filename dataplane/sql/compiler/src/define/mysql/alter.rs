@@ -13,8 +13,8 @@ use crate::reader::{self, Reader, syntax};
 use crate::schema::{Clause, Column, Rule, no_column};
 use crate::sql::{quoted, string};
 use crate::{Dialect, Effect};
-use orion_pgtypes::mysql::{Class, Name};
-use orion_pgtypes::{Error, Result};
+use orion_sql_types::mysql::{Class, Name};
+use orion_sql_types::{Error, Result};
 use sqlparser::ast::{Expr, Ident};
 
 /// The old and the new name of each column, and of the table.

@@ -10,8 +10,8 @@ use crate::reader::{Reader, syntax};
 use crate::schema::tokens::note;
 use crate::schema::{Clause, Column, Extras, Numbering, PRIVATE, Rule, Table};
 use crate::sql::quoted;
-use orion_pgtypes::mysql::{self, COLLATION, Class, Name};
-use orion_pgtypes::{Base, Error, Result, Type, Value, raw, state, text};
+use orion_sql_types::mysql::{self, COLLATION, Class, Name};
+use orion_sql_types::{Base, Error, Result, Type, Value, raw, state, text};
 use sqlparser::ast::Expr;
 
 /// These hold a part of Unicode, and a column holds all of it in their place.

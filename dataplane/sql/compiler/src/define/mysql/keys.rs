@@ -10,8 +10,8 @@ use crate::reader::Reader;
 use crate::schema::tokens::note;
 use crate::schema::{ACTIONS, Clause, Index, Part, Role, Table};
 use crate::sql::{names, quoted};
-use orion_pgtypes::mysql::Class;
-use orion_pgtypes::{Error, Result, state};
+use orion_sql_types::mysql::Class;
+use orion_sql_types::{Error, Result, state};
 use sqlparser::ast::Expr;
 
 const IMPLICIT: &str = "~";

@@ -16,8 +16,8 @@ use crate::schema::tokens::note;
 use crate::schema::{Extras, Table};
 use crate::sql::{list, quoted};
 use crate::{Counting, Effect};
-use orion_pgtypes::mysql::{Class, Name};
-use orion_pgtypes::{Error, Result, state};
+use orion_sql_types::mysql::{Class, Name};
+use orion_sql_types::{Error, Result, state};
 
 /// The options of a table that concern only MySQL's storage.
 #[rustfmt::skip]
