@@ -5,8 +5,11 @@ pub mod config;
 mod metrics;
 mod released;
 pub mod server;
+mod wings;
 
+#[cfg(feature = "bench")]
+pub use released::bench;
 pub use released::{
-    auth, base, bench, database, entry, hrana, http, log, memory_pool, node, owner, page, room, secret, sql,
-    store, telemetry, vfs, views,
+    auth, base, database, entry, hrana, http, log, memory_pool, node, owner, page, room, secret, sql, store,
+    telemetry, vfs, views,
 };

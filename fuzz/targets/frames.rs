@@ -2,7 +2,7 @@
 
 #![no_main]
 
-use orion_http::wire::frames::{Decoder, FrameError, Piece};
+use orion_wire::frames::{Decoder, FrameError, Piece};
 
 /// Returns the payload bytes, and the other pieces with their positions among those bytes.
 fn decode(bytes: &[u8], read_bytes: usize) -> Result<(Vec<u8>, Vec<(usize, String)>), FrameError> {

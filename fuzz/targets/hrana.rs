@@ -2,7 +2,7 @@
 
 #![no_main]
 
-use orion_http::wire::Encoding;
+use orion_wire::Encoding;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     for encoding in [Encoding::Json, Encoding::Protobuf] {

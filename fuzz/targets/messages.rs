@@ -2,7 +2,7 @@
 
 #![no_main]
 
-use orion_http::wire::parts;
+use orion_wire::parts;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let _ = parts::decode_statement(bytes);

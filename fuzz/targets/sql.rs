@@ -8,3 +8,5 @@ libfuzzer_sys::fuzz_target!(|sql: &str| {
     fuzzing::statement(sql);
     fuzzing::script(sql);
 });
+
+use orion_functions as _;

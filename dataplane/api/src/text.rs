@@ -79,6 +79,16 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     Ok(decode(&std::fs::read(path)?)?)
 }
 
+/// Puts an apostrophe before text that a spreadsheet could evaluate as a formula.
+pub fn for_spreadsheet(text: &str) -> String {
+    let visible = text.trim_start_matches(|c: char| c.is_whitespace() || c.is_control());
+    match visible.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']) || text.starts_with(['\t', '\r'])
+    {
+        true => format!("'{text}"),
+        false => text.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -94,7 +94,14 @@ enum Command {
     /// kubectl-orion is on the PATH.
     Kubectl(kubectl::Options),
     /// Benchmark a server.
+    #[cfg(feature = "bench")]
     Bench(orion_bench::Options),
+    /// This build lacks the wing "bench".
+    #[cfg(not(feature = "bench"))]
+    Bench {
+        #[arg(hide = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Print a completion script for a shell.
     Completions {
         /// The shell to generate the script for.
@@ -129,7 +136,10 @@ pub fn main() -> ExitCode {
         Command::Recover(options) => recover::run(options, &mut out),
         Command::Token(options) => token::run(&options, &mut out),
         Command::Kubectl(options) => kubectl::run(&options, &mut out),
+        #[cfg(feature = "bench")]
         Command::Bench(options) => orion_bench::run(&options, &mut out),
+        #[cfg(not(feature = "bench"))]
+        Command::Bench { .. } => anyhow::bail!(crate::wings::lack_of("bench")),
         Command::Completions { shell } => {
             // The generator panics if a write fails.
             let mut script = Vec::new();

@@ -54,6 +54,7 @@ pub struct Config {
     /// Where the PostgreSQL protocol is served. `None` disables it.
     pub postgres_listen: Option<SocketAddr>,
     /// The dialect in which a connection to that port starts.
+    #[cfg(feature = "postgres")]
     pub postgres_dialect: orion_postgres::Dialect,
     /// Where the Redis protocol is served. `None` disables it.
     pub redis_listen: Option<SocketAddr>,

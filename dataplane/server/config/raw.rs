@@ -197,7 +197,11 @@ struct RawPort {
 #[serde(deny_unknown_fields, default)]
 struct RawPostgres {
     listen: Option<String>,
+    #[cfg(feature = "postgres")]
     dialect: orion_postgres::Dialect,
+    #[cfg(not(feature = "postgres"))]
+    #[serde(rename = "dialect")]
+    _dialect: Option<String>,
 }
 
 impl RawPort {
@@ -284,7 +288,23 @@ impl Config {
         })
     }
 
+    /// Refuses the settings that need a wing which this build lacks.
+    fn check_wings(&self) -> Result<(), Error> {
+        let needs = [
+            ("postgres.listen", "postgres", self.postgres.listen.is_some()),
+            ("mysql.listen", "mysql", self.mysql.listen.is_some()),
+            ("redis.listen", "redis", self.redis.listen.is_some()),
+            ("grpc.listen", "grpc", self.grpc.listen.is_some()),
+            ("buckets.peer_urls", "buckets", !self.buckets.peer_urls.is_empty()),
+            ("webhooks.urls", "actions", !self.webhooks.urls.is_empty()),
+            ("mcp.allow_writes", "mcp", self.mcp.allow_writes),
+        ];
+        let mut set = needs.into_iter().filter(|(.., is_set)| *is_set);
+        set.try_for_each(|(key, wing, _)| crate::wings::require(wing).map_err(|why| Error::value(key, why)))
+    }
+
     pub(super) fn check(self) -> Result<super::Config, Error> {
+        self.check_wings()?;
         let data_dir = self.data_dir.unwrap_or_else(|| defaults::DATA_DIR.into());
         let listen = address("listen", self.listen.as_deref().unwrap_or(defaults::LISTEN))?;
         let public_url = self
@@ -321,6 +341,7 @@ impl Config {
                 .as_deref()
                 .map(|text| address("postgres.listen", text))
                 .transpose()?,
+            #[cfg(feature = "postgres")]
             postgres_dialect: self.postgres.dialect,
             redis_listen: self.redis.check("redis.listen")?,
             mysql_listen: self.mysql.check("mysql.listen")?,

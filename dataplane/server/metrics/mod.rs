@@ -32,17 +32,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// The router that serves `/metrics`.
+/// The router that serves `/metrics`. `registry` has the metrics of the wings.
 pub(crate) fn router(
     node: Arc<Node>,
     http: Arc<Http<Arc<Databases>>>,
     connections: Arc<Connections>,
     telemetry: &Telemetry,
     fleet: Option<Arc<Fleet>>,
-    actions: Arc<orion_actions::Metrics>,
+    mut registry: Registry,
 ) -> Router {
-    let mut registry = Registry::default();
-    registry.register_collector(Box::new(actions));
     if let Some(fleet) = fleet {
         registry.register_collector(Box::new(fleet::Growth(fleet)));
     }

@@ -171,7 +171,7 @@ impl Authorized {
 
     /// Builds a 200 reply with a session token.
     pub fn reply(&self, called: Called<impl Into<Vec<u8>>>, content_type: &'static str) -> Response {
-        procedures::reply(&self.0, called, content_type)
+        orion_web::reply::of_call(&self.0, called, content_type)
     }
 }
 

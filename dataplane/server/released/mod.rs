@@ -27,6 +27,7 @@ pub mod base {
 }
 
 /// See [`orion_bench`].
+#[cfg(feature = "bench")]
 pub mod bench {
     pub use orion_bench::{Options, run};
 }

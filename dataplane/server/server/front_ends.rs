@@ -1,21 +1,22 @@
-//! Connects the PostgreSQL, MySQL and Redis protocols, gRPC, buckets and actions to the server.
+//! Starts the wings of this build, and connects them to the server.
 
 use super::{Error, bind};
 use crate::config::Config;
 use axum::Router;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
+use orion_api::client::Client;
 use orion_engine::node::Node;
-use orion_http::http::{Http, procedures};
-use orion_listener::{Port, Protocol};
+use orion_http::http::{Http, mount, procedures};
+use orion_listener::Port;
 use orion_session::cancel::Registry;
-use orion_session::{Endpoints, Gateway, Members, NodeDatabases};
+use orion_session::{Gateway, Members, NodeDatabases};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 
 /// The ports that the configuration enables.
+#[allow(dead_code, reason = "a build can lack the wings that use these")]
 pub(super) struct Listeners {
     postgres: Option<TcpListener>,
     mysql: Option<TcpListener>,
@@ -41,91 +42,157 @@ impl Listeners {
     }
 }
 
-/// The front ends of a node. They exist even without their ports, because other nodes forward to them.
+/// What the wings get from their server.
+#[allow(dead_code, reason = "a build can lack the wings that use these")]
+pub(super) struct Parts<'a> {
+    pub node: &'a Arc<Node>,
+    pub config: &'a Config,
+    pub gateway: &'a Gateway,
+    pub http: &'a Arc<Http<NodeDatabases>>,
+    /// A client of this server, without a token.
+    pub client: Client,
+    pub url: &'a str,
+    pub port: &'a Port,
+    pub connections_max: usize,
+    pub stop: &'a CancellationToken,
+}
+
+/// What the wings add to their server.
+#[derive(Default)]
 pub(super) struct FrontEnds {
-    postgres: Arc<orion_postgres::Server>,
-    mysql: Arc<orion_mysql::Server>,
-    redis: Arc<orion_redis::Server>,
-    grpc: Arc<orion_grpc::Server>,
-    buckets: Arc<orion_buckets::Server>,
-    actions: Arc<orion_actions::Server>,
-    cancellable: Arc<Registry>,
+    pub router: Router,
+    pub metrics: prometheus_client::registry::Registry,
+    pub ports: Ports,
+}
+
+/// The work of serving each port.
+#[derive(Default)]
+pub(super) struct Ports(Vec<BoxFuture<'static, ()>>);
+
+impl Ports {
+    /// Serves the ports until the server stops, and returns when their last connection has closed.
+    pub(super) async fn serve(self) {
+        join_all(self.0).await;
+    }
 }
 
 impl FrontEnds {
-    pub(super) fn start(
-        node: &Arc<Node>,
-        config: &Config,
-        gateway: &Gateway,
-        http: &Arc<Http<NodeDatabases>>,
-        feed: &Arc<orion_feed::Server>,
-        stop: &CancellationToken,
-    ) -> FrontEnds {
-        let parts = orion_actions::Parts {
-            http: Arc::clone(http),
-            gateway: gateway.clone(),
-            subscribers: Arc::clone(&feed.permits),
-            webhook_urls: config.webhook_urls.clone(),
-            outbound: config.outbound.clone(),
-            stop: stop.clone(),
-        };
-        let actions = orion_actions::Server::start(node, parts);
+    /// A wing runs even without its port, because other nodes forward to it.
+    #[allow(
+        unused_mut,
+        unused_variables,
+        reason = "a build can lack the wings that use these"
+    )]
+    pub(super) fn start(parts: Parts<'_>, listeners: Listeners) -> FrontEnds {
+        let Parts {
+            node,
+            config,
+            gateway,
+            http,
+            client,
+            stop,
+            ..
+        } = &parts;
+        let (mut all, mut routes) = (FrontEnds::default(), crate::wings::refusals());
         let cancellable = Registry::new(Members::of(node), http.directory.clone());
-        let postgres = orion_postgres::Server::new(
-            gateway.clone(),
-            Arc::clone(&cancellable),
-            Arc::clone(&actions),
-            config.postgres_dialect,
+        all.router = procedures::cancel_router(Arc::clone(&cancellable), http.directory.is_some());
+        let serve = |listener, protocol| parts.port.clone().serve(listener, protocol, (*stop).clone());
+
+        #[cfg(feature = "feed")]
+        let feed = {
+            let groups = Arc::clone(&node.groups);
+            let feed = Arc::new(orion_feed::Server {
+                client: client.clone(),
+                version: Box::new(move |name| {
+                    let (group, database) = groups.find(name)?;
+                    Some(group.durable_snapshot(&database)?.version)
+                }),
+                permits: orion_feed::Permits::new(parts.connections_max.div_ceil(2)),
+                stop: (*stop).clone(),
+            });
+            routes.merge(orion_feed::routes(Arc::clone(&feed)));
+            feed
+        };
+        #[cfg(feature = "actions")]
+        let actions = {
+            let parts = orion_actions::Parts {
+                gateway: (*gateway).clone(),
+                subscribers: Arc::clone(&feed.permits),
+                webhook_urls: config.webhook_urls.clone(),
+                outbound: config.outbound.clone(),
+                stop: (*stop).clone(),
+            };
+            let actions = orion_actions::Server::start(node, parts);
+            routes.merge(actions.routes());
+            all.router = all
+                .router
+                .merge(procedures::router(http, &(Arc::clone(&actions) as _)));
+            all.metrics
+                .register_collector(Box::new(Arc::clone(&actions.metrics)));
+            actions
+        };
+        #[cfg(feature = "postgres")]
+        {
+            let (gateway, cancellable) = ((*gateway).clone(), Arc::clone(&cancellable));
+            let postgres =
+                orion_postgres::Server::new(gateway, cancellable, actions, config.postgres_dialect);
+            all.ports
+                .0
+                .extend(listeners.postgres.map(|it| serve(it, postgres)));
+        }
+        #[cfg(feature = "mysql")]
+        {
+            let mysql = orion_mysql::Server::new((*gateway).clone(), cancellable);
+            all.ports.0.extend(listeners.mysql.map(|it| serve(it, mysql)));
+        }
+        #[cfg(feature = "redis")]
+        {
+            let redis = orion_redis::Server::start((*gateway).clone(), Arc::clone(node), (*stop).clone());
+            all.router = all
+                .router
+                .merge(procedures::router(http, &(Arc::clone(&redis) as _)));
+            all.ports.0.extend(listeners.redis.map(|it| serve(it, redis)));
+        }
+        #[cfg(feature = "grpc")]
+        if let Some(listener) = listeners.grpc {
+            let grpc = orion_grpc::Server::new(orion_grpc::Parts {
+                gateway: (*gateway).clone(),
+                feed,
+                readiness: Arc::clone(&http.readiness),
+                messages: http.message_limits(),
+            });
+            let health =
+                tokio_util::task::AbortOnDropHandle::new(tokio::spawn(Arc::clone(&grpc).follow_health()));
+            let serving = serve(listener, grpc);
+            all.ports.0.push(Box::pin(async move {
+                serving.await;
+                drop(health);
+            }));
+        }
+        #[cfg(feature = "buckets")]
+        routes.merge(
+            orion_buckets::Server::start(node, config.bucket_peer_urls.clone(), (*stop).clone()).routes(),
         );
-        let mysql = orion_mysql::Server::new(gateway.clone(), Arc::clone(&cancellable));
-        let redis = orion_redis::Server::start(gateway.clone(), Arc::clone(node), stop.clone());
-        let grpc = orion_grpc::Server::new(orion_grpc::Parts {
-            gateway: gateway.clone(),
-            feed: Arc::clone(feed),
-            readiness: Arc::clone(&http.readiness),
-            messages: http.message_limits(),
-        });
-
-        let peer_urls = config.bucket_peer_urls.clone();
-        let buckets = orion_buckets::Server::start(Arc::clone(http), node, peer_urls, stop.clone());
-
-        FrontEnds {
-            postgres,
-            mysql,
-            redis,
-            grpc,
-            buckets,
-            actions,
-            cancellable,
+        #[cfg(feature = "mcp")]
+        {
+            use orion_engine::database::Access;
+            let access = if config.mcp_allow_writes {
+                Access::Write
+            } else {
+                Access::Read
+            };
+            let client = client.clone();
+            routes.merge(orion_mcp::routes(orion_mcp::Server { client, access }));
         }
-    }
-
-    pub(super) fn router(&self, http: &Arc<Http<NodeDatabases>>) -> Router {
-        let redis: Arc<dyn Endpoints> = self.redis.clone();
-        procedures::cancel_router(Arc::clone(&self.cancellable), http.directory.is_some())
-            .merge(procedures::router(http, &redis))
-            .merge(self.buckets.router())
-            .merge(self.actions.router())
-    }
-
-    pub(super) fn action_metrics(&self) -> Arc<orion_actions::Metrics> {
-        Arc::clone(&self.actions.metrics)
-    }
-
-    /// Serves the ports until `stop`, and returns when their last connection has closed.
-    pub(super) async fn serve(self, listeners: Listeners, port: Port, stop: CancellationToken) {
-        let follow_health = || AbortOnDropHandle::new(tokio::spawn(Arc::clone(&self.grpc).follow_health()));
-        let _health = listeners.grpc.is_some().then(follow_health);
-        let ports: [(_, Arc<dyn Protocol>); 4] = [
-            (listeners.postgres, self.postgres),
-            (listeners.mysql, self.mysql),
-            (listeners.redis, self.redis),
-            (listeners.grpc, self.grpc),
-        ];
-        let mut serving = Vec::new();
-        for (listener, protocol) in ports {
-            serving.extend(listener.map(|listener| port.clone().serve(listener, protocol, stop.clone())));
+        #[cfg(feature = "turso-api")]
+        routes.merge(orion_turso_api::routes(client.clone(), parts.url));
+        #[cfg(feature = "console")]
+        {
+            all.router = all
+                .router
+                .merge(super::console::router(node, http, client.clone(), parts.url));
         }
-        join_all(serving).await;
+        all.router = all.router.merge(mount(http, routes));
+        all
     }
 }

@@ -4,12 +4,13 @@
 //! SIGTERM or SIGINT it hands over leadership, stops accepting connections, finishes the requests in flight
 //! and then stops the node.
 
-mod add_ons;
+#[cfg(feature = "console")]
 mod console;
 mod default_database;
 mod descriptors;
 mod front_ends;
 mod live;
+mod other_wings;
 mod routes;
 
 use crate::config::{self, Config, Live};
@@ -246,28 +247,44 @@ impl Server {
         let leaders = node.peers().map(|_| Arc::new(Members::of(&node)) as _);
         let observer = Observer::new(&telemetry, node.id().to_string());
         let gateway = Gateway::new(Arc::clone(&http.sessions), leaders, observer);
-        let subscribers = orion_feed::Permits::new(most.div_ceil(2));
         let loopback = orion_http::http::Loopback::new();
-        let feed = add_ons::feed(&node, loopback.client(), subscribers, tasks.stop_token());
-        let front_ends = FrontEnds::start(&node, &config, &gateway, &http, &feed, tasks.stop_token());
         let port = Port {
             messages: http.message_limits(),
             certificate: config.certificate.clone(),
             connections: Connections::new(config.http.connection_limits(most)),
             loops: Arc::clone(&loops),
         };
+        let parts = front_ends::Parts {
+            node: &node,
+            config: &config,
+            gateway: &gateway,
+            http: &http,
+            client: loopback.client(),
+            url: &url,
+            port: &port,
+            connections_max: most,
+            stop: tasks.stop_token(),
+        };
+        let FrontEnds {
+            router,
+            mut metrics,
+            ports,
+        } = FrontEnds::start(parts, listeners);
+        let other_wings = prometheus_client::metrics::gauge::Gauge::default();
+        let help = "Members of this node's groups whose builds have other wings than its own";
+        metrics.register("orion_members_with_other_wings", help, other_wings.clone());
+        tasks.spawn(other_wings::watch(Members::of(&node), other_wings));
         let routes = Routes {
             node: &node,
             config: &config,
             url: &url,
             admin: control.start(&tasks),
             placement: &placement,
-            front_ends: front_ends.router(&http),
-            action_metrics: front_ends.action_metrics(),
+            front_ends: router,
+            metrics,
             http,
             gateway,
             connections: &port.connections,
-            feed,
             loopback,
             telemetry: &telemetry,
         };
@@ -279,7 +296,7 @@ impl Server {
         if let Some(certificate) = config.certificate.clone() {
             tasks.spawn(certificate.follow(tasks.stop_token().clone()));
         }
-        tasks.spawn_to_its_end(front_ends.serve(listeners, port, tasks.stop_token().clone()));
+        tasks.spawn_to_its_end(ports.serve());
         Ok(Server {
             node,
             config,
@@ -336,7 +353,9 @@ impl Server {
         };
         println!("Orion {} {state}", env!("CARGO_PKG_VERSION"));
         println!("  endpoint      {url}");
-        println!("  console       {url}/_orion/console/");
+        if cfg!(feature = "console") {
+            println!("  console       {url}/_orion/console/");
+        }
         if let Some(address) = self.postgres_address() {
             println!("  postgres      {address}");
         }

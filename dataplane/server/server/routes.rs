@@ -1,6 +1,5 @@
 //! Builds the state that all requests share, and the routes of the HTTP port.
 
-use super::{add_ons, console};
 use crate::config::Config;
 use crate::metrics;
 use axum::Router;
@@ -33,6 +32,7 @@ pub(super) fn shared_state(
 ) -> Arc<Http<NodeDatabases>> {
     let settings = HttpSettings {
         body_pace: config.http.pace,
+        wings: crate::wings::built(),
         node: node.id().to_string(),
         default_database: config.default_database.as_ref().map(ToString::to_string),
         base_url: config.http.base_url.clone(),
@@ -126,9 +126,8 @@ pub(super) struct Routes<'a> {
     pub(super) placement: &'a Arc<Placement>,
     /// The routes of the other protocols.
     pub(super) front_ends: Router,
-    pub(super) action_metrics: Arc<orion_actions::Metrics>,
+    pub(super) metrics: prometheus_client::registry::Registry,
     pub(super) connections: &'a Arc<Connections>,
-    pub(super) feed: Arc<orion_feed::Server>,
     pub(super) loopback: Arc<Loopback<NodeDatabases>>,
     pub(super) telemetry: &'a Arc<Telemetry>,
 }
@@ -145,11 +144,11 @@ impl Routes<'_> {
         shared.templates.connect(loopback.client());
         let transfers = http::admin::transfer_router(Arc::clone(&self.admin));
         let admin = http::admin::router(Arc::clone(&self.admin));
-        let admin = (self.placement.cover_fleet(self.admin, admin)).merge(metrics::json::router(
-            node,
-            Arc::clone(&shared),
-            self.url,
-        ));
+        let admin = match self.placement.locator(self.admin) {
+            Some(locator) => http::admin::cover_fleet(admin, locator),
+            None => admin,
+        };
+        let admin = admin.merge(metrics::json::router(node, Arc::clone(&shared), self.url));
         let connections = Arc::clone(self.connections);
         let metrics = metrics::router(
             Arc::clone(node),
@@ -157,19 +156,15 @@ impl Routes<'_> {
             connections,
             self.telemetry,
             self.placement.fleet().cloned(),
-            self.action_metrics,
+            self.metrics,
         );
         let metrics = match config.metrics_public {
             true => metrics,
             false => shared.guard_admin(metrics),
         };
-        let add_ons = add_ons::router(config, self.feed);
-        let add_ons = add_ons.merge(orion_turso_api::router(loopback.client(), self.url));
         let others = (shared.guard_admin(admin).merge(metrics).merge(transfers))
-            .merge(self.placement.fleet_router())
-            .merge(self.front_ends)
-            .merge(shared.guard_pages(add_ons))
-            .merge(console::router(node, &shared, loopback.client(), self.url));
+            .merge(http::mount(&shared, self.placement.fleet_routes()))
+            .merge(self.front_ends);
         http::Server {
             node: Arc::clone(node),
             http: shared,

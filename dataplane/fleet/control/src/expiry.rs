@@ -1,7 +1,7 @@
 //! Drops the databases whose time to live has ended.
 
 use orion_engine::node::Node;
-use orion_http::http::admin::Admin;
+use orion_web::admin::Admin;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ use orion_api::error::ErrorBody;
 use orion_core::durable;
 use orion_core::encryption::PrivateFile;
 use orion_engine::node::Node;
-use orion_http::http::admin::Error;
+use orion_web::admin::Error;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;

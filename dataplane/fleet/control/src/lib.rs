@@ -1,6 +1,6 @@
 //! The control plane of a node: the admin API, its jobs, and the manifests of a server without Kubernetes.
 //!
-//! - `admin` implements the routes of [`orion_http::http::admin`] on a node, and `limits` checks their limits.
+//! - `admin` implements the routes of [`orion_web::admin`] on a node, and `limits` checks their limits.
 //! - `jobs` runs the requests that take long: `imports`, and the restores and repairs of `history`.
 //! - `expiry` drops databases at the end of their time to live.
 //! - `manifests` stores objects in a group's catalog, and reconciles them with the operator's planner.
@@ -20,9 +20,9 @@ use futures::{StreamExt, future};
 use manifests::{Manifests, Reconciler, Scripts};
 use orion_core::tasks::Tasks;
 use orion_engine::node::Node;
-use orion_http::http::admin::Admin;
 use orion_placement::Placement;
 use orion_session::Sessions;
+use orion_web::admin::Admin;
 use std::sync::Arc;
 use url::Url;
 

@@ -5,7 +5,7 @@ use orion_api::Code;
 use orion_api::admin::Limits;
 use orion_core::entry;
 use orion_engine::database;
-use orion_http::http::admin::Error;
+use orion_web::admin::Error;
 
 /// Rejects a limit of 0, which would allow nothing, and which entries use for the node's default.
 pub(super) fn check(limits: &Limits) -> Result<(), Error> {

@@ -51,7 +51,6 @@ mod tenants;
 #[cfg(test)]
 mod tests;
 
-use axum::body::Body;
 use driver::Signals;
 use futures::future::BoxFuture;
 use orion_api::admin::{
@@ -66,9 +65,10 @@ use orion_engine::node::{Hosted, LifecycleError, Node};
 use orion_group::group::moves::{DATABASE_OBJECTS, MoveRecord, Side, Stage};
 use orion_group::group::standby::Declaration;
 use orion_group::group::{self, Catalog, Database, NameLocks, Setting};
-use orion_http::http::HttpError as Error;
 use orion_raft::raft::Refused;
 use orion_session::auth::SharedAuth;
+use orion_web::Body;
+use orion_web::HttpError as Error;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -6,3 +6,7 @@
 
 pub mod sql;
 pub mod vfs;
+
+// The tests run with the extensions of a default build.
+#[cfg(test)]
+use {orion_functions as _, orion_sql_types as _};

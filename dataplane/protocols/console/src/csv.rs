@@ -38,19 +38,9 @@ fn field(value: &Value) -> String {
         Value::Null => String::new(),
         Value::Integer(number) => number.to_string(),
         Value::Real(number) if number.is_finite() => format!("{number:?}"),
-        Value::Real(infinite) => as_text(&infinite.to_string()),
-        Value::Text(text) => as_text(text),
+        Value::Real(infinite) => orion_api::text::for_spreadsheet(&infinite.to_string()),
+        Value::Text(text) => orion_api::text::for_spreadsheet(text),
         Value::Blob(bytes) => format::blob(bytes),
-    }
-}
-
-/// Puts an apostrophe before text that a spreadsheet could evaluate as a formula.
-pub fn as_text(text: &str) -> String {
-    let visible = text.trim_start_matches(|c: char| c.is_whitespace() || c.is_control());
-    match visible.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']) || text.starts_with(['\t', '\r'])
-    {
-        true => format!("'{text}"),
-        false => text.to_owned(),
     }
 }
 

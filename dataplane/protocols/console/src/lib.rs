@@ -42,8 +42,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-pub use csv::as_text as spreadsheet_text;
-
 /// The path prefix of all routes.
 pub const ROOT: &str = "/_orion/console";
 

@@ -11,8 +11,8 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Frame, Incoming};
 use orion_api::Code;
 use orion_core::memory_pool::Reservation;
-use orion_http::http::procedures;
 use orion_session::Session;
+use orion_web::headers;
 use parking_lot::Mutex;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ pub(crate) async fn answer(
         .headers
         .get("grpc-timeout")
         .and_then(|it| Instant::now().checked_add(duration(it.to_str().ok()?)?));
-    let session = procedures::session(&server.parts.gateway, "gRPC", &parts, client);
+    let session = headers::session(&server.parts.gateway, "gRPC", &parts, client);
     let session = session.authenticate(None).await.map_err(status::of_error)?;
     let (limits, arriving) = (&server.parts.messages, Arc::default());
     let empty = Reservation::for_database(&limits.pool, session.database());

@@ -5,8 +5,8 @@ use crate::status;
 use futures::{StreamExt, stream};
 use orion_api::hrana::{Error, Outcome, PipelineRequest, Request, Response, Statement, StatementResult};
 use orion_api::{Code, Value};
-use orion_http::wire::{Malformed, parts};
 use orion_session::{Reply, Session};
+use orion_wire::{Malformed, parts};
 use tonic::Status;
 
 /// A part of a result ends once it has about this size. Clients refuse a message above 4 MiB by default.

@@ -3,6 +3,5 @@
 //! `http` routes requests, and hands them to the session layer. `wire` encodes and decodes messages.
 
 pub mod http;
-pub mod wire;
 
 use orion_session::{auth, hrana};

@@ -6,16 +6,11 @@
 mod database;
 mod tools;
 
-use axum::Router;
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::response::Response;
-use axum::routing::post;
 use database::Database;
+use http::{Method, Request};
 use orion_api::client::Client;
-use orion_http::http::{HttpError, client_of, read_small_body};
-use orion_listener::Pace;
 use orion_sqlite::sql::Access;
+use orion_web::{Body, Call, Reply, Routes};
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
 use rmcp::transport::{StreamableHttpServerConfig, StreamableHttpService};
 use std::sync::Arc;
@@ -31,21 +26,20 @@ pub struct Server {
     pub client: Client,
     /// The most that any token may do through the endpoint.
     pub access: Access,
-    /// The minimum rate of a request body.
-    pub pace: Pace,
 }
 
-/// Returns the endpoint's route. The caller must guard it against untrusted web pages.
-pub fn router(server: Server) -> Router {
-    Router::new()
-        .route("/{database}/mcp", post(serve))
-        .with_state(server)
+/// Returns the endpoint's route.
+pub fn routes(server: Server) -> Routes {
+    let mut routes = Routes::default();
+    routes.add(Method::POST, "/{database}/mcp", move |call| {
+        serve(server.clone(), call)
+    });
+    routes
 }
 
-async fn serve(State(server): State<Server>, request: Request) -> Result<Response, HttpError> {
-    let (mut parts, body) = request.into_parts();
-    let database = Database::connect(client_of(&server.client, &mut parts).await?).await?;
-    let body = read_small_body(&parts.headers, body, BODY_BYTES_MAX, server.pace).await?;
+async fn serve(server: Server, mut call: Call) -> Reply {
+    let database = Database::connect(call.client(&server.client)?).await?;
+    let body = call.read_small(BODY_BYTES_MAX).await?;
     let tools = Tools {
         database,
         access: server.access,
@@ -53,10 +47,12 @@ async fn serve(State(server): State<Server>, request: Request) -> Result<Respons
     let config = StreamableHttpServerConfig::default()
         .with_legacy_session_mode(false)
         .with_json_response(true)
-        // The server has many names. `Http::guard_pages` protects it from DNS rebinding.
+        // The server has many names. It protects all mounted routes from DNS rebinding.
         .disable_allowed_hosts();
     let sessions = Arc::new(NeverSessionManager::default());
     let service = StreamableHttpService::new(move || Ok(tools.clone()), sessions, config);
-    let response = service.handle(Request::from_parts(parts, Body::from(body))).await;
+    let response = service
+        .handle(Request::from_parts(call.parts, Body::from(body)))
+        .await;
     Ok(response.map(Body::new))
 }

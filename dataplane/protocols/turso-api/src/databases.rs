@@ -6,7 +6,7 @@ use orion_api::admin::{
     ListDatabases, OperationId, RestoreSource, StartRestore,
 };
 use orion_api::{Code, DatabaseName, Moment};
-use orion_http::http::HttpError;
+use orion_web::HttpError;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 

@@ -3,7 +3,7 @@
 use crate::{Call, DEFAULT_GROUP, Reply};
 use orion_api::Code;
 use orion_api::admin::ListDatabases;
-use orion_http::http::HttpError;
+use orion_web::HttpError;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,14 +7,10 @@ mod databases;
 mod groups;
 mod tokens;
 
-use axum::extract::{Query, Request, State};
-use axum::http::{Uri, header};
-use axum::routing::any;
-use axum::{Json, Router};
+use http::{Uri, header};
 use orion_api::client::Client;
 use orion_api::{Code, DatabaseName};
-use orion_http::http::{HttpError, read_small_body};
-use orion_listener::Pace;
+use orion_web::{HttpError, Routes, reply};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -26,13 +22,16 @@ const DEFAULT_GROUP: &str = "default";
 type Reply = Result<Value, HttpError>;
 
 /// Returns the routes. `client` reaches this server, without a token, and `url` is where clients reach it.
-/// The caller must guard the routes against untrusted web pages.
-pub fn router(client: Client, url: &str) -> Router {
+pub fn routes(client: Client, url: &str) -> Routes {
     let host = url.split_once("://").map_or(url, |(_, host)| host).to_owned();
-    Router::new()
-        .route("/v1/organizations/{*path}", any(serve))
-        .route("/v1/locations", any(serve))
-        .with_state((client, host))
+    let mut routes = Routes::default();
+    for path in ["/v1/organizations/{*path}", "/v1/locations"] {
+        let (client, host) = (client.clone(), host.clone());
+        routes.add(None, path, move |request| {
+            serve(client.clone(), host.clone(), request)
+        });
+    }
+    routes
 }
 
 /// One request.
@@ -45,18 +44,14 @@ struct Call {
     body: Vec<u8>,
 }
 
-async fn serve(
-    State((client, host)): State<(Client, String)>,
-    request: Request,
-) -> Result<Json<Value>, HttpError> {
-    let (parts, body) = request.into_parts();
+async fn serve(client: Client, host: String, mut request: orion_web::Call) -> orion_web::Reply {
+    let body = request.read_small(BODY_BYTES_MAX).await?.into();
+    let parts = request.parts;
     let call = Call {
         client: client.with_authorization(parts.headers.get(header::AUTHORIZATION).cloned()),
         host,
         uri: parts.uri.clone(),
-        body: read_small_body(&parts.headers, body, BODY_BYTES_MAX, Pace::default())
-            .await?
-            .into(),
+        body,
     };
     let path = parts.uri.path();
     let segments = Vec::from_iter(path.split('/').skip(4));
@@ -95,13 +90,12 @@ async fn serve(
             format!("Orion does not serve {method} {path} of Turso's Platform API"),
         )),
     };
-    reply.map(Json)
+    reply.map(|it| reply::json(&it))
 }
 
 impl Call {
     fn query<T: DeserializeOwned>(&self) -> Result<T, HttpError> {
-        let query = Query::try_from_uri(&self.uri).map_err(|why| invalid(why.body_text()))?;
-        Ok(query.0)
+        orion_web::admin::query(&self.uri)
     }
 
     /// An empty body counts as an empty object.

@@ -97,7 +97,7 @@ impl Style {
         match value {
             Value::Null => cell,
             // Always quoted, because some spreadsheets also split unquoted text at semicolons and tabs.
-            _ if is_text && self.escapes_formulas => quoted(&orion_console::spreadsheet_text(&cell)),
+            _ if is_text && self.escapes_formulas => quoted(&orion_api::text::for_spreadsheet(&cell)),
             _ if cell.is_empty() || has_separator || cell.contains(['"', ',', '\n', '\r']) => quoted(&cell),
             _ => cell,
         }

@@ -2,6 +2,7 @@
 
 use super::Interrupted;
 use super::export::download_with;
+use super::formats::{Kind, Options};
 use super::object::Object;
 use crate::cli::output::warn;
 use crate::cli::selection::was_dropped;
@@ -15,76 +16,25 @@ use orion_lake::{Format, Lake};
 use orion_storage::store::{Config, Store};
 use std::fs::File;
 use std::io::{Write, stderr};
-use std::num::NonZeroUsize;
 use std::path::Path;
 use url::Url;
 
 /// The databases that are in temporary files at a time.
 const AT_ONCE: usize = 4;
 
-/// The options for datasets.
-#[derive(Clone, Debug, clap::Args)]
-#[group(skip)]
-pub(super) struct Options {
-    /// What to write [default: sqlite].
-    #[arg(long, value_enum)]
-    format: Option<Kind>,
-    /// Parquet and Iceberg: export only this table or view. Repeat the option for several. A database that
-    /// lacks one fails.
-    #[arg(long, value_name = "NAME")]
-    table: Vec<String>,
-    /// Parquet and Iceberg, with --all: remove the rows of every database that this run does not select, such as
-    /// a dropped one.
-    #[arg(long)]
-    pub(super) prune: bool,
-    /// Iceberg: keep this many snapshots of each table, and delete the files of earlier ones [default: all].
-    #[arg(long, value_name = "COUNT")]
-    keep_snapshots: Option<NonZeroUsize>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-enum Kind {
-    /// One SQLite file for each database.
-    #[default]
-    Sqlite,
-    /// A directory for each table, with one Parquet file for each database.
-    Parquet,
-    /// An Iceberg table for each table.
-    Iceberg,
-}
-
-impl Options {
-    pub(super) fn names_format(&self) -> bool {
-        self.format.is_some()
-    }
-
-    /// `None` for SQLite files.
-    pub(super) fn format(&self) -> anyhow::Result<Option<Format>> {
-        let kind = self.format.unwrap_or_default();
-        ensure!(
-            kind == Kind::Iceberg || self.keep_snapshots.is_none(),
-            "--keep-snapshots needs --format iceberg"
-        );
-        ensure!(
-            kind != Kind::Sqlite || (self.table.is_empty() && !self.prune),
-            "--table and --prune need --format parquet or iceberg"
-        );
-        Ok(match kind {
-            Kind::Sqlite => None,
-            Kind::Parquet => Some(Format::Parquet),
-            Kind::Iceberg => Some(Format::Iceberg),
-        })
-    }
-}
-
 /// A database that fails keeps its earlier rows. After a signal, the finished databases are committed.
 pub(super) async fn export(
     client: &Client,
     databases: &[Database],
     place: &Path,
-    (format, options): (Format, &Options),
+    (kind, options): (Kind, &Options),
     signals: &mut Signals,
 ) -> anyhow::Result<()> {
+    let format = if kind == Kind::Iceberg {
+        Format::Iceberg
+    } else {
+        Format::Parquet
+    };
     let unwritable = || format!("{} cannot be written", place.display());
     let (store, location) = open(place, format).with_context(unwritable)?;
     let lake = &Lake::open(store.objects(), location, format, &options.table)

@@ -1,6 +1,6 @@
 //! `orion db export`: downloads a snapshot of a database into an SQLite file or an object.
 
-use super::datasets;
+use super::formats;
 use super::object::Object;
 use super::{Interrupted, byte_progress, show_total, unless_interrupted};
 use crate::cli::selection::{Selection, was_dropped};
@@ -36,7 +36,7 @@ pub(in crate::cli) struct Export {
     #[command(flatten)]
     selection: Selection,
     #[command(flatten)]
-    datasets: datasets::Options,
+    datasets: formats::Options,
 }
 
 /// The target of an export exists.
@@ -51,6 +51,12 @@ pub(in crate::cli) async fn export(client: &Client, options: &Export) -> anyhow:
         options.all.is_some() || !options.selection.is_narrow(),
         "--group, --prefix and --label need --all"
     );
+    #[cfg(not(feature = "lake"))]
+    ensure!(
+        options.datasets.format()?.is_none(),
+        crate::wings::lack_of("lake")
+    );
+    #[cfg(feature = "lake")]
     if let Some(format) = options.datasets.format()? {
         ensure!(
             !options.skip_existing,
@@ -68,7 +74,8 @@ pub(in crate::cli) async fn export(client: &Client, options: &Export) -> anyhow:
             (None, Some(name), Some(path)) => (path.clone(), vec![client.get_database(name).await?]),
             _ => bail!("name a database and a directory, or pass --all"),
         };
-        return datasets::export(client, &databases, &place, (format, &options.datasets), signals).await;
+        return super::datasets::export(client, &databases, &place, (format, &options.datasets), signals)
+            .await;
     }
     if let Some(path) = options
         .file

@@ -6,8 +6,10 @@
 //! also go to Parquet or Iceberg (`datasets`).
 
 mod convert;
+#[cfg(feature = "lake")]
 mod datasets;
 mod export;
+mod formats;
 mod object;
 mod pages;
 mod replay;

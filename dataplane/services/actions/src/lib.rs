@@ -25,15 +25,14 @@ mod watch;
 
 pub use metrics::Metrics;
 
-use axum::Router;
 use orion_api::{Code, Kind};
 use orion_core::memory_pool::{MemoryPool, Reservation};
 use orion_engine::database::{Admission, Database, Databases, RequestOptions};
 use orion_engine::node::Node;
 use orion_feed::Permits;
-use orion_http::http::{Http, procedures};
-use orion_session::{Called, Endpoints, Error, Gateway, Job, NodeDatabases};
+use orion_session::{Called, Error, Gateway, Job};
 use orion_storage::owner::Chains;
+use orion_web::Routes;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{OnceCell, Semaphore};
@@ -52,8 +51,6 @@ const LIVE_BYTES_MAX: u64 = 256 << 20;
 
 /// What the actions need from their server.
 pub struct Parts {
-    /// Authorizes requests.
-    pub http: Arc<Http<NodeDatabases>>,
     /// Reaches other databases.
     pub gateway: Gateway,
     /// Limits the subscribers of live queries together with those of the change feed.
@@ -103,17 +100,19 @@ impl Server {
     }
 
     /// Returns the HTTP routes.
-    pub fn router(self: &Arc<Self>) -> Router {
-        let (http, endpoints) = (&self.parts.http, Arc::clone(self) as Arc<dyn Endpoints>);
-        let of_sessions = live::router()
-            .merge(transactions::router())
-            .with_state(Arc::clone(self));
-        (definitions::router()
-            .merge(locks::router())
-            .merge(sagas::router()))
-        .with_state(Arc::clone(self))
-        .merge(http.guard_pages(of_sessions))
-        .merge(procedures::router(http, &endpoints))
+    pub fn routes(self: &Arc<Self>) -> Routes {
+        let (server, routes) = (Arc::clone(self), Routes::default());
+        let mut table = request::Table { server, routes };
+        for add in [
+            definitions::add_routes,
+            live::add_routes,
+            locks::add_routes,
+            sagas::add_routes,
+            transactions::add_routes,
+        ] {
+            add(&mut table);
+        }
+        table.routes
     }
 
     /// Runs a task until the server stops.
@@ -148,9 +147,7 @@ async fn run_with<T: Send + 'static>(
 /// Whether the same work may succeed later without a change of the data.
 fn is_transient(error: &Error) -> bool {
     let is_limited = matches!(error.code, Code::Quota | Code::Blocked | Code::RequestTimeout);
-    is_limited
-        || orion_http::http::status(error.kind()).is_server_error()
-        || error.kind() == Kind::Unauthenticated
+    is_limited || orion_web::status(error.kind()).is_server_error() || error.kind() == Kind::Unauthenticated
 }
 
 /// The pauses between attempts. They double up to a limit.

@@ -1,20 +1,18 @@
 //! The steps that the routes of a database share: authorization, parsing and the reply.
 
-use crate::{Server, invalid, rows};
-use axum::extract::{self, FromRequest, FromRequestParts, Path};
-use axum::response::{IntoResponse, Response};
+use crate::{Server, invalid};
 use bytes::Bytes;
-use http::header::CONTENT_TYPE;
+use http::Method;
 use orion_api::Code;
 use orion_core::entry::ACTION_FORMAT;
 use orion_engine::database::{Access, IdempotencyKey};
-use orion_http::http::{HttpError, procedures};
 use orion_session::{Authorized, Error, Job, Replying};
+use orion_web::{Call, HttpError, Routes, reply};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-pub(crate) type Reply = Result<Response, HttpError>;
+pub(crate) use orion_web::Reply;
 
 /// LIMIT: a client's body.
 pub(crate) const BODY_BYTES_MAX: usize = 1 << 20;
@@ -34,23 +32,44 @@ pub(crate) struct Request {
     body: Bytes,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Segments {
-    database: String,
-    name: String,
-    id: String,
+/// Collects the routes of the actions.
+pub(crate) struct Table {
+    pub server: Arc<Server>,
+    pub routes: Routes,
 }
 
-impl FromRequest<Arc<Server>> for Request {
-    type Rejection = HttpError;
+impl Table {
+    /// Adds a route whose handler checks the token itself.
+    pub fn open<F>(&mut self, method: Method, path: &str, handler: fn(Arc<Server>, Call) -> F)
+    where
+        F: Future<Output = Reply> + Send + 'static,
+    {
+        let server = Arc::clone(&self.server);
+        self.routes
+            .add(method, path, move |call| handler(Arc::clone(&server), call));
+    }
 
-    async fn from_request(request: extract::Request, server: &Arc<Server>) -> Result<Request, HttpError> {
-        let (mut parts, body) = request.into_parts();
-        let path = Path::<Segments>::from_request_parts(&mut parts, &()).await;
-        let Path(Segments { database, name, id }) = path.map_err(|error| invalid(error.body_text()))?;
-        let (mut authorized, body) =
-            procedures::receive(&server.parts.http, Some(&database), &parts, body).await?;
+    /// Adds a route whose handler gets an authorized request.
+    pub fn add<F>(
+        &mut self,
+        method: Method,
+        path: &str,
+        handler: impl Fn(Request) -> F + Copy + Send + Sync + 'static,
+    ) where
+        F: Future<Output = Reply> + Send + 'static,
+    {
+        let server = Arc::clone(&self.server);
+        self.routes.add(method, path, move |call| {
+            let request = Request::admit(Arc::clone(&server), call);
+            async move { handler(request.await?).await }
+        });
+    }
+}
+
+impl Request {
+    async fn admit(server: Arc<Server>, mut call: Call) -> Result<Request, HttpError> {
+        let (name, id) = (call.segment("name"), call.segment("id"));
+        let (mut authorized, body) = call.receive().await?;
         if name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
             return Err(invalid(format!(
                 "a name can have {NAME_BYTES_MAX} bytes, and no control character"
@@ -58,18 +77,16 @@ impl FromRequest<Arc<Server>> for Request {
             .into());
         }
         Ok(Request {
-            server: Arc::clone(server),
+            server,
             key: authorized.key().take(),
-            query: parts.uri.query().unwrap_or_default().to_owned(),
+            query: call.query().to_owned(),
             authorized,
             name,
             id,
             body,
         })
     }
-}
 
-impl Request {
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Error> {
         parse(&self.body)
     }
@@ -82,7 +99,7 @@ impl Request {
     pub async fn reply<T: Serialize + 'static>(&mut self, job: Job<T>) -> Reply {
         *self.authorized.key() = self.key.take();
         let called = self.authorized.call(Replying(job)).await?;
-        Ok(procedures::reply(&self.authorized, called, "application/json"))
+        Ok(reply::of_call(&self.authorized, called, "application/json"))
     }
 }
 
@@ -102,7 +119,7 @@ pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
 }
 
 pub(crate) fn json(value: &impl Serialize) -> Reply {
-    Ok(([(CONTENT_TYPE, "application/json")], rows::encode(value)).into_response())
+    Ok(reply::json(value))
 }
 
 /// Fails unless the token may write, this node leads, and all members know actions.

@@ -16,33 +16,25 @@ mod store;
 
 use background::Background;
 use orion_engine::node::Node;
-use orion_http::http::Http;
-use orion_session::NodeDatabases;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
 /// The buckets of a node.
 pub struct Server {
-    http: Arc<Http<NodeDatabases>>,
     background: Arc<Background>,
 }
 
 impl Server {
     /// Starts the background work, which runs until `stop`. Peers must lie under one of `peer_urls`.
-    pub fn start(
-        http: Arc<Http<NodeDatabases>>,
-        node: &Node,
-        peer_urls: Vec<Url>,
-        stop: CancellationToken,
-    ) -> Arc<Server> {
+    pub fn start(node: &Node, peer_urls: Vec<Url>, stop: CancellationToken) -> Arc<Server> {
         let background = Background::start(node, peer::AllowList(peer_urls), stop);
-        Arc::new(Server { http, background })
+        Arc::new(Server { background })
     }
 
     /// Returns the HTTP routes.
-    pub fn router(self: &Arc<Self>) -> axum::Router {
-        routes::router().with_state(Arc::clone(self))
+    pub fn routes(self: &Arc<Self>) -> orion_web::Routes {
+        routes::all(self)
     }
 }
 

@@ -15,18 +15,14 @@ mod position;
 mod reader;
 mod subscription;
 
-use axum::Router;
-use axum::body::Body;
-use axum::extract::State;
-use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use futures::{Stream, StreamExt};
 use http::request::Parts;
-use http::{HeaderName, header};
+use http::{HeaderName, Method, header};
 use orion_api::client::Client;
 use orion_api::error::ErrorBody;
 use orion_api::{Code, Version};
-use orion_http::http::{HttpError, client_of};
+use orion_web::{Body, Call, HttpError, Routes};
+use orion_web::{IntoResponse, Response};
 use std::convert::Infallible;
 use std::sync::Arc;
 use subscription::Subscription;
@@ -69,15 +65,17 @@ impl Server {
 }
 
 /// Returns the feed's route.
-pub fn router(server: Arc<Server>) -> Router {
-    Router::new()
-        .route("/{database}/changes", get(subscribe))
-        .with_state(server)
+pub fn routes(server: Arc<Server>) -> Routes {
+    let mut routes = Routes::default();
+    routes.add(Method::GET, "/{database}/changes", move |call| {
+        subscribe(Arc::clone(&server), call)
+    });
+    routes
 }
 
-async fn subscribe(State(server): State<Arc<Server>>, mut parts: Parts) -> Result<Response, HttpError> {
-    let client = client_of(&server.client, &mut parts).await?;
-    let (start, tables) = parameters(&parts)?;
+async fn subscribe(server: Arc<Server>, call: Call) -> Result<Response, HttpError> {
+    let client = call.client(&server.client)?;
+    let (start, tables) = parameters(&call.parts)?;
     let pages = server.subscribe(client, start, tables).await?;
     let texts = pages.map(|page| Ok::<_, Infallible>(page.map_or_else(error_event, text_of)));
     Ok(event_stream(Body::from_stream(texts)))

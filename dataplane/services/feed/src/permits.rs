@@ -1,7 +1,7 @@
 //! Limits the number of subscribers, because each occupies a connection for good.
 
 use orion_api::Code;
-use orion_http::http::HttpError;
+use orion_web::HttpError;
 use parking_lot::Mutex;
 use std::sync::Arc;
 

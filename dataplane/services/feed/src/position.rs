@@ -1,7 +1,7 @@
 //! A [`Position`] in the feed. Its text is the id of the event that ends there.
 
 use orion_api::Code;
-use orion_http::http::HttpError;
+use orion_web::HttpError;
 use std::fmt;
 use std::str::FromStr;
 

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use orion_api::client::{self, Client, SqlOptions};
 use orion_api::hrana::{ReadPolicy, Statement};
 use orion_api::{Code, Kind, Value};
-use orion_http::http::HttpError;
+use orion_web::HttpError;
 use serde::Deserialize;
 
 /// A row has at most 4,000 bytes, so a page has at most a megabyte.

@@ -8,7 +8,7 @@ use crate::permits::Permit;
 use crate::reader::{Item, Reader};
 use futures::{Stream, StreamExt, stream};
 use orion_api::{Code, Kind, Version};
-use orion_http::http::HttpError;
+use orion_web::HttpError;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -91,5 +91,5 @@ impl Subscription {
 
 fn is_transient(code: Code) -> bool {
     let kind = code.kind();
-    orion_http::http::status(kind).is_server_error() || matches!(kind, Kind::Quota | Kind::Timeout)
+    orion_web::status(kind).is_server_error() || matches!(kind, Kind::Quota | Kind::Timeout)
 }

@@ -1,12 +1,12 @@
 //! PostGIS's functions, on the shapes of `orion-geometry`.
 
-use crate::call::length;
 use crate::{Aggregate, Call, Error, Function, Result};
+use orion_extension::length;
 use orion_geometry::{Kind, MEMORY_FACTOR, Overlay, Relation, Shape, Space};
 use rusqlite::types::{Value, ValueRef};
 
 /// The function whose index is a spatial index. It checks its argument, and returns NULL.
-pub const SPATIAL_INDEX: &str = "spatial_idx";
+const SPATIAL_INDEX: &str = "spatial_idx";
 
 pub(crate) static FUNCTIONS: &[Function] = &[
     Function::scalar(SPATIAL_INDEX, 1..=1, |call| call.shape(0).map(|_| Value::Null)),
@@ -170,14 +170,23 @@ pub fn shape_of(value: ValueRef<'_>) -> Result<Shape> {
         ValueRef::Text(text) => Ok(Shape::from_text(&String::from_utf8_lossy(text))?),
         other => Err(Error::refused(format_args!(
             "{} is not a geometry",
-            crate::call::shown(other)
+            orion_extension::shown(other)
         ))),
     }
 }
 
-impl Call<'_> {
+/// Reads the arguments of the functions for places.
+pub(crate) trait ShapeArguments {
     /// An argument that is a geometry or a geography.
-    pub fn shape(&self, place: usize) -> Result<Shape> {
+    fn shape(&self, place: usize) -> Result<Shape>;
+    fn held_text(&self) -> Result<std::borrow::Cow<'_, str>>;
+    fn admit(&self, place: usize) -> Result<()>;
+    fn with_srid(&self, shape: Shape, place: usize) -> Result<Value>;
+    fn places(&self, default: i64) -> Result<usize>;
+}
+
+impl ShapeArguments for Call<'_> {
+    fn shape(&self, place: usize) -> Result<Shape> {
         self.admit(place)?;
         shape_of(self.raw(place))
     }

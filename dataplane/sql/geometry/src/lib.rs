@@ -10,6 +10,7 @@
 mod construct;
 mod geojson;
 mod globe;
+mod in_sql;
 mod measure;
 mod overlay;
 mod relate;

@@ -35,8 +35,9 @@ mod types;
 
 pub use error::{Error, Result, state};
 pub use orion_api::Value;
+pub use orion_extension::Fingerprint;
 pub use raw::{Raw, raw};
-pub use sqlite::{Fingerprint, install};
+pub use sqlite::install;
 pub use time::{Interval, Local, Zone, timestamp_of_micros};
 pub use types::{Base, Category, Shape, Type};
 

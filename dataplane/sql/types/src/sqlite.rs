@@ -14,19 +14,28 @@ use crate::numeric::Numeric;
 use crate::raw::{self, raw};
 use crate::time::Interval;
 use crate::{Error, Raw, Value, array, state};
+use orion_extension::Extension;
 use orion_heap::{Exceeded, Held};
 use rusqlite::functions::{Aggregate, Context, FunctionFlags, WindowAggregate};
 use rusqlite::types::{Assign, ToSql};
 use rusqlite::{Connection, ffi};
 use std::cmp::Ordering;
 use std::collections::VecDeque;
-use std::fmt::{self, Display};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use xxhash_rust::xxh3::Xxh3;
 
 /// LIMIT: the rows of a window whose start moves. Each step adds them up again.
 const WINDOW_ROWS_MAX: usize = 10_000;
+
+struct Dialects;
+
+impl Extension for Dialects {
+    fn install(&self, connection: &Connection) -> rusqlite::Result<()> {
+        install(connection)
+    }
+}
+
+orion_extension::register!(Dialects);
 
 /// Registers the functions and the collations.
 pub fn install(connection: &Connection) -> rusqlite::Result<()> {
@@ -211,35 +220,5 @@ impl WindowAggregate<State, Output> for Fold {
                 .iter()
                 .try_for_each(|value| Folded::add(&site.function, sum, raw(value)))
         })
-    }
-}
-
-/// A hash of the definitions in a database. A translation is right only for the schema that it was made for,
-/// so it starts with [`Fingerprint::guard`], and SQLite's connection refuses it for any other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Fingerprint(u128);
-
-impl Fingerprint {
-    const START: &str = "/*schema ";
-
-    /// Hashes the texts of `sqlite_schema`: first the main one, then the temporary one, each by rowid.
-    pub fn of<'a>(definitions: impl Iterator<Item = &'a str>) -> Fingerprint {
-        let mut hasher = Xxh3::new();
-        for definition in definitions {
-            hasher.update(definition.as_bytes());
-            hasher.update(&[0]);
-        }
-        Fingerprint(hasher.digest128())
-    }
-
-    /// The comment that binds the statement after it to this schema.
-    pub fn guard(self) -> impl Display {
-        fmt::from_fn(move |f| write!(f, "{}{:032x}*/ ", Fingerprint::START, self.0))
-    }
-
-    /// The schema that a statement is bound to.
-    pub fn of_guard(sql: &str) -> Option<Fingerprint> {
-        let digits = sql.strip_prefix(Fingerprint::START)?.get(..32)?;
-        u128::from_str_radix(digits, 16).ok().map(Fingerprint)
     }
 }

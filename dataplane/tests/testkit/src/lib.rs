@@ -17,6 +17,7 @@ pub mod garbled;
 pub mod lists;
 pub mod monitoring;
 pub mod program;
+pub mod protobuf;
 pub mod reference;
 pub mod seed;
 pub mod sql_scripts;

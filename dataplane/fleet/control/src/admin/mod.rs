@@ -28,13 +28,13 @@ use orion_engine::node::{DatabaseInfo, Hosted, LifecycleError, Meant, Node};
 use orion_group::group;
 use orion_group::group::standby::TakeoverRecord;
 use orion_group::group::{NameLocks, place, to_its_end};
-use orion_http::http::admin::{
-    Admin, Copy, Created, Error, FleetAdmin, HistoryAdmin, ImportAdmin, PlacementAdmin, TenantAdmin,
-};
 use orion_placement::{Placement, drain_status};
 use orion_session::Sessions;
 use orion_session::auth::PublicKey;
 use orion_storage::store::{Area, Operation};
+use orion_web::admin::{
+    Admin, Copy, Created, Error, FleetAdmin, HistoryAdmin, ImportAdmin, PlacementAdmin, TenantAdmin,
+};
 use serde_json::Value;
 use std::io;
 use std::sync::Arc;

@@ -12,8 +12,8 @@ use orion_api::admin::{
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
 use orion_engine::database::Databases;
 use orion_engine::node::{Hosted, LifecycleError};
-use orion_http::http::admin::{Admin, Error, PlacementAdmin};
 use orion_placement::{no_operation, probe_forwarding};
+use orion_web::admin::{Admin, Error, PlacementAdmin};
 use std::time::Duration;
 
 /// How long the answer to a create waits until the new group can take databases.

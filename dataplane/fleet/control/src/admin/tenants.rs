@@ -14,9 +14,9 @@ use orion_core::entry;
 use orion_engine::database::Databases;
 use orion_engine::node::{DatabaseInfo, Hosted, LifecycleError, Meant};
 use orion_group::group::Change;
-use orion_http::http::admin::{Admin, Created, Error, TenantAdmin};
 use orion_session::auth::{Covers, Provisioner};
 use orion_session::usage;
+use orion_web::admin::{Admin, Created, Error, TenantAdmin};
 use std::sync::Arc;
 use uuid::Uuid;
 

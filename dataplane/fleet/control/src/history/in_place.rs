@@ -16,8 +16,8 @@ use orion_core::durable;
 use orion_core::entry::BRANCH_FORMAT;
 use orion_engine::database::{Allowance, Database, IdempotencyKey, Progress, Recorded, RequestOptions, Work};
 use orion_group::archive::history::Goal;
-use orion_http::http::admin::Error;
 use orion_sqlite::sql::{Connection, LocalFile, SavedTable};
+use orion_web::admin::Error;
 use std::sync::Arc;
 
 impl Histories {

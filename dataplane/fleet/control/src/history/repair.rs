@@ -10,8 +10,8 @@ use orion_engine::database::Databases;
 use orion_engine::node::{Hosted, ImportError};
 use orion_group::archive::history::{self, DatabaseFile, Goal, History, Reconstruction, Step};
 use orion_group::group::Database;
-use orion_http::http::admin::Error;
 use orion_sqlite::sql;
+use orion_web::admin::Error;
 use std::sync::Arc;
 
 impl Histories {

@@ -14,7 +14,7 @@ use orion_core::entry::{Alarm, BRANCH_FORMAT};
 use orion_engine::database::Databases;
 use orion_engine::node::{DatabaseInfo, Hosted, NewDatabase};
 use orion_group::archive::history::Goal;
-use orion_http::http::admin::Error;
+use orion_web::admin::Error;
 use std::sync::Arc;
 
 /// Why a copy is made.

@@ -12,9 +12,9 @@ use orion_engine::node::DatabaseInfo;
 use orion_group::archive::history::{
     self, DatabaseFile, Goal, History, Overlaid, Reconstruction, State, Step,
 };
-use orion_http::http::admin::Error;
 use orion_sqlite::sql::{self, FileError};
 use orion_storage::overlay::Snapshot;
+use orion_web::admin::Error;
 use std::sync::Arc;
 use std::time::Duration;
 

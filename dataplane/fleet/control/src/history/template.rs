@@ -12,8 +12,8 @@ use orion_core::durable::run_blocking;
 use orion_core::entry;
 use orion_engine::database::Content;
 use orion_engine::node::Hosted;
-use orion_http::http::admin::Error;
 use orion_sqlite::sql::{LocalFile, may_have_change_feed};
+use orion_web::admin::Error;
 use std::sync::Arc;
 
 /// LIMIT: the creates from templates that work at a time.

@@ -8,8 +8,8 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use orion_crds::database::MigrationSummary;
 use orion_crds::reference::KeyRef;
 use orion_group::group::ObjectKey;
-use orion_http::http::admin::Error;
 use orion_plan::config_map_entries;
+use orion_web::admin::Error;
 
 impl Manifests {
     /// The ConfigMap, with every change that has been acknowledged.

@@ -13,10 +13,10 @@ use orion_crds::PlacementMove;
 use orion_crds::placement_move::{Type, reason};
 use orion_engine::node::Hosted;
 use orion_group::group::Object;
-use orion_http::http::admin::Error;
 use orion_plan::{
     MoveAction, MoveObserved, Obstacle, Seen, SubjectSeen, is_finished, now, operation_of, plan_move,
 };
+use orion_web::admin::Error;
 
 impl Reconciler {
     pub(super) async fn placement_move(&self, hosted: &Hosted, object: &Object) -> Result<Next, Error> {

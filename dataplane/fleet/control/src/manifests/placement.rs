@@ -7,8 +7,8 @@ use orion_api::{Code, DatabaseName, Kind};
 use orion_crds::Database;
 use orion_crds::placement_move::reason;
 use orion_engine::node::Hosted;
-use orion_http::http::admin::Error;
 use orion_plan::{DatabaseObserved, Obstacle, PlacementSeen, Seen, TargetSeen, group_of, wants_move};
+use orion_web::admin::Error;
 
 impl Reconciler {
     /// The target and the records of moves, but only while a move is wanted or running.

@@ -14,11 +14,11 @@ use orion_crds::reference::GroupRef;
 use orion_crds::{Database, PlacementMove};
 use orion_engine::node::Hosted;
 use orion_group::group::Object;
-use orion_http::http::admin::Error;
 use orion_plan::{
     MoveAction, MoveObserved, Obstacle, PromotionSeen, PromotionSubject, Seen, SubjectSeen, is_finished, now,
     plan_move, promotion_id, recorded_id,
 };
+use orion_web::admin::Error;
 
 impl Reconciler {
     /// `target` is the group that stores the object.

@@ -17,13 +17,13 @@ use orion_crds::reference::GroupRef;
 use orion_crds::{Database, ReplicationGroup};
 use orion_engine::node::Hosted;
 use orion_group::group::{Object, ObjectKey};
-use orion_http::http::admin::{Admin, Created, Error};
 use orion_placement::Placement;
 use orion_plan::{
     DatabaseAction, DatabaseObserved, DatabasePlan, FINALIZER, GroupSeen, RestoreSeen, Rotation, Seen,
     Surroundings, awaits_sql, is_adopted, is_made_for, name_in_group, note_limits, now, plan_database,
     plan_settings, recorded_id, shortened, wants_move,
 };
+use orion_web::admin::{Admin, Created, Error};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;

@@ -8,11 +8,11 @@ use orion_api::{Code, DatabaseId};
 use orion_crds::Database;
 use orion_engine::node::Hosted;
 use orion_group::group::ObjectKey;
-use orion_http::http::admin::{Admin, Error, HistoryAdmin};
 use orion_plan::{
     DatabaseObserved, HISTORY_AGE_MAX, Origin, OriginSeen, RestoreOutcome, RestoreSeen, Seen, needed_parent,
     needs_origin, origin_id, recorded_id,
 };
+use orion_web::admin::{Admin, Error, HistoryAdmin};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

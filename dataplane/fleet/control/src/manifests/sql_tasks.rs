@@ -96,7 +96,7 @@ impl Local<'_> {
         let (baton, requests) = (None, vec![request, Request::Close]);
         let outcomes = (self.sessions).run_as_server(&self.target, PipelineRequest { baton, requests });
         let outcomes = outcomes.await.map_err(|error| client::Error::Refused {
-            status: orion_http::http::status(error.code.kind()),
+            status: orion_web::status(error.code.kind()),
             code: Some(error.code.as_str().to_owned()),
             message: error.message,
         })?;

@@ -13,11 +13,11 @@ use orion_crds::reference::GroupRef;
 use orion_crds::{Database, ReplicationGroup, group, placement_move};
 use orion_engine::node::Hosted;
 use orion_group::group::Object;
-use orion_http::http::admin::Error;
 use orion_plan::{
     Follower, Obstacle, StandbyAction, StandbySeen, Surroundings, name_in_group, recorded_id, seeding,
     standby_groups,
 };
+use orion_web::admin::Error;
 use std::sync::Arc;
 
 /// What a user must do for the spec's standby in another root, whose servers this node cannot administer.

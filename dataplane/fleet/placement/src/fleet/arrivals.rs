@@ -6,13 +6,13 @@
 use super::{Fleet, no_fleet};
 use crate::target::{arrival_of_record, settle_answer};
 use crate::{Error, Placement, failed};
-use axum::body::Body;
-use axum::http::{Request, header};
+use http::{Request, header};
 use orion_api::admin::{ArrivalCheck, OperationId, ROOT, Refusal, RefusalReason, StartMove};
 use orion_api::{Code, DatabaseId, Epoch, GroupName};
 use orion_engine::node::Hosted;
 use orion_group::group::moves::MoveRecord;
 use orion_session::directory::{Asker, Need};
+use orion_web::Body;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;

@@ -8,14 +8,14 @@
 
 use super::Fleet;
 use crate::Error;
-use axum::http::HeaderMap;
 use futures::future::{join, join_all};
+use http::HeaderMap;
 use orion_api::admin::{Database, DatabaseList, DatabaseState, ListDatabases};
 use orion_api::{Code, GroupName};
 use orion_group::group::place;
-use orion_http::http::admin::Admin;
 use orion_raft::peer::Redirect;
 use orion_session::directory::Need;
+use orion_web::admin::Admin;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

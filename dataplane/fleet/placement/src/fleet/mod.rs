@@ -22,8 +22,7 @@ pub use placed::pinned_at_creation;
 pub(crate) use reporter::{rebalance, report};
 
 use crate::{Error, Placement};
-use axum::body::Body;
-use axum::http::{HeaderMap, Request, header};
+use http::{HeaderMap, Request, header};
 use orion_api::admin::{self, FleetGroup, Rebalance};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseName, GroupName};
@@ -34,6 +33,7 @@ use orion_raft::peer::Redirect;
 use orion_session::directory::{Asker, Directory, Need};
 use orion_session::forward::Relays;
 use orion_storage::owner::Reports;
+use orion_web::Body;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -213,7 +213,7 @@ impl Fleet {
         let exchange = async {
             let reply = self.relays.send(to, request).await.map_err(|why| failed(&why))?;
             let is_success = reply.status().is_success();
-            let body = axum::body::to_bytes(reply.into_body(), REPLY_BYTES_MAX).await;
+            let body = orion_web::to_bytes(reply.into_body(), REPLY_BYTES_MAX).await;
             let body = body.map_err(|why| failed(&why))?;
             if is_success {
                 return serde_json::from_slice(&body).map_err(|why| failed(&why));

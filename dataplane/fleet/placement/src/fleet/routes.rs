@@ -1,6 +1,6 @@
 //! Makes the admin API cover the fleet: a request goes to the server that has its database or group.
 //!
-//! A layer in front of the admin routes decides where. The forwarder then relays the request with the
+//! A [`Locator`] decides where. The forwarder then relays the request with the
 //! client's own token, as it does an SQL request.
 
 use super::listing::Listing;
@@ -8,23 +8,20 @@ use super::namesakes::{Found, Namesakes};
 use super::{Fleet, arrivals};
 use crate::{Error, Placement};
 use async_trait::async_trait;
-use axum::body::Body;
-use axum::extract::Request;
-use axum::http::HeaderMap;
-use axum::http::request::Parts;
-use axum::middleware::{Next, from_fn};
-use axum::response::{IntoResponse, Response};
-use axum::{Json, Router, routing};
+use http::HeaderMap;
+use http::Method;
+use http::request::Parts;
 use orion_api::admin::{
-    self, CreateDatabase, Database, Explanation, FleetGroup, ListDatabases, ROOT, RestoreSource, StartImport,
-    StartRestore,
+    self, CreateDatabase, Database, DatabaseList, Explanation, FleetGroup, ListDatabases, ROOT,
+    RestoreSource, StartImport, StartRestore,
 };
 use orion_api::{Code, DatabaseId, DatabaseName, GroupName};
 use orion_engine::node::Hosted;
-use orion_http::http::admin::{Admin, FleetAdmin, json_bytes, parse_query};
 use orion_raft::peer::{Forwarded, Redirect};
 use orion_session::directory::{Asker, Need, relay_to};
 use orion_session::fields;
+use orion_web::admin::{Admin, BODY_BYTES_MAX, FleetAdmin, Locator, query as parse_query};
+use orion_web::{Call, Routes, reply};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -92,28 +89,29 @@ impl Placement {
     }
 
     /// The routes that other groups call without a token.
-    pub fn fleet_router(self: &Arc<Self>) -> Router {
-        let placement = Arc::clone(self);
-        let hear = async move |request: Request| {
-            let (parts, body) = request.into_parts();
-            let notice = serde_json::from_slice(&json_bytes(&parts.headers, body).await?);
-            let notice = notice.map_err(|why| Error::new(Code::InvalidRequest, why.to_string()))?;
-            placement.hear(notice).await.map(Json)
-        };
-        Router::new().route(&format!("{ROOT}{}", arrivals::ROUTE), routing::post(hear))
+    pub fn fleet_routes(self: &Arc<Self>) -> Routes {
+        let (placement, mut routes) = (Arc::clone(self), Routes::default());
+        routes.add(
+            Method::POST,
+            &format!("{ROOT}{}", arrivals::ROUTE),
+            move |mut call: Call| {
+                let placement = Arc::clone(&placement);
+                async move {
+                    let notice = serde_json::from_slice(&call.read_small(BODY_BYTES_MAX).await?);
+                    let notice = notice.map_err(|why| Error::new(Code::InvalidRequest, why.to_string()))?;
+                    Ok(reply::json(&placement.hear(notice).await?))
+                }
+            },
+        );
+        routes
     }
 
-    /// Makes the `routes` of `admin` cover the fleet. The caller must check the token first.
-    pub fn cover_fleet(self: &Arc<Self>, admin: Arc<dyn Admin>, routes: Router) -> Router {
-        let Some(fleet) = self.fleet() else { return routes };
-        let cover = Arc::new(Cover {
+    /// What makes the requests to `admin` cover the fleet, if the node is in one.
+    pub fn locator(self: &Arc<Self>, admin: Arc<dyn Admin>) -> Option<Arc<dyn Locator>> {
+        Some(Arc::new(Cover {
             placement: Arc::clone(self),
-            fleet: Arc::clone(fleet),
+            fleet: Arc::clone(self.fleet()?),
             admin,
-        });
-        routes.layer(from_fn(move |request: Request, next: Next| {
-            let cover = Arc::clone(&cover);
-            async move { cover.handle(request, next).await }
         }))
     }
 }
@@ -124,33 +122,39 @@ struct Cover {
     admin: Arc<dyn Admin>,
 }
 
-impl Cover {
-    async fn handle(&self, request: Request, next: Next) -> Result<Response, Error> {
-        if request.headers().contains_key(admin::LOCAL_HEADER) {
-            return Ok(next.run(request).await);
+fn segments(parts: &Parts) -> Vec<&str> {
+    let path = parts.uri.path();
+    path.strip_prefix(ROOT)
+        .unwrap_or(path)
+        .split('/')
+        .skip(1)
+        .collect()
+}
+
+#[async_trait]
+impl Locator for Cover {
+    fn reads_body(&self, parts: &Parts) -> bool {
+        parts.method == Method::POST && matches!(segments(parts)[..], ["databases" | "imports" | "restores"])
+    }
+
+    async fn locate(&self, parts: &Parts, bytes: &[u8]) -> Result<Option<DatabaseList>, Error> {
+        if parts.headers.contains_key(admin::LOCAL_HEADER) {
+            return Ok(None);
         }
-        let (parts, mut body) = request.into_parts();
-        let path = parts.uri.path();
-        let segments = Vec::from_iter(path.strip_prefix(ROOT).unwrap_or(path).split('/').skip(1));
+        let segments = segments(parts);
         // The local route reports whatever cannot be parsed here.
         let subject = match (parts.method.as_str(), &segments[..]) {
             ("GET", ["databases"]) => match parse_query::<ListDatabases>(&parts.uri)? {
                 query if query.local => None,
-                query => {
-                    let page = self.listing(&parts).page(query).await?;
-                    return Ok(Json(page).into_response());
-                }
+                query => return self.listing(parts).page(query).await.map(Some),
             },
-            ("POST", [kind @ ("databases" | "imports" | "restores")]) => {
-                let bytes = json_bytes(&parts.headers, body).await?;
-                body = Body::from(bytes.clone());
-                match *kind {
-                    "databases" => serde_json::from_slice(&bytes).ok().map(Subject::New),
-                    "imports" => (serde_json::from_slice::<StartImport>(&bytes).ok())
-                        .map(|it| Subject::New(it.database)),
-                    _ => serde_json::from_slice(&bytes).ok().map(Subject::Copy),
+            ("POST", [kind @ ("databases" | "imports" | "restores")]) => match *kind {
+                "databases" => serde_json::from_slice(bytes).ok().map(Subject::New),
+                "imports" => {
+                    (serde_json::from_slice::<StartImport>(bytes).ok()).map(|it| Subject::New(it.database))
                 }
-            }
+                _ => serde_json::from_slice(bytes).ok().map(Subject::Copy),
+            },
             (_, ["v1", "namespaces", name, "create"] | ["databases", name, "first-use"]) => {
                 name.parse().ok().map(CreateDatabase::named).map(Subject::New)
             }
@@ -169,13 +173,15 @@ impl Cover {
             _ => None,
         };
         if let Some(subject) = subject
-            && let Some(redirect) = self.route(subject, &parts).await?
+            && let Some(redirect) = self.route(subject, parts).await?
         {
             return Err(relay_to(redirect).into());
         }
-        Ok(next.run(Request::from_parts(parts, body)).await)
+        Ok(None)
     }
+}
 
+impl Cover {
     async fn route(&self, subject: Subject<'_>, parts: &Parts) -> Route {
         let is_relayed = parts.headers.contains_key(fields::HOPS);
         let need = if is_relayed { Need::Recent } else { Need::Known };

@@ -87,7 +87,7 @@ pub struct Connection {
     pub(super) audited_transaction: Cell<Option<u64>>,
     pub(super) fingerprints: Fingerprints,
     /// That of the schema, as of the last guarded statement.
-    pub(super) fingerprint: Cell<Option<orion_sql_types::Fingerprint>>,
+    pub(super) fingerprint: Cell<Option<orion_extension::Fingerprint>>,
 }
 
 /// Cancels what runs on a connection, from any thread.

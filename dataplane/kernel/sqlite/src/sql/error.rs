@@ -244,6 +244,14 @@ impl Error {
 
     /// From rusqlite's error and what the connection knows about its reason.
     pub(super) fn from_sqlite(error: rusqlite::Error, around: Circumstances) -> Error {
+        let error = Error::unexplained(error, around);
+        match orion_extension::all().find_map(|it| it.explain(&error.message)) {
+            Some(explanation) => error.with(&explanation),
+            None => error,
+        }
+    }
+
+    fn unexplained(error: rusqlite::Error, around: Circumstances) -> Error {
         match error {
             // SQLite has no code of its own for a function that is denied.
             _ if around.denied.is_some() && schema::may_cause(&error) => {

@@ -11,7 +11,7 @@ use super::connection::Connection;
 use super::error::refusal;
 use super::statement::failure;
 use orion_core::entry::POSTGRES_DIALECT_FORMAT;
-use orion_sql_types::Fingerprint;
+use orion_extension::Fingerprint;
 use rusqlite::{StatementStatus, ffi};
 
 /// SQLite prepares this again whenever it has loaded another schema, or has changed the temporary one.

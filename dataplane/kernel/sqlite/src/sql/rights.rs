@@ -39,9 +39,9 @@ const PUBLIC: &[&str] = &[
     "vector_top_k",
 ];
 
-/// The table functions of `orion-functions` prepare their queries with the token's rights.
+/// The table functions of extensions prepare their queries with the token's rights.
 fn is_public(table: &str) -> bool {
-    let functions = orion_functions::table_functions().map(|function| function.name);
+    let functions = orion_extension::table_functions().map(|function| function.name);
     PUBLIC
         .iter()
         .copied()

@@ -1,7 +1,8 @@
 //! The spatial index, as in `CREATE INDEX i ON t (spatial_idx(column))`, and its searches.
 //!
 //! It is a shadow index whose table is one of SQLite's R-trees. A search reads the nodes of that tree in the order
-//! of their distance, which the module's own queries cannot do, and measures each row exactly.
+//! of their distance, which the module's own queries cannot do, and measures each row exactly. An extension reads the
+//! values.
 
 use super::error::refusal;
 use super::keyed_index::{KeyFunction, KeyedIndex};
@@ -9,12 +10,13 @@ use super::rights::MAY_READ;
 use super::shadow_index::{self, ShadowIndex, Store, damaged, run};
 use super::table_info::TableInfo;
 use crate::vfs::{Caller, TableBody, TableFunction, Values};
-use orion_functions::{Call, SPATIAL_INDEX, shape_of};
-use orion_geometry::{Bounds, Shape, Target};
+use orion_extension::{Bounds, Call, Shapes};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, OptionalExtension, Result, Statement};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+
+const SPATIAL_INDEX: &str = "spatial_idx";
 
 pub(super) const KEY: KeyFunction = KeyFunction {
     name: SPATIAL_INDEX,
@@ -32,7 +34,7 @@ pub(super) static WITHIN: TableFunction = TableFunction {
     estimated_cost: 1000.0,
     body: TableBody::Plain(|sqlite, arguments| {
         search(sqlite, WITHIN.name, arguments, |call| match call.real(2)? {
-            ..0.0 => Err(orion_functions::Error::refused(
+            ..0.0 => Err(orion_extension::Error::refused(
                 "the distance must be zero or more",
             )),
             distance => Ok((distance, usize::MAX)),
@@ -49,7 +51,7 @@ pub(super) static NEAREST: TableFunction = TableFunction {
         search(sqlite, NEAREST.name, arguments, |call| {
             match usize::try_from(call.integer(2)?) {
                 Ok(count) => Ok((f64::INFINITY, count)),
-                Err(_) => Err(orion_functions::Error::refused(
+                Err(_) => Err(orion_extension::Error::refused(
                     "the number of rows must be zero or more",
                 )),
             }
@@ -60,8 +62,14 @@ pub(super) static NEAREST: TableFunction = TableFunction {
 
 const RTREE: &str = "rtree";
 
+fn shapes() -> Result<&'static dyn Shapes> {
+    let found = orion_extension::all().find_map(|it| it.shapes());
+    found.ok_or_else(|| refusal("a spatial index needs the wing \"functions\", which this build lacks"))
+}
+
 /// Creates the definition of an index by its statement. The caller builds the tree.
 pub(super) fn create(sqlite: &Connection, index: &KeyedIndex, statement: &str) -> Result<()> {
+    shapes()?;
     shadow_index::check_table(&TableInfo::find(sqlite, index.schema.as_deref(), &index.table)?)?;
     sqlite.execute_batch(statement)
 }
@@ -69,7 +77,8 @@ pub(super) fn create(sqlite: &Connection, index: &KeyedIndex, statement: &str) -
 /// The R-tree of an index while a statement changes it.
 pub(super) struct Boxes<'c> {
     host: Caller<'c>,
-    needs_geography: bool,
+    shapes: &'static dyn Shapes,
+    declared_type: String,
     insert: Statement<'c>,
     delete: Statement<'c>,
 }
@@ -89,7 +98,8 @@ impl<'c> Boxes<'c> {
         let table = index.table(RTREE);
         Ok(Boxes {
             host: Caller::on(sqlite),
-            needs_geography: index.declared_type.to_ascii_uppercase().starts_with("GEOGRAPHY"),
+            shapes: shapes()?,
+            declared_type: index.declared_type.clone(),
             insert: sqlite.prepare(&format!("INSERT INTO {table} VALUES (?, ?, ?, ?, ?)"))?,
             delete: sqlite.prepare(&format!("DELETE FROM {table} WHERE id = ?"))?,
         })
@@ -98,19 +108,9 @@ impl<'c> Boxes<'c> {
 
 impl Store for Boxes<'_> {
     fn insert(&mut self, rowid: i64, value: ValueRef<'_>) -> Result<()> {
-        match self
-            .host
-            .with(SPATIAL_INDEX, &[], |_| match shape_in(value)? {
-                // Searches would otherwise measure in degrees where the column's type promises metres.
-                Some(shape) if self.needs_geography && !shape.is_geography() => {
-                    Err(orion_functions::Error::refused(
-                        "a GEOGRAPHY column needs a geography; convert the value with geography()",
-                    ))
-                }
-                shape => Ok(shape),
-            })?
-            .and_then(|shape| shape.bounds())
-        {
+        match (self.host).with(SPATIAL_INDEX, &[], |_| {
+            self.shapes.bounds(value, &self.declared_type)
+        })? {
             Some([x_min, y_min, x_max, y_max]) => run(&mut self.insert, (rowid, x_min, x_max, y_min, y_max)),
             None => Ok(()),
         }
@@ -121,16 +121,12 @@ impl Store for Boxes<'_> {
     }
 }
 
-fn shape_in(value: ValueRef<'_>) -> orion_functions::Result<Option<Shape>> {
-    (value != ValueRef::Null).then(|| shape_of(value)).transpose()
-}
-
 /// `extent` reads the largest distance and the most rows from the arguments.
 fn search(
     sqlite: &Connection,
     name: &str,
     arguments: &[Option<Value>],
-    extent: fn(&Call<'_>) -> orion_functions::Result<(f64, usize)>,
+    extent: fn(&Call<'_>) -> orion_extension::Result<(f64, usize)>,
 ) -> Result<Values> {
     let arguments = Vec::from_iter(arguments.iter().flatten().map(ValueRef::from));
     let caller = Caller::on(sqlite);
@@ -170,28 +166,21 @@ fn nearest(
     index: &ShadowIndex,
     call: &Call<'_>,
     (reach, count): (f64, usize),
-) -> orion_functions::Result<Vec<(i64, f64)>> {
+) -> orion_extension::Result<Vec<(i64, f64)>> {
     let mut nodes = sqlite.prepare(&format!(
         "SELECT data FROM {} WHERE nodeno = ?",
         index.table("rtree_node")
     ))?;
     let mut node = |number: i64| nodes.query_row([number], |row| row.get::<_, Vec<u8>>(0));
     let mut values = sqlite.prepare(&index.value_query())?;
-    // The running statement may have changed a row, and updates the index when it ends.
-    let mut shape = |rowid: i64| match values.query([rowid])?.next()? {
-        Some(row) => shape_in(row.get_ref(0)?),
-        None => Ok(None),
-    };
-    let origin = call.shape(1)?;
     // One row shows whether the column has the coordinates of the origin, even if no row is near it.
     let any = format!("SELECT rowid FROM {} LIMIT 1", index.table("rtree_rowid"));
-    let sample = sqlite
-        .query_row(&any, [], |row| row.get(0))
-        .optional()?
-        .map(&mut shape)
-        .transpose()?
-        .flatten();
-    let Some(target) = Target::new(origin.clone(), sample.as_ref().unwrap_or(&origin))? else {
+    let sample: Option<i64> = sqlite.query_row(&any, [], |row| row.get(0)).optional()?;
+    let origin = match values.query([sample])?.next()? {
+        Some(row) => shapes()?.origin(call, row.get_ref(0)?)?,
+        None => shapes()?.origin(call, ValueRef::Null)?,
+    };
+    let Some(target) = origin else {
         return Ok(Vec::new());
     };
     // The root starts with the depth of the tree.
@@ -218,10 +207,12 @@ fn nearest(
                 }
             }
             Item::Row(id) => {
-                let Some(shape) = shape(id)? else { continue };
+                // The running statement may have changed a row, and updates the index when it ends.
+                let mut rows = values.query([id])?;
+                let Some(row) = rows.next()? else { continue };
                 // The memory for one distance must not add up.
-                let distance =
-                    Caller::on(sqlite).with(SPATIAL_INDEX, &[], |call| Ok(target.distance(&shape, call)?))?;
+                let measure = |call: &Call<'_>| target.distance(row.get_ref(0)?, call);
+                let distance = Caller::on(sqlite).with(SPATIAL_INDEX, &[], measure)?;
                 add(distance.unwrap_or(f64::NAN), Item::Measured(id));
             }
             Item::Measured(id) => found.push((id, f64::from_bits(bits))),

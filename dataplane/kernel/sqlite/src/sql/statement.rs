@@ -13,7 +13,7 @@ use super::spool::{Spool, Spooler};
 use super::{Code, Error, Kind, Value, words};
 use crate::vfs::{rows_visited, scratch_failed};
 use bytes::Bytes;
-use orion_sql_types::Fingerprint;
+use orion_extension::Fingerprint;
 use rusqlite::types::ValueRef;
 use rusqlite::{Row, Statement, StatementStatus};
 use std::ffi::c_int;

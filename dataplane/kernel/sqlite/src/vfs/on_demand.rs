@@ -1,4 +1,4 @@
-//! Registers the functions of `orion-functions` when a statement or a schema first names them.
+//! Registers the functions of extensions when a statement or a schema first names them.
 //!
 //! A connection that uses none of them thus has no memory for them. rusqlite catches their panics.
 
@@ -9,7 +9,7 @@
 
 use super::Held;
 use super::table_function::{TableFunction, add_table_function};
-use orion_functions::{Aggregate, Body, Call, Error, Frame, Function, Host, functions, table_functions};
+use orion_extension::{Aggregate, Body, Call, Error, Frame, Function, Host, functions, table_functions};
 use orion_libsqlite::{ASK_FRAME, ASK_FUNCTION, orion_is_over, orion_on_demand, orion_prepare_for_client};
 use rusqlite::functions::{self as sqlite, Context, FunctionFlags};
 use rusqlite::types::{Value, ValueRef};
@@ -21,11 +21,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// The most arguments of a function that is not a table function.
 const ARGUMENTS_MAX: usize = 5;
 
-/// Makes the functions available on a connection.
+/// Makes the additions of all extensions available on a connection.
 pub(crate) fn add_functions_on_demand(connection: &Connection) -> rusqlite::Result<()> {
     // SAFETY: the handle is open as long as `connection` is borrowed.
     unsafe { orion_on_demand(connection.handle(), answer) };
-    connection.create_collation(orion_functions::NOCASE, orion_functions::compare_ignoring_case)
+    orion_extension::all().try_for_each(|extension| extension.install(connection))
 }
 
 unsafe extern "C" fn answer(db: *mut ffi::sqlite3, name: *const c_char, question: c_int) -> c_int {

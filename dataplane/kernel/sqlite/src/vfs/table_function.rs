@@ -8,7 +8,7 @@
 #![allow(unsafe_code, reason = "rusqlite's traits of virtual tables are unsafe")]
 
 use super::{Caller, Held};
-use orion_functions::{Call, Rows};
+use orion_extension::{Call, Rows};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::vtab::{
     Context, Filters, IndexConstraintOp, IndexInfo, Module, VTab, VTabConfig, VTabConnection, VTabCursor,
@@ -45,12 +45,12 @@ pub(crate) struct TableFunction {
 pub(crate) enum TableBody {
     /// Receives the calling connection and an argument for each parameter, or `None` if it was omitted.
     Plain(fn(&Connection, &[Option<Value>]) -> Result<Values>),
-    /// A function of `orion-functions`.
-    Hosted(fn(&Call<'_>) -> orion_functions::Result<Rows>),
+    /// A function of extensions.
+    Hosted(fn(&Call<'_>) -> orion_extension::Result<Rows>),
 }
 
-impl From<&orion_functions::TableFunction> for TableFunction {
-    fn from(function: &orion_functions::TableFunction) -> TableFunction {
+impl From<&orion_extension::TableFunction> for TableFunction {
+    fn from(function: &orion_extension::TableFunction) -> TableFunction {
         TableFunction {
             name: function.name,
             columns: function.columns,

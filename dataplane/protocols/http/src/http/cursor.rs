@@ -13,7 +13,6 @@ use super::pipeline::{self, PROTOBUF, write_reply};
 use super::state::{Http, malformed};
 use super::status::HttpError;
 use crate::hrana::Databases;
-use crate::wire::Encoding;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -21,6 +20,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use orion_api::hrana::{CursorEntry, CursorReply, Outcome};
 use orion_session::Gateway;
+use orion_wire::Encoding;
 use std::pin::pin;
 use std::sync::Arc;
 

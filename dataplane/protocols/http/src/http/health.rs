@@ -1,5 +1,6 @@
 //! The health probes and the version route.
 
+use super::Readiness;
 use super::state::Http;
 use super::status::HttpError;
 use crate::hrana::Databases;
@@ -10,14 +11,12 @@ use orion_api::Code;
 use serde::Serialize;
 use std::sync::Arc;
 
-/// A probe's check: returns the reason if this node cannot serve. It runs for every probe and must not block.
-pub type Readiness = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
-
 #[derive(Serialize)]
 pub(super) struct VersionReply {
     name: &'static str,
     version: &'static str,
     node: String,
+    wings: Vec<&'static str>,
 }
 
 pub(super) async fn alive() -> StatusCode {
@@ -42,5 +41,6 @@ pub(super) async fn version<D: Databases>(State(http): State<Arc<Http<D>>>) -> J
         name: "orion",
         version: env!("CARGO_PKG_VERSION"),
         node: http.settings.node.clone(),
+        wings: http.settings.wings.clone(),
     })
 }

@@ -2,7 +2,7 @@
 //!
 //! A request passes through these steps:
 //!
-//! 1. `resolve` and `headers` read the database name, the token and the options.
+//! 1. `resolve` and `headers` of `orion-web` read the database name, the token and the options.
 //! 2. `state` has the session layer admit the request.
 //! 3. `body` reads the body within its limits.
 //! 4. The session layer runs the request, together with the others that are ready.
@@ -19,7 +19,6 @@
 
 mod add_on;
 pub mod admin;
-pub mod allow_list;
 mod blob;
 mod body;
 mod cors;
@@ -29,11 +28,11 @@ mod dump;
 mod entries;
 mod forward;
 mod fragile;
-mod headers;
 mod health;
 pub mod insights;
 mod legacy;
 mod loopback;
+mod mount;
 mod observe;
 mod path;
 mod pipeline;
@@ -41,11 +40,9 @@ pub mod procedures;
 mod push;
 mod replay;
 pub mod replica;
-mod resolve;
 mod server;
 mod socket;
 mod state;
-mod status;
 mod sync;
 #[cfg(test)]
 mod tests;
@@ -54,12 +51,12 @@ mod v1;
 
 pub use add_on::{client_of, read_small_body};
 pub use dispatch::Dispatcher;
-pub use health::Readiness;
 pub use loopback::Loopback;
+pub use mount::mount;
 pub use observe::Observer;
+pub use orion_web::{HttpError, Readiness, status};
 pub use server::Server;
 pub use state::{Http, HttpSettings};
-pub use status::{HttpError, status};
 pub use sync::is_pull;
 
 use crate::hrana::Databases;
@@ -71,6 +68,7 @@ use orion_api::Code;
 use orion_engine::database::Purpose;
 use orion_listener::{Pace, connections};
 use orion_session::{cohort, fair_queue};
+use orion_web::{headers, resolve};
 use std::sync::Arc;
 
 /// Everything that runs SQL, except a dump.

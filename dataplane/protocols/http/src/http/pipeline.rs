@@ -7,13 +7,10 @@ use super::path::InPath;
 use super::state::{Admitted, Http, json, malformed, parse};
 use super::status::HttpError;
 use crate::hrana::{Answer, Databases, Outcomes, idempotency_key};
-use crate::wire::{Encoding, write_protobuf_reply};
-use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
-use bytes::Bytes;
+use http::Method;
 use http::request::Parts;
-use http::{HeaderValue, Method, header};
 use orion_api::hrana::{
     Batch, Condition, PipelineReply, PipelineRequest, Request as HranaRequest, Statement, write_envelope,
     write_outcomes,
@@ -22,6 +19,8 @@ use orion_core::contention;
 use orion_core::memory_pool::Reservation;
 use orion_engine::database::IdempotencyKey;
 use orion_engine::database::RequestOptions;
+pub(super) use orion_web::reply::{held, reply_of};
+use orion_wire::{Encoding, write_protobuf_reply};
 use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
 use std::pin::pin;
@@ -196,26 +195,6 @@ fn conditions(condition: &Condition) -> usize {
     }
 }
 
-/// A reply body that holds its reservation until hyper has written all of it.
-struct Held<B> {
-    bytes: B,
-    _reservation: Reservation,
-}
-
-impl<B: AsRef<[u8]>> AsRef<[u8]> for Held<B> {
-    fn as_ref(&self) -> &[u8] {
-        self.bytes.as_ref()
-    }
-}
-
-/// Returns bytes that hold `reservation` for as long as they live.
-pub(super) fn held(bytes: impl AsRef<[u8]> + Send + 'static, reservation: Reservation) -> Bytes {
-    Bytes::from_owner(Held {
-        bytes,
-        _reservation: reservation,
-    })
-}
-
 /// Builds a 200 reply from the output of `write`. `reservation` covers the results.
 pub(super) fn write_reply(
     reservation: Reservation,
@@ -226,26 +205,6 @@ pub(super) fn write_reply(
     // Only large results have a reservation.
     contention::block_in_place_if(!reservation.is_free(), || write(&mut buffer))?;
     Ok(reply_of(buffer, reservation, content_type))
-}
-
-/// Builds a 200 reply with this body.
-///
-/// LIMIT: the text is counted only after it is built. It can be twice as large as the reservation for its
-/// values.
-pub(super) fn reply_of(
-    buffer: Vec<u8>,
-    mut reservation: Reservation,
-    content_type: &'static str,
-) -> Response {
-    reservation.cover(buffer.len() as u64);
-    let body = match reservation.is_free() {
-        true => Body::from(buffer),
-        false => Body::from(held(buffer, reservation)),
-    };
-    let mut response = Response::new(body);
-    let content_type = HeaderValue::from_static(content_type);
-    response.headers_mut().insert(header::CONTENT_TYPE, content_type);
-    response
 }
 
 #[cfg(test)]

@@ -4,11 +4,11 @@
 //! If a handler returns an error unchanged, the dispatcher forwards the request where that can help.
 
 use super::body::Arrival;
-use super::headers::{self, Asked, SESSION_TOKEN};
+use super::headers::{self, Asked};
 use super::{Http, HttpError, pipeline};
 use axum::body::Body;
 use axum::extract::Path;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use axum::routing::post;
 use axum::{Extension, Router};
 use bytes::Bytes;
@@ -16,11 +16,8 @@ use http::StatusCode;
 use http::request::Parts;
 use orion_engine::database::IdempotencyKey;
 use orion_raft::peer::Forwarded;
-use orion_session::{
-    Admitted, Authorized, Called, Endpoints, Gateway, NodeDatabases, Output, Session, cancel,
-};
+use orion_session::{Admitted, Authorized, Endpoints, NodeDatabases, Output, cancel};
 use sha2::{Digest, Sha256};
-use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Authorizes a request, and then reads its body. `database` is the name in its path.
@@ -49,40 +46,6 @@ pub async fn receive(
     Ok((Authorized::new(sessions, caller, admitted, key), bytes))
 }
 
-/// The name of the database in a request's path.
-pub async fn database(parts: &mut Parts) -> Result<String, HttpError> {
-    use axum::extract::FromRequestParts;
-    Ok(super::path::NamePath::from_request_parts(parts, &()).await?.0)
-}
-
-/// Opens a session with the database, the token and the preferences in a request's headers.
-pub fn session(gateway: &Gateway, protocol: &'static str, parts: &Parts, client: Option<IpAddr>) -> Session {
-    let (caller, trace) = (
-        headers::caller(parts, None),
-        headers::trace_context(&parts.headers),
-    );
-    gateway.open(protocol, caller, client, parts.uri.path(), trace)
-}
-
-/// The token of a request.
-pub fn token(parts: &Parts) -> Option<&str> {
-    headers::bearer(&parts.headers)
-}
-
-/// Builds a 200 reply that holds its memory reservation until it is sent. Its `x-orion-session-token` header
-/// lets a later request see at least what this one saw.
-pub fn reply(
-    request: &Authorized,
-    called: Called<impl Into<Vec<u8>>>,
-    content_type: &'static str,
-) -> Response {
-    let mut response = pipeline::reply_of(called.output.into(), called.reservation, content_type);
-    if let Ok(token) = request.session_token(called.seen).try_into() {
-        response.headers_mut().insert(SESSION_TOKEN, token);
-    }
-    response
-}
-
 /// The routes of a protocol's `endpoints`.
 pub fn router(http: &Arc<Http<NodeDatabases>>, endpoints: &Arc<dyn Endpoints>) -> Router {
     endpoints.routes().iter().fold(Router::new(), |router, route| {
@@ -90,7 +53,9 @@ pub fn router(http: &Arc<Http<NodeDatabases>>, endpoints: &Arc<dyn Endpoints>) -
         let answer = async move |parts: Parts, body: Body| {
             let (mut request, body) = receive(&http, None, &parts, body).await?;
             Ok::<_, HttpError>(match endpoints.answer(route, &mut request, body).await? {
-                Output::Called(called) => reply(&request, called, "application/octet-stream"),
+                Output::Called(called) => {
+                    orion_web::reply::of_call(&request, called, "application/octet-stream")
+                }
                 Output::Bytes(bytes) => bytes.into_response(),
             })
         };

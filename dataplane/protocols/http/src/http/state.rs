@@ -1,9 +1,9 @@
 //! The state that all handlers share ([`Http`]), and their common steps: admitting a request, reading its
 //! body and building the reply's envelope.
 
+use super::Readiness;
 use super::body::{Arrival, Reading};
 use super::headers::{self, Asked, bearer};
-use super::health::Readiness;
 use super::status::HttpError;
 use super::{Pace, admin, cors, fair_queue, observe};
 use crate::auth::{AuthError, Grant};
@@ -47,6 +47,8 @@ pub struct HttpSettings {
     pub body_bytes_max: usize,
     /// The minimum rate at which a request body must arrive.
     pub body_pace: Pace,
+    /// The wings of this build, for `/version`.
+    pub wings: Vec<&'static str>,
 }
 
 impl Default for HttpSettings {
@@ -59,6 +61,7 @@ impl Default for HttpSettings {
             // Enough for 1,000 rows of 32 KiB in one batch.
             body_bytes_max: 32 << 20,
             body_pace: Pace::default(),
+            wings: Vec::new(),
         }
     }
 }

@@ -8,6 +8,7 @@ mod cohort;
 mod connections;
 mod fair_queue;
 mod fixture;
+mod headers;
 mod lost_replies;
 mod observed;
 mod on_a_node;

@@ -12,7 +12,7 @@ pub(crate) mod ttl;
 pub(crate) mod webhooks;
 
 pub(crate) use delivery::Sender;
-pub(crate) use routes::router;
+pub(crate) use routes::add_routes;
 
 use crate::now_ms;
 pub(crate) use history::History;

@@ -1,38 +1,47 @@
 //! The routes that list, define, pause and delete the rows of each [`Kind`].
 
 use super::{Kind, Row, State, job, procedures, schedules, ttl, webhooks};
-use crate::request::{Reply, Request, check_writes};
+use crate::keeper;
+use crate::request::{Reply, Request, Table, check_writes};
 use crate::rows::{decode, encode, integer, text};
-use crate::{Server, keeper};
-use axum::routing::{get, post};
-use axum::{Extension, Router};
+use http::Method;
 use orion_api::Code;
 use orion_engine::database::Access;
 use orion_session::{Abort, Transaction};
 use serde_json::{Value as Json, json};
-use std::sync::Arc;
 
-pub(crate) fn router() -> Router<Arc<Server>> {
-    let of_kind = |(segment, kind)| {
-        let path = |rest: &str| format!("/{{database}}/{segment}{rest}");
-        let router = Router::new().route(&path(""), get(list));
-        let one = get(show).put(define).delete(delete);
-        let router = match kind {
-            Kind::Procedure => router.route(&path("/{name}"), one.post(procedures::call)),
-            _ => (router.route(&path("/{name}"), one))
-                .route(&path("/{name}/pause"), post(pause))
-                .route(&path("/{name}/resume"), post(resume)),
-        };
-        router.route_layer(Extension(kind))
-    };
-    let secrets = Router::new().route("/{database}/webhooks/{name}/secret", get(webhooks::show_secret));
+pub(crate) fn add_routes(table: &mut Table) {
     let kinds = [
         ("procedures", Kind::Procedure),
         ("schedules", Kind::Schedule),
         ("ttl", Kind::Ttl),
         ("webhooks", Kind::Webhook),
     ];
-    kinds.map(of_kind).into_iter().fold(secrets, Router::merge)
+    for (segment, kind) in kinds {
+        let path = |rest: &str| format!("/{{database}}/{segment}{rest}");
+        table.add(Method::GET, &path(""), move |request| list(kind, request));
+        table.add(Method::GET, &path("/{name}"), move |request| show(kind, request));
+        table.add(Method::PUT, &path("/{name}"), move |request| {
+            define(kind, request)
+        });
+        table.add(Method::DELETE, &path("/{name}"), move |request| {
+            delete(kind, request)
+        });
+        if kind != Kind::Procedure {
+            table.add(Method::POST, &path("/{name}/pause"), move |request| {
+                pause(kind, request)
+            });
+            table.add(Method::POST, &path("/{name}/resume"), move |request| {
+                resume(kind, request)
+            });
+        }
+    }
+    table.add(Method::POST, "/{database}/procedures/{name}", procedures::call);
+    table.add(
+        Method::GET,
+        "/{database}/webhooks/{name}/secret",
+        webhooks::show_secret,
+    );
 }
 
 /// A row as clients see it.
@@ -57,7 +66,7 @@ fn describe(row: &Row, transaction: &mut Transaction<'_>) -> Result<Json, Abort>
     Ok(shown)
 }
 
-async fn list(Extension(kind): Extension<Kind>, mut request: Request) -> Reply {
+async fn list(kind: Kind, mut request: Request) -> Reply {
     let job = job("actions: list", Access::Read, move |transaction| {
         let rows = Row::all(transaction, "kind = ? ORDER BY name", [text(kind.as_str())])?;
         Result::<Vec<_>, _>::from_iter(rows.iter().map(|row| describe(row, transaction)))
@@ -65,7 +74,7 @@ async fn list(Extension(kind): Extension<Kind>, mut request: Request) -> Reply {
     request.reply(job).await
 }
 
-async fn show(Extension(kind): Extension<Kind>, mut request: Request) -> Reply {
+async fn show(kind: Kind, mut request: Request) -> Reply {
     let name = request.name.clone();
     let job = job("actions: show", Access::Read, move |transaction| {
         let row = Row::get(transaction, kind, &name)?;
@@ -80,7 +89,7 @@ async fn show(Extension(kind): Extension<Kind>, mut request: Request) -> Reply {
 }
 
 /// An application can repeat this at each start: an equal definition changes nothing, and a pause stays.
-async fn define(Extension(kind): Extension<Kind>, mut request: Request) -> Reply {
+async fn define(kind: Kind, mut request: Request) -> Reply {
     check_writes(&mut request.authorized)?;
     let definition = match kind {
         Kind::Procedure => encode(&request.parse::<procedures::Procedure>()?.checked()?),
@@ -142,7 +151,7 @@ fn new_row(transaction: &mut Transaction<'_>, kind: Kind, name: &str) -> Result<
     })
 }
 
-async fn delete(Extension(kind): Extension<Kind>, mut request: Request) -> Reply {
+async fn delete(kind: Kind, mut request: Request) -> Reply {
     check_writes(&mut request.authorized)?;
     let name = request.name.clone();
     let job = job("actions: delete", Access::Write, move |transaction| {
@@ -152,7 +161,7 @@ async fn delete(Extension(kind): Extension<Kind>, mut request: Request) -> Reply
     request.reply(job).await
 }
 
-async fn pause(Extension(kind): Extension<Kind>, mut request: Request) -> Reply {
+async fn pause(kind: Kind, mut request: Request) -> Reply {
     check_writes(&mut request.authorized)?;
     let name = request.name.clone();
     let job = job("actions: pause", Access::Write, move |transaction| {
@@ -166,7 +175,7 @@ async fn pause(Extension(kind): Extension<Kind>, mut request: Request) -> Reply 
     request.reply(job).await
 }
 
-async fn resume(Extension(kind): Extension<Kind>, mut request: Request) -> Reply {
+async fn resume(kind: Kind, mut request: Request) -> Reply {
     check_writes(&mut request.authorized)?;
     keeper::set_alarm(&request.server, request.authorized.database()).await?;
     let name = request.name.clone();

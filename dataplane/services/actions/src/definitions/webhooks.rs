@@ -9,9 +9,9 @@ use base64::engine::general_purpose::STANDARD;
 use orion_api::{Code, Value};
 use orion_engine::database::{Access, Database};
 use orion_feed::Start;
-use orion_http::http::allow_list;
 use orion_session::auth::Grant;
 use orion_session::{Abort, Error, Transaction};
+use orion_web::allow_list;
 use serde::{Deserialize, Serialize};
 use url::Url;
 
@@ -66,7 +66,8 @@ pub(super) async fn show_secret(mut request: Request) -> Reply {
     let grant = request
         .server
         .parts
-        .http
+        .gateway
+        .sessions()
         .auth
         .verify(request.authorized.caller().token.as_deref());
     let name = request.authorized.database().name();

@@ -10,18 +10,14 @@ use crate::rows::encode;
 use crate::statements::{Arguments, Statement};
 use crate::watch::{Rows, Step, Watch};
 use crate::{Server, invalid};
-use axum::Router;
-use axum::body::Body;
-use axum::extract::State;
-use axum::routing::get;
 use futures::{StreamExt, stream};
 use http::Method;
-use http::request::Parts;
 use orion_api::Code;
 use orion_core::memory_pool::Reservation;
 use orion_feed::Permit;
-use orion_http::http::{procedures, read_small_body};
 use orion_session::Error;
+use orion_web::Body;
+use orion_web::Call;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::convert::Infallible;
@@ -40,8 +36,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// A comment is sent after this time without an event, which keeps proxies from closing the stream.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 
-pub(crate) fn router() -> Router<Arc<Server>> {
-    Router::new().route("/{database}/live", get(subscribe).post(subscribe))
+pub(crate) fn add_routes(table: &mut request::Table) {
+    table.open(Method::GET, "/{database}/live", subscribe);
+    table.open(Method::POST, "/{database}/live", subscribe);
 }
 
 #[derive(Deserialize)]
@@ -73,21 +70,18 @@ impl Query {
     }
 }
 
-async fn subscribe(State(server): State<Arc<Server>>, mut parts: Parts, body: Body) -> Reply {
-    let database = procedures::database(&mut parts).await?;
-    let Query { sql, args } = match parts.method {
-        Method::POST => {
-            let pace = server.parts.http.settings.body_pace;
-            request::parse(&read_small_body(&parts.headers, body, QUERY_BYTES_MAX, pace).await?)?
-        }
-        _ => Query::of_parameters(parts.uri.query().unwrap_or_default())?,
+async fn subscribe(server: Arc<Server>, mut call: Call) -> Reply {
+    let database = call.segment("database");
+    let Query { sql, args } = match call.parts.method {
+        Method::POST => request::parse(&call.read_small(QUERY_BYTES_MAX).await?)?,
+        _ => Query::of_parameters(call.query())?,
     };
     let query = Step::Query(Statement::Full {
         sql,
         args,
         must_change: None,
     });
-    let session = server.session(&database, None, procedures::token(&parts));
+    let session = server.session(&database, None, call.token());
     let mut watch = Watch::new(Arc::clone(&server), session);
     // The first result comes before the headers, so that a refusal has its own status.
     let rows = watch.read(query.clone()).await?;

@@ -134,7 +134,7 @@ impl Holder {
                 Ok(None) => failures = 0,
                 // Another client holds the write lock, as in a long migration.
                 Err(error) if error.kind() == Kind::Retry => sleep(HEARTBEAT / 20).await,
-                Err(error) if failures < 5 && orion_http::http::status(error.kind()).is_server_error() => {
+                Err(error) if failures < 5 && orion_web::status(error.kind()).is_server_error() => {
                     failures += 1;
                     sleep(HEARTBEAT / 4).await;
                 }

@@ -10,7 +10,7 @@ mod table;
 mod waits;
 
 pub use holder::Holder;
-pub(crate) use routes::router;
+pub(crate) use routes::add_routes;
 pub(crate) use waits::AllWaits;
 
 use crate::request::check_writes;

@@ -1,15 +1,13 @@
 //! The routes of locks. Their leases end at a time.
 
 use super::{Claim, Mode, WAIT_MAX, acquire, table};
-use crate::request::{Reply, Request, check_writes, json};
-use crate::{Server, invalid, now_ms};
-use axum::Router;
-use axum::routing::{get, put};
+use crate::request::{Reply, Request, Table, check_writes, json};
+use crate::{invalid, now_ms};
+use http::Method;
 use orion_api::Code;
 use orion_session::Error;
 use serde::Deserialize;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -19,10 +17,11 @@ const TTL_MS_DEFAULT: u64 = 30_000;
 
 const OWNER_BYTES_MAX: usize = 256;
 
-pub(crate) fn router() -> Router<Arc<Server>> {
-    Router::new()
-        .route("/{database}/locks/{name}", get(show).post(take))
-        .route("/{database}/locks/{name}/{id}", put(renew).delete(release))
+pub(crate) fn add_routes(table: &mut Table) {
+    table.add(Method::GET, "/{database}/locks/{name}", show);
+    table.add(Method::POST, "/{database}/locks/{name}", take);
+    table.add(Method::PUT, "/{database}/locks/{name}/{id}", renew);
+    table.add(Method::DELETE, "/{database}/locks/{name}/{id}", release);
 }
 
 fn ttl(ttl_ms: Option<u64>) -> Result<Duration, Error> {

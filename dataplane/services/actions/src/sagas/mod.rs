@@ -15,11 +15,10 @@ use crate::calls::Call;
 use crate::request::{Reply, Request, check_writes, json};
 use crate::rows::{abort, decode, encode, integer, select, text};
 use crate::statements::{self, Statement};
-use crate::{Server, invalid, keeper};
-use axum::Router;
-use axum::routing::get;
+use crate::{invalid, keeper};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use http::Method;
 use orion_api::{Code, DatabaseId, DatabaseName, Value};
 use orion_core::encryption::Key;
 use orion_engine::database::{Access, Database};
@@ -48,10 +47,11 @@ const SCHEMA: &[&str] = &[
 
 const IS_UNFINISHED: &str = "state IN ('running', 'compensating')";
 
-pub(crate) fn router() -> Router<Arc<Server>> {
-    Router::new()
-        .route("/{database}/sagas", get(list))
-        .route("/{database}/sagas/{name}", get(show).put(start).delete(delete))
+pub(crate) fn add_routes(table: &mut crate::request::Table) {
+    table.add(Method::GET, "/{database}/sagas", list);
+    table.add(Method::GET, "/{database}/sagas/{name}", show);
+    table.add(Method::PUT, "/{database}/sagas/{name}", start);
+    table.add(Method::DELETE, "/{database}/sagas/{name}", delete);
 }
 
 #[derive(Serialize, Deserialize)]

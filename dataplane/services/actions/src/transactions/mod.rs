@@ -21,15 +21,9 @@ use crate::calls::Call;
 use crate::request::{self, BODY_BYTES_MAX, Reply, json};
 use crate::statements::{self, Statement};
 use crate::{Server, invalid};
-use axum::Router;
-use axum::body::Body;
-use axum::extract::State;
-use axum::routing::post;
 use futures::future::{join_all, try_join_all};
-use http::request::Parts;
 use orion_api::{Code, DatabaseName};
 use orion_core::error_chain;
-use orion_http::http::{procedures, read_small_body};
 use orion_session::{Error, Session};
 use orion_storage::owner::Decision;
 use participant::{At, Prepared};
@@ -50,8 +44,8 @@ const FINISH_WAIT: Duration = Duration::from_secs(2);
 /// After this time the archives have the outcome without an object of their own.
 const SETTLE_DELAY: Duration = Duration::from_secs(3);
 
-pub(crate) fn router() -> Router<Arc<Server>> {
-    Router::new().route("/v1/transaction", post(handle))
+pub(crate) fn add_routes(table: &mut request::Table) {
+    table.open(http::Method::POST, "/v1/transaction", handle);
 }
 
 #[derive(Deserialize)]
@@ -73,18 +67,16 @@ struct Committed {
     results: BTreeMap<String, Box<RawValue>>,
 }
 
-async fn handle(State(server): State<Arc<Server>>, parts: Parts, body: Body) -> Reply {
+async fn handle(server: Arc<Server>, mut call: orion_web::Call) -> Reply {
     if ["x-orion-idempotency-key", "idempotency-key"]
         .iter()
-        .any(|it| parts.headers.contains_key(*it))
+        .any(|it| call.parts.headers.contains_key(*it))
     {
         let message =
             "a transaction across databases takes no idempotency key; let it insert a unique row instead";
         return Err(invalid(message).into());
     }
-    let pace = server.parts.http.settings.body_pace;
-    let Request { mut databases } =
-        request::parse(&read_small_body(&parts.headers, body, BODY_BYTES_MAX as u64, pace).await?)?;
+    let Request { mut databases } = request::parse(&call.read_small(BODY_BYTES_MAX as u64).await?)?;
     databases.sort_by(|a, b| a.database.cmp(&b.database));
     if !(1..=DATABASES_MAX).contains(&databases.len())
         || databases.windows(2).any(|it| it[0].database == it[1].database)
@@ -100,7 +92,7 @@ async fn handle(State(server): State<Arc<Server>>, parts: Parts, body: Body) -> 
     let metrics = Arc::clone(&server.metrics);
     let coordinator = Coordinator {
         id: Uuid::new_v4(),
-        token: procedures::token(&parts).map(str::to_owned),
+        token: call.token().map(str::to_owned),
         participants: Vec::new(),
         server,
     };

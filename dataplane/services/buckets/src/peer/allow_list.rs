@@ -1,7 +1,7 @@
 //! The URLs that tenants may make the server contact.
 
 use super::Error;
-use orion_http::http::allow_list;
+use orion_web::allow_list;
 use url::Url;
 
 const URL_BYTES_MAX: usize = 1024;

@@ -5,11 +5,11 @@ use crate::json;
 use crate::state::Type;
 use crate::store::FORMAT;
 use crate::store::keys::Row;
-use axum::body::{Body, to_bytes};
 use http::{HeaderValue, Request, StatusCode, header};
 use orion_api::Code;
 use orion_api::client::Relay;
 use orion_api::error::ErrorBody;
+use orion_web::{Body, to_bytes};
 use serde_json::value::RawValue;
 use std::time::Duration;
 

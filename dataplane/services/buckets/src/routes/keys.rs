@@ -9,8 +9,8 @@ use crate::store::Bucket;
 use crate::store::keys::{self, Entry};
 use orion_api::Code;
 use orion_engine::database::Access;
-use orion_http::http::HttpError;
 use orion_session::Abort;
+use orion_web::HttpError;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 

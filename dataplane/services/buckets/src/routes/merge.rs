@@ -11,8 +11,8 @@ use crate::store::{Bucket, FORMAT};
 use orion_api::Code;
 use orion_core::contention::block_in_place_if;
 use orion_engine::database::Access;
-use orion_http::http::HttpError;
 use orion_session::Abort;
+use orion_web::HttpError;
 use serde::Deserialize;
 
 /// A larger message is not parsed on the event loop.

@@ -11,16 +11,12 @@ mod settings;
 
 use crate::Server;
 use crate::store::BUILT_IN;
-use axum::response::Response;
-use axum::routing::{get, post};
-use axum::{Extension, Router};
+use http::Method;
 use orion_api::Code;
-use orion_http::http::HttpError;
-use request::BuiltIn;
+use orion_web::{HttpError, Reply, Routes};
+use request::Request;
 use serde::Serialize;
 use std::sync::Arc;
-
-type Reply = Result<Response, HttpError>;
 
 /// The reply to a DELETE. A missing target is no error, because the delete can still affect a key's peers.
 ///
@@ -31,24 +27,57 @@ struct Deleted {
     deleted: bool,
 }
 
-pub(crate) fn router() -> Router<Arc<Server>> {
-    let bucket = get(buckets::get).patch(buckets::update).delete(buckets::delete);
-    let router = key_routes("bucket/{bucket}")
-        .route("/{database}/buckets", get(buckets::list).post(buckets::create))
-        .route("/{database}/buckets/{bucket}", bucket)
-        .route("/{database}/buckets/{bucket}/merge", post(merge::merge));
-    let built_in = BUILT_IN.map(|(name, _)| key_routes(name).route_layer(Extension(BuiltIn(name))));
-    built_in.into_iter().fold(router, Router::merge)
+/// Adds routes whose handlers get an authorized request.
+struct Table<'a> {
+    server: &'a Arc<Server>,
+    routes: Routes,
+    /// The bucket of a route such as `/kv/{key}`.
+    built_in: Option<&'static str>,
 }
 
-fn key_routes(bucket: &str) -> Router<Arc<Server>> {
-    let path = |suffix| format!("/{{database}}/{bucket}/{{key}}{suffix}");
-    Router::new()
-        .route(&path(""), get(keys::get).put(keys::put).delete(keys::delete))
-        .route(&path("/add"), post(keys::add))
-        .route(&path("/remove"), post(keys::remove))
-        .route(&path("/increment"), post(keys::increment))
-        .route(&path("/decrement"), post(keys::decrement))
+impl Table<'_> {
+    fn route<F>(&mut self, path: &str, method: Method, handler: fn(Request) -> F)
+    where
+        F: Future<Output = Reply> + Send + 'static,
+    {
+        let (server, built_in) = (Arc::clone(self.server), self.built_in);
+        self.routes.add(method, path, move |call| {
+            let request = Request::admit(Arc::clone(&server), call, built_in);
+            async move { handler(request.await?).await }
+        });
+    }
+
+    fn add_keys(&mut self, bucket: &str) {
+        let path = |suffix| format!("/{{database}}/{bucket}/{{key}}{suffix}");
+        self.route(&path(""), Method::GET, keys::get);
+        self.route(&path(""), Method::PUT, keys::put);
+        self.route(&path(""), Method::DELETE, keys::delete);
+        self.route(&path("/add"), Method::POST, keys::add);
+        self.route(&path("/remove"), Method::POST, keys::remove);
+        self.route(&path("/increment"), Method::POST, keys::increment);
+        self.route(&path("/decrement"), Method::POST, keys::decrement);
+    }
+}
+
+pub(crate) fn all(server: &Arc<Server>) -> Routes {
+    let (routes, built_in) = (Routes::default(), None);
+    let mut table = Table {
+        server,
+        routes,
+        built_in,
+    };
+    table.route("/{database}/buckets", Method::GET, buckets::list);
+    table.route("/{database}/buckets", Method::POST, buckets::create);
+    table.route("/{database}/buckets/{bucket}", Method::GET, buckets::get);
+    table.route("/{database}/buckets/{bucket}", Method::PATCH, buckets::update);
+    table.route("/{database}/buckets/{bucket}", Method::DELETE, buckets::delete);
+    table.route("/{database}/buckets/{bucket}/merge", Method::POST, merge::merge);
+    table.add_keys("bucket/{bucket}");
+    for (name, _) in BUILT_IN {
+        table.built_in = Some(name);
+        table.add_keys(name);
+    }
+    table.routes
 }
 
 fn invalid(message: impl ToString) -> HttpError {

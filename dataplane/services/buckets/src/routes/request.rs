@@ -5,17 +5,16 @@ use crate::Server;
 use crate::background::Background;
 use crate::job::{self, Job, Replying};
 use crate::store::{Bucket, Consistency};
-use axum::extract::{self, FromRequest, FromRequestParts, Path};
-use axum::response::IntoResponse;
 use bytes::Bytes;
 use http::Method;
 use orion_api::Code;
 use orion_api::hrana::ReadPolicy;
 use orion_engine::database::{Access, Database};
-use orion_http::http::{HttpError, procedures};
 use orion_session::{Authorized, Called, Procedure};
+use orion_web::IntoResponse;
+use orion_web::{Call, HttpError, reply};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
@@ -50,27 +49,14 @@ pub(super) enum Lookup {
     Missing(String),
 }
 
-/// The bucket of a route such as `/kv/{key}`.
-#[derive(Clone, Copy)]
-pub(super) struct BuiltIn(pub &'static str);
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Segments {
-    database: String,
-    bucket: String,
-    key: Option<String>,
-}
-
-impl FromRequest<Arc<Server>> for Request {
-    type Rejection = HttpError;
-
-    async fn from_request(request: extract::Request, server: &Arc<Server>) -> Result<Request, HttpError> {
-        let (mut parts, body) = request.into_parts();
-        let path = Path::<Segments>::from_request_parts(&mut parts, &()).await;
-        let Path(path) = path.map_err(|error| invalid(error.body_text()))?;
-        let (mut authorized, body) =
-            procedures::receive(&server.http, Some(&path.database), &parts, body).await?;
+impl Request {
+    pub async fn admit(
+        server: Arc<Server>,
+        mut call: Call,
+        built_in: Option<&str>,
+    ) -> Result<Request, HttpError> {
+        let (mut authorized, body) = call.receive().await?;
+        let (parts, key) = (&call.parts, call.segment("key"));
         let options = authorized.options();
         if options.access == Access::Read && !matches!(parts.method, Method::GET | Method::HEAD) {
             return Err(HttpError::new(
@@ -83,14 +69,13 @@ impl FromRequest<Arc<Server>> for Request {
             .any(|name| parts.headers.contains_key(*name));
         let policy = names_policy.then_some(options.read_policy);
         options.read_policy = policy.unwrap_or(ReadPolicy::Strong);
-        path.key.as_deref().map(check_key).transpose()?;
+        if call.segments.iter().any(|(name, _)| name == "key") {
+            check_key(&key)?;
+        }
         Ok(Request {
             background: Arc::clone(&server.background),
-            bucket: parts
-                .extensions
-                .get()
-                .map_or(path.bucket, |&BuiltIn(name)| name.to_owned()),
-            key: path.key.unwrap_or_default(),
+            bucket: built_in.map_or_else(|| call.segment("bucket"), str::to_owned),
+            key,
             body,
             authorized,
             policy,
@@ -177,7 +162,7 @@ impl Request {
                 seen,
                 reservation,
             };
-            procedures::reply(&self.authorized, called, "application/json")
+            reply::of_call(&self.authorized, called, "application/json")
         };
         match output {
             Lookup::Found(body) => Ok(reply(body)),
@@ -197,6 +182,6 @@ impl Request {
         if let Some(worker) = self.worker {
             worker.notify_one();
         }
-        Ok(procedures::reply(&self.authorized, called, "application/json"))
+        Ok(reply::of_call(&self.authorized, called, "application/json"))
     }
 }

@@ -7,8 +7,8 @@ use crate::state::Type;
 use crate::store::peers::{self, Peer};
 use crate::store::{Bucket, Consistency};
 use orion_api::Code;
-use orion_http::http::HttpError;
 use orion_session::{Abort, Transaction};
+use orion_web::HttpError;
 use serde::{Deserialize, Deserializer};
 
 const NAME_BYTES_MAX: usize = 128;

@@ -1,7 +1,7 @@
 //! Reads a table of edges into a [`Graph`], at once or node by node.
 
-use crate::call::{length, real, shown, whole};
 use crate::{Call, Error, Result, Rows};
+use orion_extension::{length, real, shown, whole};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Statement, StatementStatus};
 use std::collections::HashMap;

@@ -1,9 +1,9 @@
 //! `time_bucket` and `time_buckets`. Buckets follow the clocks of their zone, as in TimescaleDB.
 
-use super::SECOND;
-use crate::call::whole;
+use super::{SECOND, TimeArguments};
 use crate::{Call, Error, Result, Rows, TableFunction};
 use chrono::{Datelike, Months};
+use orion_extension::whole;
 use orion_sql_types::{Base, Interval, Local, Zone};
 use rusqlite::types::{Value, ValueRef};
 

@@ -1,8 +1,9 @@
 //! Window functions that fill NULLs from the rows around them.
 
 use super::Time;
-use crate::call::{length, owned};
+use super::TimeArguments;
 use crate::{Aggregate, Call, Error, Result};
+use orion_extension::{length, owned};
 use rusqlite::types::Value;
 use std::collections::VecDeque;
 

@@ -67,8 +67,15 @@ fn parse_time(call: &Call<'_>) -> Result<Value> {
     Ok(time.map_or(Value::Null, |time| Value::Real(time.0 as f64 / SECOND as f64)))
 }
 
-impl Call<'_> {
+/// Reads the arguments that are times.
+pub(crate) trait TimeArguments {
     /// A number, or a text in ISO 8601. A text without an offset is in UTC.
+    fn time(&self, place: usize) -> Result<Time>;
+    /// A text in ISO 8601. A text without an offset is in `zone`.
+    fn timestamp(&self, place: usize, zone: &Zone) -> Result<Local>;
+}
+
+impl TimeArguments for Call<'_> {
     fn time(&self, place: usize) -> Result<Time> {
         match self.raw(place) {
             ValueRef::Integer(number) => Ok(Time::from(number) * Time::from(SECOND)),
@@ -78,7 +85,6 @@ impl Call<'_> {
         }
     }
 
-    /// A text in ISO 8601. A text without an offset is in `zone`.
     fn timestamp(&self, place: usize, zone: &Zone) -> Result<Local> {
         let text = self.raw(place).as_str().ok();
         let time = text.and_then(|text| Local::parse(text, Base::Timestamptz, zone).ok());

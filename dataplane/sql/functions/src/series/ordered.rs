@@ -1,8 +1,9 @@
 //! Aggregates that depend on the order of their values or of their times.
 
+use super::TimeArguments;
 use super::{SECOND, Time};
-use crate::call::{length, owned};
 use crate::{Aggregate, Call, Error, Result};
+use orion_extension::{length, owned};
 use rusqlite::types::{Value, ValueRef};
 use std::collections::VecDeque;
 

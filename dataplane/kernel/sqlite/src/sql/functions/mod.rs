@@ -1,8 +1,7 @@
 //! The SQL functions that every connection gets.
 //!
 //! `regexp`, `series`, `uuids` and the module `vector` add the functions that libSQL has beyond SQLite's.
-//! `orion-sql-types` adds those of PostgreSQL's dialect, and `orion-functions` those for places, time series,
-//! graphs and text.
+//! Wings add theirs through `orion-extension`.
 //!
 //! SQLite checks for an interrupt only between operations, and one function call is one operation. A few
 //! built-in functions are replaced, with the same results:
@@ -68,7 +67,6 @@ fn add_libsql_functions(connection: &Connection, is_over: &Arc<IsOver>) -> rusql
     for function in uuids::FUNCTIONS.iter().chain(&vector::FUNCTIONS).chain(regexps) {
         vfs::add_function(connection, function, is_over)?;
     }
-    orion_sql_types::install(connection)?;
     for function in [
         series::GENERATE_SERIES,
         vector::TOP_K,

@@ -1,4 +1,4 @@
-//! The functions of `orion-functions` on a connection. `tests/functions` compares their results with those of
+//! The functions of extensions on a connection. `tests/functions` compares their results with those of
 //! other systems.
 
 use super::fixture::*;
@@ -17,8 +17,8 @@ fn no_added_function_hides_another() {
         &mut connection,
         "SELECT name FROM pragma_function_list UNION SELECT name FROM pragma_module_list",
     );
-    let functions = orion_functions::functions().map(|(name, _)| name);
-    for name in functions.chain(orion_functions::table_functions().map(|it| it.name)) {
+    let functions = orion_extension::functions().map(|(name, _)| name);
+    for name in functions.chain(orion_extension::table_functions().map(|it| it.name)) {
         assert!(!known.contains(&vec![text(name)]), "{name}");
     }
 }

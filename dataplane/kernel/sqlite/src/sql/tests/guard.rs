@@ -2,7 +2,7 @@
 
 use super::fixture::{assert_refused, error, integer, open_writer, rows, script, writer};
 use crate::sql::{Code, Connection, Value};
-use orion_sql_types::Fingerprint;
+use orion_extension::Fingerprint;
 
 /// The comment that binds a statement to the schema that the connection sees now.
 fn guard(connection: &mut Connection) -> String {

@@ -8,7 +8,7 @@
 use super::codes::{Code, Space, floats, squared_distance, vector_of};
 use crate::sql::shadow_index::{ShadowIndex, Store, damaged, run};
 use crate::vfs::Caller;
-use orion_functions::Host;
+use orion_extension::Host;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OptionalExtension, Result, Statement, ffi};
 use std::ops::RangeInclusive;

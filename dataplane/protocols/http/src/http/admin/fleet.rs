@@ -3,27 +3,16 @@
 use super::reply::{Json, body, invalid};
 use super::{Admin, Error, Server, parse_name};
 use crate::http::path::NamePath;
-use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::routing::{delete, get, put};
 use http::HeaderMap;
+use orion_api::Code;
 use orion_api::admin::{ChangePin, Explanation, Fleet};
 use orion_api::error::ErrorBody;
-use orion_api::{Code, DatabaseName, GroupName};
+use orion_web::admin::FleetAdmin;
 use std::sync::Arc;
-
-/// The server's side of the fleet's routes.
-#[async_trait]
-pub trait FleetAdmin: Send + Sync {
-    /// Returns the groups and the rebalancer's plan.
-    async fn describe_fleet(&self) -> Result<Fleet, Error>;
-    /// Removes a group's report.
-    async fn forget_group(&self, group: GroupName) -> Result<Fleet, Error>;
-    /// Says why a database is in its group. With `pinned`, it first sets or removes the pin.
-    async fn explanation(&self, name: DatabaseName, pinned: Option<bool>) -> Result<Explanation, Error>;
-}
 
 pub(super) fn routes() -> Router<Arc<dyn Admin>> {
     Router::new()

@@ -3,44 +3,16 @@
 use super::reply::{Json, body, invalid, query};
 use super::{Admin, Error, Server, parse_name};
 use crate::http::path::{NamePair, NamePath};
-use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::routing::{get, post, put};
 use http::{HeaderMap, Uri};
-use orion_api::admin::{GetHistory, History, Job, OperationId, RestoreInPlace, StartRestore};
+use orion_api::Code;
+use orion_api::admin::{GetHistory, History, Job, RestoreInPlace, StartRestore};
 use orion_api::error::ErrorBody;
-use orion_api::{Code, DatabaseName};
+use orion_web::admin::HistoryAdmin;
 use std::sync::Arc;
-
-/// The server's side of the history routes. Each call that returns a [`Job`] starts or polls it.
-#[async_trait]
-pub trait HistoryAdmin: Send + Sync {
-    /// Returns the period to which a database can be restored.
-    async fn history(&self, name: DatabaseName, query: GetHistory) -> Result<History, Error>;
-    /// Creates a database from a state of another one.
-    async fn restore(&self, request: StartRestore) -> Result<Job, Error>;
-    /// Like `restore`, but the new database accepts the same tokens as its source from the start.
-    async fn fork(&self, request: StartRestore) -> Result<Job, Error>;
-    /// Gives a database or one of its tables an earlier state, or its parent's.
-    async fn restore_in_place(
-        &self,
-        _name: DatabaseName,
-        _job: OperationId,
-        _request: RestoreInPlace,
-    ) -> Result<Job, Error> {
-        Err(Error::new(
-            Code::NotFound,
-            "this server does not restore in place",
-        ))
-    }
-
-    /// Checks every page of a database.
-    async fn verify(&self, name: DatabaseName, job: OperationId) -> Result<Job, Error>;
-    /// Replaces the base of a database.
-    async fn rebuild(&self, name: DatabaseName, job: OperationId) -> Result<Job, Error>;
-}
 
 pub(super) fn routes() -> Router<Arc<dyn Admin>> {
     Router::new()

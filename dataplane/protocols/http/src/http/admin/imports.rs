@@ -3,36 +3,16 @@
 use super::reply::{Json, body, bytes, invalid, query};
 use super::{Admin, Error, Server};
 use crate::http::path::NamePair;
-use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::routing::{get, post, put};
-use bytes::Bytes;
 use http::{HeaderMap, StatusCode, Uri};
 use orion_api::admin::{IMPORT_PART_BYTES, Import, ImportPart, StartImport};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseId, GroupName};
+use orion_web::admin::ImportAdmin;
 use std::sync::Arc;
-
-/// The server's side of the import routes.
-#[async_trait]
-pub trait ImportAdmin: Send + Sync {
-    /// Starts an import, which then waits for its parts.
-    async fn start(&self, start: StartImport) -> Result<Import, Error>;
-    /// Takes one part of the file.
-    async fn put_part(
-        &self,
-        group: GroupName,
-        id: DatabaseId,
-        offset: u64,
-        part: Bytes,
-    ) -> Result<Import, Error>;
-    /// Returns the import, after waiting briefly for it to finish.
-    async fn get(&self, group: GroupName, id: DatabaseId) -> Result<Import, Error>;
-    /// Asks the import to stop.
-    async fn cancel(&self, group: GroupName, id: DatabaseId) -> Result<Import, Error>;
-}
 
 pub(super) fn routes() -> Router<Arc<dyn Admin>> {
     Router::new()

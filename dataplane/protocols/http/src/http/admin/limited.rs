@@ -7,7 +7,7 @@
 //! by `a_provisioner_reaches_nothing_outside_its_prefix`.
 
 use super::reply::{invalid, query};
-use super::{Error, json_bytes};
+use super::{BODY_BYTES_MAX, Error, reply};
 use crate::auth::{Grant, Provisioner};
 use axum::body::Body;
 use http::Method;
@@ -42,7 +42,7 @@ impl Limited<'_> {
         if !parts.method.is_safe() && provisioner.access == Access::Read {
             return Err(forbidden("changes: it is read-only"));
         }
-        let bytes = json_bytes(&parts.headers, body).await?;
+        let bytes = reply::bytes(&parts.headers, body, BODY_BYTES_MAX).await?;
         let scope = Scope(provisioner);
         match (parts.method.as_str(), &segments[..]) {
             ("GET", ["databases"]) => {

@@ -20,14 +20,12 @@ mod transfers;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, put};
-use bytes::Bytes;
-use futures::stream::BoxStream;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 use orion_api::admin::{
     AppliedObject, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, CreateDatabase, Database,
@@ -35,141 +33,23 @@ use orion_api::admin::{
     Metrics, NodeList, ObjectList, Outcome, Precondition, ROOT, WriteActivity,
 };
 use orion_api::error::ErrorBody;
-use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
+use orion_api::{Code, DatabaseName, GroupName, NodeId};
 
 use serde_json::Value;
 
 use super::path::{NamePair, NamePath};
-pub use fleet::FleetAdmin;
-pub use history::HistoryAdmin;
-pub use imports::ImportAdmin;
 pub(super) use limited::Limited;
 pub use openapi::document;
-pub use placement::PlacementAdmin;
 use reply::{Json, body, invalid, no_such_path, query};
-pub use tenants::TenantAdmin;
 pub use transfers::transfer_router;
 
-/// The error of an admin request.
-pub use crate::http::HttpError as Error;
-
-/// The maximum size of a JSON body. Valid bodies are far smaller.
-pub(super) const BODY_BYTES_MAX: u64 = 64 * 1024;
+pub(super) use orion_web::admin::BODY_BYTES_MAX;
+pub use orion_web::admin::{
+    Admin, Copy, Created, Error, FleetAdmin, HistoryAdmin, ImportAdmin, Locator, PlacementAdmin, TenantAdmin,
+};
 
 /// Kubernetes' limit on a ConfigMap, which can hold migrations.
 const CONFIG_MAP_BYTES_MAX: u64 = 1 << 20;
-
-/// The server's side of the admin routes. Every change is idempotent and returns the affected object.
-#[async_trait]
-pub trait Admin: Send + Sync + 'static {
-    /// Returns one page of databases, ordered by name.
-    async fn list_databases(&self, query: ListDatabases) -> Result<DatabaseList, Error>;
-    /// Creates a database. If it already exists, returns `Existing` for the same settings and
-    /// `DATABASE_EXISTS` for different ones.
-    async fn create_database(&self, request: CreateDatabase) -> Result<Created, Error>;
-    /// Returns the live database with this name, or else the one that was dropped last.
-    async fn get_database(&self, name: DatabaseName) -> Result<Database, Error>;
-    /// The checksum of the pages that this node has.
-    async fn checksum(&self, name: DatabaseName) -> Result<DatabaseChecksum, Error>;
-    /// Returns a snapshot of the database as an SQLite file. The group's leader provides it.
-    async fn copy_database(&self, name: DatabaseName) -> Result<Copy, Error>;
-    /// Applies `change` and returns the database. If `id` is given, the database must have that id.
-    async fn change_database(
-        &self,
-        name: DatabaseName,
-        id: Option<DatabaseId>,
-        change: ChangeDatabase,
-    ) -> Result<Database, Error>;
-    /// Drops the database and returns its tombstone, also if it was already dropped. If `id` is given, the
-    /// database must have that id.
-    async fn drop_database(&self, name: DatabaseName, id: Option<DatabaseId>) -> Result<Database, Error>;
-    /// Returns the groups that have a member on this node.
-    async fn list_groups(&self) -> Result<GroupList, Error>;
-    /// Returns one group.
-    async fn get_group(&self, name: GroupName) -> Result<Group, Error>;
-    /// Deletes the group's data in the object store, ends the group and returns it. Fails with `CONFLICT`
-    /// while the group holds databases.
-    async fn end_group(&self, name: GroupName) -> Result<Group, Error>;
-    /// Changes the members' roles and returns the group. Fails with `CONFLICT` if that is not possible now.
-    async fn change_members(&self, name: GroupName, change: ChangeMembers) -> Result<Group, Error>;
-    /// Removes a member and returns the group, also if the node was not a member.
-    async fn remove_member(&self, name: GroupName, member: NodeId) -> Result<Group, Error>;
-    /// Transfers the leadership to another member and returns the group.
-    async fn change_leader(&self, name: GroupName, change: ChangeLeader) -> Result<Group, Error>;
-    /// Raises the format level and returns the group, also if it already had that level. Fails with
-    /// `CONFLICT` if a member cannot read the level.
-    async fn change_format_level(&self, name: GroupName, change: ChangeFormatLevel) -> Result<Group, Error>;
-    /// Returns the objects of a kind. `kind` may be any of the kind's names.
-    async fn list_objects(&self, kind: &str) -> Result<ObjectList, Error>;
-    /// Returns one object.
-    async fn get_object(&self, kind: &str, name: &str) -> Result<Value, Error>;
-    /// Stores a manifest and returns the resulting object. Reconciliation starts afterwards.
-    async fn apply_object(&self, kind: &str, name: &str, object: Value) -> Result<AppliedObject, Error>;
-    /// Deletes an object and returns its state while the deletion is in progress.
-    async fn delete_object(&self, kind: &str, name: &str) -> Result<Value, Error>;
-    /// Returns the nodes that this node knows.
-    async fn list_nodes(&self) -> Result<NodeList, Error>;
-    /// Returns this node's metrics.
-    async fn metrics(&self) -> Result<Metrics, Error>;
-    /// Returns the write that the database is busy with. With `cancels`, that write is cancelled too.
-    async fn running_write(&self, _name: DatabaseName, _cancels: bool) -> Result<WriteActivity, Error> {
-        Ok(WriteActivity::default())
-    }
-    /// Erases the database with this name and id, also if it was dropped or erased before.
-    async fn erase_database(&self, _name: DatabaseName, _id: DatabaseId) -> Result<Erasure, Error> {
-        Err(Error::new(
-            Code::NotFound,
-            "this server does not support erasures",
-        ))
-    }
-    /// The import operations. Without them, the import routes return 404.
-    fn imports(&self) -> Option<&dyn ImportAdmin> {
-        None
-    }
-    /// The restore operations. Without them, their routes return 404.
-    fn history(&self) -> Option<&dyn HistoryAdmin> {
-        None
-    }
-    /// The placement operations. Without them, the placement routes return 404.
-    fn placement(&self) -> Option<&dyn PlacementAdmin> {
-        None
-    }
-    /// The operations for templates, tokens and usage. Without them, their routes return 404.
-    fn tenants(&self) -> Option<&dyn TenantAdmin> {
-        None
-    }
-    /// The fleet's operations. Without them, their routes return 404.
-    fn fleet(&self) -> Option<&dyn FleetAdmin> {
-        None
-    }
-}
-
-/// Reads the body of an admin request, within the limit for JSON.
-pub async fn json_bytes(headers: &HeaderMap, body: Body) -> Result<Bytes, Error> {
-    reply::bytes(headers, body, BODY_BYTES_MAX).await
-}
-
-/// Parses the query of an admin request.
-pub fn parse_query<T: serde::de::DeserializeOwned>(uri: &Uri) -> Result<T, Error> {
-    query(uri)
-}
-
-/// A database as a file.
-pub struct Copy {
-    /// The size of the file.
-    pub bytes: u64,
-    /// The pages, in chunks. An error ends the stream early.
-    pub pages: BoxStream<'static, std::io::Result<Bytes>>,
-}
-
-/// The outcome of creating a database.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Created {
-    /// The database was created.
-    New(Database),
-    /// The database already existed.
-    Existing(Database),
-}
 
 type Server = State<Arc<dyn Admin>>;
 
@@ -214,6 +94,25 @@ pub fn router(admin: Arc<dyn Admin>) -> Router {
     Router::new()
         .nest(ROOT, routes)
         .merge(namespaces::routes().with_state(admin))
+}
+
+/// Makes admin `routes` cover a fleet. The caller must check the token first.
+pub fn cover_fleet(routes: Router, locator: Arc<dyn Locator>) -> Router {
+    routes.layer(from_fn(move |request: Request, next: Next| {
+        let locator = Arc::clone(&locator);
+        async move {
+            let (parts, mut body) = request.into_parts();
+            let mut bytes = bytes::Bytes::new();
+            if locator.reads_body(&parts) {
+                bytes = reply::bytes(&parts.headers, body, BODY_BYTES_MAX).await?;
+                body = Body::from(bytes.clone());
+            }
+            Ok::<_, Error>(match locator.locate(&parts, &bytes).await? {
+                Some(page) => Json(page).into_response(),
+                None => next.run(Request::from_parts(parts, body)).await,
+            })
+        }
+    }))
 }
 
 /// List databases, ordered by name and paginated.

@@ -3,127 +3,19 @@
 use super::reply::{Json, body, invalid};
 use super::{Admin, Error, Server, parse_name};
 use crate::http::path::{NamePair, NamePath};
-use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::routing::{get, patch, post, put};
-use bytes::Bytes;
 use http::HeaderMap;
+use orion_api::Code;
 use orion_api::admin::{
-    Arrival, ArrivalCheck, CancelOperation, ChangePlacement, CreateGroup, DeclareStandby, FollowSource,
-    Grant, Group, MemberSettings, MovePlan, NameStandby, Operation, OperationId, OperationList, Pairing,
-    ProbeForwarding, Probed, RepairOperation, RequestGrant, Standby, StandbyList, StartMove, StartPromotion,
-    TransferRequest,
+    Arrival, ArrivalCheck, CancelOperation, ChangePlacement, CreateGroup, Group, MemberSettings, MovePlan,
+    Operation, OperationId, OperationList, ProbeForwarding, Probed, RepairOperation, StartMove,
 };
 use orion_api::error::ErrorBody;
-use orion_api::{Code, DatabaseId, DatabaseName, GroupName, NodeId};
+use orion_web::admin::PlacementAdmin;
 use std::sync::Arc;
-
-/// The server's side of the placement routes. Every change is idempotent.
-#[async_trait]
-pub trait PlacementAdmin: Send + Sync {
-    /// Returns what a move would do, or why it cannot start.
-    async fn plan_move(&self, name: DatabaseName, request: StartMove) -> Result<MovePlan, Error>;
-    /// Returns which node this one reaches at a URL.
-    async fn probe_forwarding(&self, _request: ProbeForwarding) -> Result<Probed, Error> {
-        Err(Error::new(
-            Code::NotFound,
-            "this server does not probe forwarding",
-        ))
-    }
-    /// Starts a move at its source.
-    async fn start_move(
-        &self,
-        name: DatabaseName,
-        id: OperationId,
-        request: StartMove,
-    ) -> Result<Operation, Error>;
-    /// The recorded moves of a database.
-    async fn list_operations(&self, name: DatabaseName) -> Result<OperationList, Error>;
-    /// Returns one recorded move.
-    async fn get_operation(&self, name: DatabaseName, id: OperationId) -> Result<Operation, Error>;
-    /// Cancels a move.
-    async fn cancel_operation(
-        &self,
-        name: DatabaseName,
-        id: OperationId,
-        request: CancelOperation,
-    ) -> Result<Operation, Error>;
-    /// Resumes a move at once.
-    async fn repair_operation(
-        &self,
-        name: DatabaseName,
-        id: OperationId,
-        request: RepairOperation,
-    ) -> Result<Operation, Error>;
-    /// Resumes all moves and drains at once, and returns the running moves.
-    async fn reconcile(&self) -> Result<OperationList, Error>;
-    /// Returns the reasons why a group cannot accept a database, if there are any.
-    async fn check_arrival(&self, group: GroupName, arrival: Arrival) -> Result<ArrivalCheck, Error>;
-    /// Records a move at its target.
-    async fn expect_arrival(
-        &self,
-        group: GroupName,
-        id: OperationId,
-        arrival: Arrival,
-    ) -> Result<Operation, Error>;
-    /// Creates a group on the nodes of the home group.
-    async fn create_group(&self, request: CreateGroup) -> Result<Group, Error>;
-    /// Sets the role and priority of a member.
-    async fn set_member(
-        &self,
-        group: GroupName,
-        node: NodeId,
-        settings: MemberSettings,
-    ) -> Result<Group, Error>;
-    /// Changes the placement settings of a group.
-    async fn change_placement(&self, group: GroupName, change: ChangePlacement) -> Result<Group, Error>;
-    /// The standbys that this node's groups hold.
-    async fn all_standbys(&self) -> Result<StandbyList, Error>;
-    /// The standbys of one database that this node's groups hold.
-    async fn list_standbys(&self, name: DatabaseName) -> Result<StandbyList, Error>;
-    /// Declares or refreshes the standby of a database in a group.
-    async fn declare_standby(
-        &self,
-        name: DatabaseName,
-        group: GroupName,
-        request: DeclareStandby,
-    ) -> Result<Standby, Error>;
-    /// Removes the declaration of a standby, and returns the database's remaining standbys.
-    async fn remove_standby(&self, name: DatabaseName, group: GroupName) -> Result<StandbyList, Error>;
-    /// Makes all standbys catch up at once, and returns them.
-    async fn reconcile_standbys(&self) -> Result<StandbyList, Error>;
-    /// Starts a promotion at its target.
-    async fn start_promotion(
-        &self,
-        name: DatabaseName,
-        id: OperationId,
-        request: StartPromotion,
-    ) -> Result<Operation, Error>;
-    /// Permits a group in another root to copy a database.
-    async fn grant(
-        &self,
-        name: DatabaseName,
-        group: GroupName,
-        request: RequestGrant,
-    ) -> Result<Grant, Error>;
-    /// Revokes that permission.
-    async fn revoke_grant(&self, name: DatabaseName, group: GroupName) -> Result<(), Error>;
-    /// Names a group's standby in another root.
-    async fn name_remote_standby(&self, group: GroupName, request: NameStandby) -> Result<Pairing, Error>;
-    /// Revokes that pairing.
-    async fn remove_remote_standby(&self, group: GroupName, force: bool) -> Result<Group, Error>;
-    /// Makes a group follow a source in another root, or with `None` stop following it.
-    async fn set_source(&self, group: GroupName, request: Option<FollowSource>) -> Result<Group, Error>;
-    /// Serves a request of such a group, if `token` is that of its grant.
-    async fn transfer(
-        &self,
-        of: (DatabaseId, GroupName),
-        token: &str,
-        request: TransferRequest,
-    ) -> Result<Bytes, Error>;
-}
 
 pub(super) fn routes() -> Router<Arc<dyn Admin>> {
     Router::new()

@@ -12,6 +12,7 @@ use super::BODY_BYTES_MAX;
 use crate::http::body::Reading;
 use crate::http::{HttpError, Pace};
 use orion_core::memory_pool::MemoryPool;
+pub(super) use orion_web::admin::query;
 
 /// A request that cannot be understood.
 pub(super) fn invalid(reason: impl ToString) -> HttpError {
@@ -73,14 +74,6 @@ pub(super) async fn bytes(headers: &HeaderMap, body: Body, bytes_max: u64) -> Re
         pool: &pool,
     };
     Ok(reading.read(headers, body).await?.0)
-}
-
-/// The query's parameters; unknown ones are refused.
-pub(super) fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, HttpError> {
-    match axum::extract::Query::try_from_uri(uri) {
-        Ok(axum::extract::Query(parameters)) => Ok(parameters),
-        Err(rejection) => Err(invalid(rejection.body_text())),
-    }
 }
 
 pub(super) async fn no_such_path(uri: Uri) -> HttpError {

@@ -1,43 +1,17 @@
 //! The admin routes for templates, tokens and usage.
 
 use super::reply::{Json, optional_body, query};
-use super::{Admin, Created, Error, Server, parse_name};
-use crate::auth::Provisioner;
+use super::{Admin, Error, Server, parse_name};
 use crate::http::path::NamePath;
-use async_trait::async_trait;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::routing::{get, post};
 use http::{HeaderMap, Uri};
-use orion_api::admin::{CreateDatabase, CreateToken, Database, GetUsage, Token, Usage};
+use orion_api::admin::{CreateToken, Database, GetUsage, Token, Usage};
 use orion_api::error::ErrorBody;
 use orion_api::{Code, DatabaseName};
+use orion_web::admin::TenantAdmin;
 use std::sync::Arc;
-
-/// The server's side of these routes. `headers` have the client's token, with which the server asks another
-/// group of its fleet about a template.
-#[async_trait]
-pub trait TenantAdmin: Send + Sync {
-    /// Like [`Admin::create_database`], for a request with a template.
-    async fn create_from_template(
-        &self,
-        request: CreateDatabase,
-        headers: &HeaderMap,
-    ) -> Result<Created, Error>;
-    /// Creates a database by the rule for its name, unless the name has or had a database.
-    async fn create_by_rule(&self, name: DatabaseName, headers: &HeaderMap) -> Result<Database, Error>;
-    /// Signs a token for a database, or for all that the client manages.
-    async fn create_token(
-        &self,
-        name: Option<DatabaseName>,
-        request: CreateToken,
-        asker: Option<Provisioner>,
-    ) -> Result<Token, Error>;
-    /// Revokes the tokens that name a database.
-    async fn revoke_tokens(&self, name: DatabaseName) -> Result<Database, Error>;
-    /// Returns the usage of the live database with this name, or else of the one that was dropped last.
-    async fn usage(&self, name: DatabaseName, query: GetUsage) -> Result<Usage, Error>;
-}
 
 pub(super) fn routes() -> Router<Arc<dyn Admin>> {
     Router::new()

@@ -5,11 +5,11 @@
 
 use crate::hrana::Databases;
 use crate::http::entries::Entries;
-use crate::wire::{Encoding, SocketResponse};
 use orion_api::Code;
 use orion_api::hrana::{Error, Outcome};
 use orion_core::memory_pool::Reservation;
 use orion_session::Session;
+use orion_wire::{Encoding, SocketResponse};
 use std::time::{Duration, Instant};
 
 /// A fetch ends after this many bytes, even if the client has asked for more entries.

@@ -8,13 +8,13 @@ use crate::hrana::Databases;
 use crate::http::connections::Upgrade;
 use crate::http::headers::{self, IDEMPOTENCY_KEY};
 use crate::http::{Dispatcher, HttpError};
-use crate::wire::Encoding;
 use axum::body::Body;
 use axum::response::Response;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method, Request, StatusCode, header};
 use orion_api::Code;
 use orion_session::observe::current;
+use orion_wire::Encoding;
 use std::sync::Arc;
 use tungstenite::handshake::derive_accept_key;
 

@@ -2,8 +2,8 @@
 //! frames that are ready together go out in one system call.
 
 use crate::http::connections::Transport;
-use crate::wire::frames::{MessageKind, frame_header};
 use orion_core::memory_pool::Reservation;
+use orion_wire::frames::{MessageKind, frame_header};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use tokio::io::{AsyncWriteExt, WriteHalf};

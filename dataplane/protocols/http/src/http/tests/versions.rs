@@ -1,7 +1,7 @@
 //! Tests of Hrana 1 and of the Protobuf encoding over HTTP.
 
 use super::fixture::{closed, plain};
-use crate::wire::tests::{field, nested};
+use orion_testkit::protobuf::{field, nested};
 use serde_json::json;
 
 #[tokio::test]

@@ -7,13 +7,13 @@ use crate::http::socket::cursors::Cursor;
 use crate::http::socket::reader::Cost;
 use crate::http::socket::streams::{Action, Job, Ticket};
 use crate::http::socket::{Closing, stored_sql};
-use crate::wire::{ServerMessage, SocketRequest, SocketResponse};
 use orion_api::Code;
 use orion_api::hrana::{Error, Outcome, PipelineRequest, Request, Response, Statement};
 use orion_core::contention;
 use orion_core::memory_pool::Reservation;
 use orion_session::Reply;
 use orion_sqlite::sql::words;
+use orion_wire::{ServerMessage, SocketRequest, SocketResponse};
 use std::time::Instant;
 
 /// The requests that await the result of a pipeline.

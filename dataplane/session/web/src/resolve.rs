@@ -13,16 +13,20 @@ use http::{HeaderMap, HeaderName, Uri, header};
 use orion_api::{Code, DatabaseId};
 use orion_session::{Error, fields};
 
-pub(super) const NAMESPACE_BIN: HeaderName = HeaderName::from_static(fields::NAMESPACE_BIN);
-pub(super) const NAMESPACE: HeaderName = HeaderName::from_static(fields::NAMESPACE);
-pub(super) const DATABASE_ID: HeaderName = HeaderName::from_static(fields::DATABASE_ID);
-pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
+/// The header with the database's name in base64.
+pub const NAMESPACE_BIN: HeaderName = HeaderName::from_static(fields::NAMESPACE_BIN);
+/// The header with the database's name.
+pub const NAMESPACE: HeaderName = HeaderName::from_static(fields::NAMESPACE);
+/// The header with the id that the database must have.
+pub const DATABASE_ID: HeaderName = HeaderName::from_static(fields::DATABASE_ID);
+/// The encoding of [`NAMESPACE_BIN`].
+pub const BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
 /// The name that the headers or the path state.
-pub(super) fn name(headers: &HeaderMap, path: Option<&str>) -> Result<Option<String>, Error> {
+pub fn name(headers: &HeaderMap, path: Option<&str>) -> Result<Option<String>, Error> {
     if let Some(value) = headers.get(NAMESPACE_BIN) {
         let name = BASE64.decode(value.as_bytes()).ok();
         let name = name.and_then(|name| String::from_utf8(name).ok());
@@ -40,12 +44,12 @@ pub(super) fn name(headers: &HeaderMap, path: Option<&str>) -> Result<Option<Str
 }
 
 /// The value of the header `Host`.
-pub(super) fn host(headers: &HeaderMap) -> Option<&str> {
+pub fn host(headers: &HeaderMap) -> Option<&str> {
     headers.get(header::HOST)?.to_str().ok()
 }
 
 /// The id that the request's database must have, if the request states one.
-pub(super) fn required_id(headers: &HeaderMap) -> Result<Option<DatabaseId>, Error> {
+pub fn required_id(headers: &HeaderMap) -> Result<Option<DatabaseId>, Error> {
     let parse = |value: &http::HeaderValue| {
         let id = value.to_str().ok().and_then(|text| text.parse().ok());
         id.ok_or_else(|| invalid("x-orion-database-id is not the id of a database"))
@@ -54,7 +58,7 @@ pub(super) fn required_id(headers: &HeaderMap) -> Result<Option<DatabaseId>, Err
 }
 
 /// Removes doubled slashes and a trailing slash from the path. Returns `None` if it has neither.
-pub(super) fn without_stray_slashes(uri: &Uri) -> Option<Uri> {
+pub fn without_stray_slashes(uri: &Uri) -> Option<Uri> {
     let path = uri.path();
     if !path.contains("//") && (path.len() <= 1 || !path.ends_with('/')) {
         return None;

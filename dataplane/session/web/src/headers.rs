@@ -8,13 +8,15 @@ use orion_api::admin::REGION_BYTES_MAX;
 use orion_api::hrana::ReadPolicy;
 use orion_api::{Code, NodeId, Version};
 use orion_engine::database::{Allowance, RequestOptions};
-use orion_session::{Caller, Error, Preferences, TraceContext, fields};
+use orion_session::{Caller, Error, Gateway, Preferences, Session, TraceContext, fields};
+use std::net::IpAddr;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
 const READ_POLICY: HeaderName = HeaderName::from_static(fields::READ_POLICY);
-pub(super) const SESSION_TOKEN: HeaderName = HeaderName::from_static(fields::SESSION_TOKEN);
+/// The header that lets a request see at least what an earlier one saw.
+pub const SESSION_TOKEN: HeaderName = HeaderName::from_static(fields::SESSION_TOKEN);
 const MIN_APPLIED: HeaderName = HeaderName::from_static(fields::MIN_APPLIED);
 const READ_TIMEOUT: HeaderName = HeaderName::from_static(fields::READ_TIMEOUT);
 const MAX_STALENESS: HeaderName = HeaderName::from_static(fields::MAX_STALENESS);
@@ -22,7 +24,8 @@ const REGION: HeaderName = HeaderName::from_static(fields::REGION);
 const STATEMENT_TIME: HeaderName = HeaderName::from_static(fields::STATEMENT_TIME);
 const ADMIN_AUTHORIZATION: HeaderName = HeaderName::from_static(fields::ADMIN_AUTHORIZATION);
 const MORE_ROWS: HeaderName = HeaderName::from_static(fields::MORE_ROWS);
-pub(super) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("x-orion-idempotency-key");
+/// The header that makes a write safe to repeat.
+pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("x-orion-idempotency-key");
 
 /// The parsed headers. The idempotency key is separate, because it must be combined with a hash of the body.
 #[derive(Debug)]
@@ -37,7 +40,7 @@ pub struct Asked {
 
 impl Asked {
     /// Rejects an idempotency key, for routes that cannot recognize a repeated request.
-    pub(super) fn refuse_key(&self) -> Result<(), HttpError> {
+    pub fn refuse_key(&self) -> Result<(), HttpError> {
         match self.idempotency_key {
             None => Ok(()),
             Some(_) => Err(invalid(&IDEMPOTENCY_KEY, "is supported only for pipelines").into()),
@@ -49,7 +52,7 @@ impl Asked {
 const OURS: &str = "x-orion-";
 
 /// What a request states about its database, its token and its reads. `path` is the name in its path.
-pub(super) fn caller(parts: &Parts, path: Option<&str>) -> Caller {
+pub fn caller(parts: &Parts, path: Option<&str>) -> Caller {
     let headers = &parts.headers;
     // The fast path: most requests have none of these headers.
     let (id, preferences) = match headers.keys().any(|name| name.as_str().starts_with(OURS)) {
@@ -71,12 +74,12 @@ pub(super) fn caller(parts: &Parts, path: Option<&str>) -> Caller {
 }
 
 /// Returns the token from `Authorization: Bearer`.
-pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
+pub fn bearer(headers: &HeaderMap) -> Option<&str> {
     bearer_in(headers, &header::AUTHORIZATION)
 }
 
 /// Whether the client of a JSON pipeline follows `more_rows`.
-pub(super) fn fetches_rows(headers: &HeaderMap) -> bool {
+pub fn fetches_rows(headers: &HeaderMap) -> bool {
     headers.get(MORE_ROWS).is_some_and(|value| value == "true")
 }
 
@@ -88,7 +91,7 @@ fn bearer_in<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
 }
 
 /// The trace that a request belongs to.
-pub(super) fn trace_context(headers: &HeaderMap) -> TraceContext {
+pub fn trace_context(headers: &HeaderMap) -> TraceContext {
     TraceContext::read(|name| headers.get(name)?.to_str().ok())
 }
 
@@ -145,7 +148,8 @@ fn region(headers: &HeaderMap) -> Result<Option<Arc<str>>, Error> {
     }
 }
 
-pub(super) fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Error> {
+/// The key under which a request is applied only once.
+pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Error> {
     let Some(value) = headers.get(&IDEMPOTENCY_KEY) else {
         return Ok(None);
     };
@@ -178,121 +182,8 @@ fn invalid(name: &HeaderName, message: impl std::fmt::Display) -> Error {
     Error::new(Code::InvalidRequest, format!("header {name}: {message}"))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::hrana::fake::Fake;
-    use crate::hrana::token;
-    use orion_api::{DatabaseId, Epoch, Version};
-    use orion_core::secret::Secret;
-    use orion_engine::database::Position;
-
-    fn read(headers: &[(&str, &str)]) -> Result<Asked, HttpError> {
-        read_on(ReadPolicy::Strong, headers)
-    }
-
-    fn read_on(read_policy: ReadPolicy, headers: &[(&str, &str)]) -> Result<Asked, HttpError> {
-        let mut map = HeaderMap::new();
-        for (name, value) in headers {
-            let name: HeaderName = name.parse().expect("a header name");
-            map.insert(name, value.parse().expect("a header value"));
-        }
-        let database = Fake::new().with_identity(DatabaseId::from_bytes([2; 16]), [1; 32], read_policy);
-        Ok(Asked {
-            options: preferences(&map)?.options(&database)?,
-            idempotency_key: idempotency_key(&map)?,
-            forwarded_from: None,
-        })
-    }
-
-    #[test]
-    fn absent_headers_take_the_databases_defaults() {
-        let bound = RequestOptions::MAX_STALENESS;
-        for (policy, expected) in [
-            (ReadPolicy::Local, None),
-            (ReadPolicy::Session, None),
-            (ReadPolicy::BoundedStaleness, Some(bound)),
-        ] {
-            // An unrelated header bypasses the fast path.
-            for headers in [&[][..], &[("x-orion-read-timeout-ms", "1000")]] {
-                let options = read_on(policy, headers).expect("valid").options;
-                assert_eq!((options.read_policy, options.max_staleness), (policy, expected));
-            }
-            let strong = read_on(policy, &[("x-orion-read-policy", "strong")]);
-            assert_eq!(strong.expect("valid").options.read_policy, ReadPolicy::Strong);
-            let token = token(2);
-            let session = read_on(policy, &[("x-orion-session-token", token.as_str())]);
-            assert_eq!(session.expect("valid").options.read_policy, ReadPolicy::Session);
-            let bounded = read_on(policy, &[("x-orion-max-staleness-ms", "5")]).expect("valid");
-            assert_eq!(bounded.options.max_staleness, Some(Duration::from_millis(5)));
-        }
-    }
-
-    fn token(database: u8) -> String {
-        let position = Position {
-            database: DatabaseId::from_bytes([database; 16]),
-            epoch: Epoch(1),
-            version: Version(9),
-        };
-        token::encode(position, &Secret::from_bytes([1; 32]))
-    }
-
-    #[test]
-    fn the_default_read_policy_is_strong() {
-        let asked = read(&[]).expect("no headers");
-        assert_eq!(asked.options, RequestOptions::default());
-        assert_eq!(asked.idempotency_key, None);
-    }
-
-    #[test]
-    fn all_headers_are_read() {
-        let token = token(2);
-        let asked = read(&[
-            ("x-orion-read-policy", "session"),
-            ("x-orion-session-token", &token),
-            ("x-orion-min-applied-index", "77"),
-            ("x-orion-read-timeout-ms", "250"),
-            ("x-orion-idempotency-key", "k"),
-        ])
-        .expect("good headers");
-        assert_eq!(asked.options.read_policy, ReadPolicy::Session);
-        assert_eq!(asked.options.session.map(|at| at.version), Some(Version(9)));
-        assert_eq!(asked.options.min_applied, Some(Version(77)));
-        assert_eq!(asked.options.read_timeout, Duration::from_millis(250));
-        assert_eq!(asked.idempotency_key.as_deref(), Some("k"));
-    }
-
-    #[test]
-    fn a_token_or_a_bound_alone_chooses_the_policy() {
-        let asked = read(&[("x-orion-session-token", &token(2))]).expect("a token");
-        assert_eq!(asked.options.read_policy, ReadPolicy::Session);
-        let bound = ("x-orion-max-staleness-ms", "5");
-        let asked = read(&[bound]).expect("a bound");
-        assert_eq!(asked.options.read_policy, ReadPolicy::BoundedStaleness);
-        let both = read(&[bound, ("x-orion-session-token", &token(2))]).expect("both");
-        assert_eq!(both.options.read_policy, ReadPolicy::BoundedStaleness);
-        assert!(both.options.session.is_some());
-    }
-
-    #[test]
-    fn wrong_values_name_their_header() {
-        let (long, other) = ("k".repeat(513), token(3));
-        for (name, value) in [
-            ("x-orion-read-policy", "weak"),
-            ("x-orion-read-policy", "session"),
-            ("x-orion-read-policy", "bounded_staleness"),
-            ("x-orion-session-token", "x"),
-            ("x-orion-session-token", &*other),
-            ("x-orion-min-applied-index", "-1"),
-            ("x-orion-read-timeout-ms", "1s"),
-            ("x-orion-max-staleness-ms", ""),
-            ("x-orion-statement-time-ms", "long"),
-            ("x-orion-idempotency-key", ""),
-            ("x-orion-idempotency-key", &*long),
-        ] {
-            let error = read(&[(name, value)]).expect_err(value);
-            assert_eq!(error.code, Code::InvalidRequest);
-            assert!(error.message.starts_with("header x-orion-"), "{}", error.message);
-        }
-    }
+/// Opens a session with the database, the token and the preferences in a request's headers.
+pub fn session(gateway: &Gateway, protocol: &'static str, parts: &Parts, client: Option<IpAddr>) -> Session {
+    let (caller, trace) = (caller(parts, None), trace_context(&parts.headers));
+    gateway.open(protocol, caller, client, parts.uri.path(), trace)
 }

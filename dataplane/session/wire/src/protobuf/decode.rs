@@ -4,14 +4,14 @@ use super::census::{self, Shape};
 use super::requests::{
     self as proto, ClientMessageKind, ConditionKind, SocketRequestKind, StreamRequestKind, ValueKind,
 };
-use crate::wire::{ClientMessage, Malformed, SocketRequest};
+use crate::{ClientMessage, Malformed, SocketRequest};
 use orion_api::Value;
 use orion_api::hrana::{
     Batch, Condition, CursorRequest, NamedArg, PipelineRequest, Request, Statement, Step,
 };
 use prost::Message;
 
-pub(in crate::wire) fn pipeline(bytes: &[u8]) -> Result<PipelineRequest, Malformed> {
+pub(crate) fn pipeline(bytes: &[u8]) -> Result<PipelineRequest, Malformed> {
     let body: proto::PipelineBody = decode(bytes, Shape::Pipeline)?;
     Ok(PipelineRequest {
         baton: body.baton,
@@ -19,7 +19,7 @@ pub(in crate::wire) fn pipeline(bytes: &[u8]) -> Result<PipelineRequest, Malform
     })
 }
 
-pub(in crate::wire) fn cursor(bytes: &[u8]) -> Result<CursorRequest, Malformed> {
+pub(crate) fn cursor(bytes: &[u8]) -> Result<CursorRequest, Malformed> {
     let body: proto::CursorBody = decode(bytes, Shape::Cursor)?;
     Ok(CursorRequest {
         baton: body.baton,
@@ -27,7 +27,7 @@ pub(in crate::wire) fn cursor(bytes: &[u8]) -> Result<CursorRequest, Malformed> 
     })
 }
 
-pub(in crate::wire) fn client_message(bytes: &[u8]) -> Result<ClientMessage, Malformed> {
+pub(crate) fn client_message(bytes: &[u8]) -> Result<ClientMessage, Malformed> {
     let message: proto::ClientMessage = decode(bytes, Shape::ClientMessage)?;
     Ok(match known(message.kind, "message")? {
         ClientMessageKind::Hello(hello) => ClientMessage::Hello { jwt: hello.jwt },

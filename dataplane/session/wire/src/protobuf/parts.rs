@@ -2,7 +2,7 @@
 
 use super::census::Shape;
 use super::{decode, encode};
-use crate::wire::Malformed;
+use crate::Malformed;
 use orion_api::Value;
 use orion_api::hrana::{Batch, BatchResult, Error, Statement, StatementResult};
 use prost::Message;

@@ -48,23 +48,32 @@ pub enum SocketRequest {
 
 /// A message from the server.
 #[derive(Debug)]
-pub(crate) enum ServerMessage {
+pub enum ServerMessage {
+    /// Whether the token was accepted.
     Hello(Result<(), Error>),
+    /// The answer to a request.
     Response {
+        /// The id that the client gave the request.
         request_id: i32,
+        /// What came of the request.
         result: Result<SocketResponse, Error>,
     },
 }
 
 /// The response to a [`SocketRequest`].
 #[derive(Debug)]
-pub(crate) enum SocketResponse {
+pub enum SocketResponse {
+    /// The stream is open.
     OpenStream,
+    /// The cursor is open.
     OpenCursor,
+    /// The cursor is closed.
     CloseCursor,
-    /// The entries are already encoded.
+    /// The next part of a cursor.
     FetchCursor {
+        /// The entries, which are already encoded.
         entries: Vec<Bytes>,
+        /// Whether the cursor has no more entries.
         done: bool,
     },
     /// A response that pipelines have too. `Close` answers `close_stream`.

@@ -10,12 +10,12 @@ mod json;
 mod protobuf;
 mod socket;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 
 pub use protobuf::parts;
-pub(crate) use protobuf::write_pipeline_reply as write_protobuf_reply;
+pub use protobuf::write_pipeline_reply as write_protobuf_reply;
 pub use socket::{ClientMessage, SocketRequest};
-pub(crate) use socket::{ServerMessage, SocketResponse};
+pub use socket::{ServerMessage, SocketResponse};
 
 use orion_api::hrana::{CursorEntry, CursorReply, CursorRequest, PipelineRequest};
 
@@ -41,7 +41,7 @@ impl Malformed {
 
 impl Encoding {
     /// The type of the WebSocket messages in this encoding.
-    pub(crate) fn message_kind(self) -> frames::MessageKind {
+    pub fn message_kind(self) -> frames::MessageKind {
         match self {
             Encoding::Json => frames::MessageKind::Text,
             Encoding::Protobuf => frames::MessageKind::Binary,
@@ -73,7 +73,7 @@ impl Encoding {
     }
 
     /// Encodes a WebSocket message.
-    pub(crate) fn server_message(self, message: ServerMessage) -> Vec<u8> {
+    pub fn server_message(self, message: ServerMessage) -> Vec<u8> {
         match self {
             Encoding::Json => json::server_message(&message),
             Encoding::Protobuf => protobuf::server_message(message),
@@ -81,7 +81,7 @@ impl Encoding {
     }
 
     /// Appends a cursor entry, without a delimiter.
-    pub(crate) fn write_entry(self, out: &mut Vec<u8>, entry: CursorEntry) {
+    pub fn write_entry(self, out: &mut Vec<u8>, entry: CursorEntry) {
         match self {
             Encoding::Json => json::write_entry(out, &entry),
             Encoding::Protobuf => protobuf::write_entry(out, entry),
@@ -89,7 +89,7 @@ impl Encoding {
     }
 
     /// Appends the start of the reply to a cursor request.
-    pub(crate) fn write_cursor_head(self, out: &mut Vec<u8>, head: CursorReply) {
+    pub fn write_cursor_head(self, out: &mut Vec<u8>, head: CursorReply) {
         match self {
             Encoding::Json => json::write_cursor_head(out, &head),
             Encoding::Protobuf => protobuf::write_cursor_head(out, head),
@@ -97,7 +97,7 @@ impl Encoding {
     }
 
     /// Appends an entry to that reply, with its delimiter.
-    pub(crate) fn write_delimited_entry(self, out: &mut Vec<u8>, entry: CursorEntry) {
+    pub fn write_delimited_entry(self, out: &mut Vec<u8>, entry: CursorEntry) {
         match self {
             Encoding::Json => {
                 json::write_entry(out, &entry);

@@ -7,7 +7,7 @@ use super::replies::{
     self as proto, CursorEntryKind, ServerMessageKind, SocketResponseKind, StreamResponseKind,
 };
 use super::requests::{self, ValueKind};
-use crate::wire::{ServerMessage, SocketResponse};
+use crate::{ServerMessage, SocketResponse};
 use orion_api::Value;
 use orion_api::hrana::{
     BatchResult, Column, CursorEntry, CursorReply, DescribeResult, Error, Outcome, PipelineReply, Response,
@@ -18,7 +18,7 @@ use prost::Message;
 const VEC_GROWS: &str = "a Vec grows as needed";
 
 /// Appends the body of the reply to a pipeline.
-pub(crate) fn write_pipeline_reply(out: &mut Vec<u8>, reply: PipelineReply) {
+pub fn write_pipeline_reply(out: &mut Vec<u8>, reply: PipelineReply) {
     let body = proto::PipelineBody {
         baton: reply.baton,
         base_url: reply.base_url,
@@ -28,7 +28,7 @@ pub(crate) fn write_pipeline_reply(out: &mut Vec<u8>, reply: PipelineReply) {
     body.encode(out).expect(VEC_GROWS);
 }
 
-pub(in crate::wire) fn write_cursor_head(out: &mut Vec<u8>, head: CursorReply) {
+pub(crate) fn write_cursor_head(out: &mut Vec<u8>, head: CursorReply) {
     let head = proto::PipelineBody {
         baton: head.baton,
         base_url: head.base_url,
@@ -37,15 +37,15 @@ pub(in crate::wire) fn write_cursor_head(out: &mut Vec<u8>, head: CursorReply) {
     head.encode_length_delimited(out).expect(VEC_GROWS);
 }
 
-pub(in crate::wire) fn write_delimited_entry(out: &mut Vec<u8>, entry: CursorEntry) {
+pub(crate) fn write_delimited_entry(out: &mut Vec<u8>, entry: CursorEntry) {
     cursor_entry(entry).encode_length_delimited(out).expect(VEC_GROWS);
 }
 
-pub(in crate::wire) fn write_entry(out: &mut Vec<u8>, entry: CursorEntry) {
+pub(crate) fn write_entry(out: &mut Vec<u8>, entry: CursorEntry) {
     cursor_entry(entry).encode(out).expect(VEC_GROWS);
 }
 
-pub(in crate::wire) fn server_message(message: ServerMessage) -> Vec<u8> {
+pub(crate) fn server_message(message: ServerMessage) -> Vec<u8> {
     let kind = match message {
         ServerMessage::Hello(Ok(())) => ServerMessageKind::HelloOk(()),
         ServerMessage::Hello(Err(why)) => {

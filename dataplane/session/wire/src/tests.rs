@@ -4,21 +4,9 @@
 use super::{ClientMessage, Encoding, SocketRequest};
 use orion_api::Value;
 use orion_api::hrana::{ARGUMENTS_MAX, Condition, REQUESTS_MAX, Request, Statement};
+use orion_testkit::protobuf::{field, nested};
 use proptest::collection::vec;
 use proptest::prelude::*;
-
-/// A length-delimited field.
-pub(crate) fn field(number: u8, content: impl AsRef<[u8]>) -> Vec<u8> {
-    let mut bytes = vec![number << 3 | 2];
-    prost::encode_length_delimiter(content.as_ref().len(), &mut bytes).expect("a Vec grows");
-    [&bytes, content.as_ref()].concat()
-}
-
-/// `content` within fields of these numbers, the outermost first.
-pub(crate) fn nested(numbers: &[u8], content: impl AsRef<[u8]>) -> Vec<u8> {
-    let wrap = |inner, number: &u8| field(*number, inner);
-    numbers.iter().rev().fold(content.as_ref().to_vec(), wrap)
-}
 
 /// A statement with the arguments -2, 1.5, 'a', x'00ff' and NULL.
 fn statement() -> Vec<u8> {

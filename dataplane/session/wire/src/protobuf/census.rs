@@ -5,7 +5,7 @@
 //!
 //! INVARIANT: every list in `requests` is counted here. Tested by `protobuf_lists_are_limited`.
 
-use crate::wire::Malformed;
+use crate::Malformed;
 use orion_api::hrana::{ARGUMENTS_MAX, REQUESTS_MAX};
 
 /// The deepest nesting of messages. prost has the same limit.

@@ -5,13 +5,13 @@
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use orion_api::error::ErrorBody;
-use orion_api::{Code, GroupName, Kind, hrana};
+use orion_api::{Code, GroupName, Kind, client, hrana};
 use orion_core::error_chain;
 use orion_engine::database::{self, ForwardTo};
 use orion_engine::node::LifecycleError;
 
 /// The header with the error code, for nodes and proxies that do not parse the body.
-pub(crate) const CODE: HeaderName = HeaderName::from_static(orion_session::fields::CODE);
+pub const CODE: HeaderName = HeaderName::from_static(orion_session::fields::CODE);
 
 /// The status of a kind of error.
 pub fn status(kind: Kind) -> StatusCode {
@@ -108,6 +108,17 @@ impl From<hrana::Error> for HttpError {
     }
 }
 
+impl From<client::Error> for HttpError {
+    fn from(error: client::Error) -> HttpError {
+        let code = error.code().unwrap_or(Code::Unavailable);
+        match error {
+            client::Error::Refused { message, .. } => HttpError::new(code, message),
+            client::Error::Statement(error) => error.into(),
+            other => HttpError::new(code, other.to_string()),
+        }
+    }
+}
+
 /// Shortens a long message to its beginning and its end, which may give the position of the problem.
 ///
 /// INVARIANT: an error reply is short. It has no memory reservation, and its message could otherwise quote a
@@ -148,7 +159,7 @@ impl IntoResponse for HttpError {
 }
 
 /// The code of an error reply, which forwarded replies have too. `None` if this release does not know it.
-pub(super) fn code_of(response: &Response) -> Option<Code> {
+pub fn code_of(response: &Response) -> Option<Code> {
     Code::from_name(response.headers().get(CODE)?.to_str().ok()?)
 }
 

@@ -12,5 +12,5 @@ mod replies;
 mod requests;
 
 pub(super) use decode::{client_message, cursor, pipeline};
-pub(crate) use encode::write_pipeline_reply;
+pub use encode::write_pipeline_reply;
 pub(super) use encode::{server_message, write_cursor_head, write_delimited_entry, write_entry};

@@ -44,16 +44,6 @@ impl Error {
     }
 }
 
-impl From<orion_geometry::Error> for Error {
-    fn from(error: orion_geometry::Error) -> Error {
-        match error {
-            orion_geometry::Error::Refused(reason) => Error::Refused(reason),
-            orion_geometry::Error::Deadline => Error::Deadline,
-            orion_geometry::Error::Memory => Error::Memory,
-        }
-    }
-}
-
 /// One call of a function.
 pub struct Call<'a> {
     /// Its arguments.
@@ -85,7 +75,8 @@ impl<'a> Call<'a> {
             .transpose()
     }
 
-    pub(crate) fn has_null(&self) -> bool {
+    /// Whether an argument is NULL.
+    pub fn has_null(&self) -> bool {
         self.arguments.contains(&ValueRef::Null)
     }
 
@@ -105,7 +96,7 @@ impl<'a> Call<'a> {
     }
 
     /// The bytes of a blob or a text, or the text of a number.
-    pub(crate) fn bytes(&self, place: usize) -> Result<Cow<'a, [u8]>> {
+    pub fn bytes(&self, place: usize) -> Result<Cow<'a, [u8]>> {
         match self.raw(place) {
             ValueRef::Text(bytes) | ValueRef::Blob(bytes) => Ok(bytes.into()),
             ValueRef::Integer(integer) => Ok(integer.to_string().into_bytes().into()),
@@ -126,23 +117,15 @@ impl<'a> Call<'a> {
         text.ok_or_else(|| self.mismatch(place, "valid UTF-8"))
     }
 
-    pub(crate) fn mismatch(&self, place: usize, expected: &str) -> Error {
+    /// The error for an argument that is not what was `expected`.
+    pub fn mismatch(&self, place: usize, expected: &str) -> Error {
         let (number, found) = (place + 1, shown(self.raw(place)));
         Error::refused(format_args!("argument {number} must be {expected}, not {found}"))
     }
 }
 
-impl orion_geometry::Limits for Call<'_> {
-    fn work(&self, steps: usize) -> orion_geometry::Result<()> {
-        (self.host.allows_work(steps).then_some(())).ok_or(orion_geometry::Error::Deadline)
-    }
-
-    fn hold(&self, bytes: usize) -> orion_geometry::Result<()> {
-        (self.host.allows_memory(bytes).then_some(())).ok_or(orion_geometry::Error::Memory)
-    }
-}
-
-pub(crate) fn real(value: ValueRef<'_>) -> Option<f64> {
+/// A finite number, or a text that is one.
+pub fn real(value: ValueRef<'_>) -> Option<f64> {
     let real = match value {
         ValueRef::Integer(integer) => integer as f64,
         ValueRef::Real(real) => real,
@@ -153,12 +136,12 @@ pub(crate) fn real(value: ValueRef<'_>) -> Option<f64> {
 }
 
 /// The integer that equals a float.
-pub(crate) fn whole(real: f64) -> Option<i64> {
+pub fn whole(real: f64) -> Option<i64> {
     (real.fract() == 0.0 && real.abs() < i64::MAX as f64).then_some(real as i64)
 }
 
 /// A value for a message.
-pub(crate) fn shown(value: ValueRef<'_>) -> String {
+pub fn shown(value: ValueRef<'_>) -> String {
     match value {
         ValueRef::Null => "NULL".to_owned(),
         ValueRef::Integer(integer) => integer.to_string(),
@@ -169,12 +152,12 @@ pub(crate) fn shown(value: ValueRef<'_>) -> String {
 }
 
 /// The length of a text or a blob.
-pub(crate) fn length(value: ValueRef<'_>) -> usize {
+pub fn length(value: ValueRef<'_>) -> usize {
     value.as_bytes().map_or(0, <[u8]>::len)
 }
 
 /// Copies a value.
-pub(crate) fn owned(value: ValueRef<'_>) -> Result<rusqlite::types::Value> {
+pub fn owned(value: ValueRef<'_>) -> Result<rusqlite::types::Value> {
     value
         .try_into()
         .map_err(|_| Error::refused("a text is not valid UTF-8"))

@@ -139,7 +139,7 @@ fn unmask(payload: &mut [u8], mask: [u8; 4]) {
 }
 
 /// Returns the header of an unfragmented frame from the server.
-pub(crate) fn frame_header(opcode: OpCode, length: usize) -> Vec<u8> {
+pub fn frame_header(opcode: OpCode, length: usize) -> Vec<u8> {
     let header = FrameHeader {
         opcode,
         ..FrameHeader::default()
@@ -152,7 +152,7 @@ pub(crate) fn frame_header(opcode: OpCode, length: usize) -> Vec<u8> {
 }
 
 /// Returns the payload of a close frame. A long reason is cut off.
-pub(crate) fn close_payload(code: u16, reason: &str) -> Vec<u8> {
+pub fn close_payload(code: u16, reason: &str) -> Vec<u8> {
     let reason = &reason[..reason.floor_char_boundary(CONTROL_BYTES_MAX - 2)];
     [&code.to_be_bytes(), reason.as_bytes()].concat()
 }
