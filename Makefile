@@ -46,6 +46,7 @@ test-long: tools ## Every test with its full number of cases, the store emulator
 	ORION_TEST_KUBERNETES=$(OLDEST_KUBERNETES) $(CARGO_TEST) --test admission
 	tests/packaging/cargo-install
 	$(TEST_BINARY) tests/limits/run
+	tests/limits/small-build
 	$(TEST_BINARY) tests/postgres/run
 	$(TEST_BINARY) tests/mysql/run
 	$(TEST_BINARY) tests/functions/run
@@ -65,6 +66,7 @@ lint: tools
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --features orion/failpoints -- -D warnings
 	$(CARGO) clippy --workspace -- -D warnings
+	$(CARGO) clippy --package orion --package orion-testkit --no-default-features -- -D warnings
 
 # Advisories are not among the checks: their database is no package of a registry.
 deny: ## Licenses, sources and crates of the dependencies, as deny.toml wants them

@@ -5,6 +5,7 @@ use crate::config::Config;
 use axum::Router;
 use futures::future::{BoxFuture, join_all};
 use orion_api::client::Client;
+use orion_core::tasks::Tasks;
 use orion_engine::node::Node;
 use orion_http::http::{Http, mount, procedures};
 use orion_listener::Port;
@@ -13,7 +14,6 @@ use orion_session::{Gateway, Members, NodeDatabases};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpListener;
-use tokio_util::sync::CancellationToken;
 
 /// The ports that the configuration enables.
 #[allow(dead_code, reason = "a build can lack the wings that use these")]
@@ -54,7 +54,7 @@ pub(super) struct Parts<'a> {
     pub url: &'a str,
     pub port: &'a Port,
     pub connections_max: usize,
-    pub stop: &'a CancellationToken,
+    pub tasks: &'a Tasks,
 }
 
 /// What the wings add to their server.
@@ -90,13 +90,14 @@ impl FrontEnds {
             gateway,
             http,
             client,
-            stop,
+            tasks,
             ..
         } = &parts;
+        let stop = tasks.stop_token();
         let (mut all, mut routes) = (FrontEnds::default(), crate::wings::refusals());
         let cancellable = Registry::new(Members::of(node), http.directory.clone());
         all.router = procedures::cancel_router(Arc::clone(&cancellable), http.directory.is_some());
-        let serve = |listener, protocol| parts.port.clone().serve(listener, protocol, (*stop).clone());
+        let serve = |listener, protocol| parts.port.clone().serve(listener, protocol, stop.clone());
 
         #[cfg(feature = "feed")]
         let feed = {
@@ -108,7 +109,7 @@ impl FrontEnds {
                     Some(group.durable_snapshot(&database)?.version)
                 }),
                 permits: orion_feed::Permits::new(parts.connections_max.div_ceil(2)),
-                stop: (*stop).clone(),
+                stop: stop.clone(),
             });
             routes.merge(orion_feed::routes(Arc::clone(&feed)));
             feed
@@ -120,7 +121,7 @@ impl FrontEnds {
                 subscribers: Arc::clone(&feed.permits),
                 webhook_urls: config.webhook_urls.clone(),
                 outbound: config.outbound.clone(),
-                stop: (*stop).clone(),
+                tasks: (*tasks).clone(),
             };
             let actions = orion_actions::Server::start(node, parts);
             routes.merge(actions.routes());
@@ -147,7 +148,7 @@ impl FrontEnds {
         }
         #[cfg(feature = "redis")]
         {
-            let redis = orion_redis::Server::start((*gateway).clone(), Arc::clone(node), (*stop).clone());
+            let redis = orion_redis::Server::start((*gateway).clone(), Arc::clone(node), (*tasks).clone());
             all.router = all
                 .router
                 .merge(procedures::router(http, &(Arc::clone(&redis) as _)));
@@ -161,6 +162,7 @@ impl FrontEnds {
                 readiness: Arc::clone(&http.readiness),
                 messages: http.message_limits(),
             });
+            // Clients that watch the health are told of the stop, so this lasts as long as the port.
             let health =
                 tokio_util::task::AbortOnDropHandle::new(tokio::spawn(Arc::clone(&grpc).follow_health()));
             let serving = serve(listener, grpc);
@@ -171,7 +173,7 @@ impl FrontEnds {
         }
         #[cfg(feature = "buckets")]
         routes.merge(
-            orion_buckets::Server::start(node, config.bucket_peer_urls.clone(), (*stop).clone()).routes(),
+            orion_buckets::Server::start(node, config.bucket_peer_urls.clone(), (*tasks).clone()).routes(),
         );
         #[cfg(feature = "mcp")]
         {

@@ -263,7 +263,7 @@ impl Server {
             url: &url,
             port: &port,
             connections_max: most,
-            stop: tasks.stop_token(),
+            tasks: &tasks,
         };
         let FrontEnds {
             router,

@@ -244,7 +244,10 @@ const HEADERS: [[&str; 2]; 16] = [
 
 /// The string literals that directly follow `prefix` in the source of the routes.
 fn literals_after(prefix: &str) -> Vec<String> {
-    let files = std::fs::read_dir(at_root("dataplane/protocols/http/src/http")).expect("the source");
+    let folders = ["dataplane/protocols/http/src/http", "dataplane/session/web/src"];
+    let files = folders
+        .into_iter()
+        .flat_map(|it| std::fs::read_dir(at_root(it)).expect("the source"));
     let sources = files.filter_map(|file| std::fs::read_to_string(file.ok()?.path()).ok());
     let sources = sources.map(|source| {
         source

@@ -4,6 +4,7 @@
 mod examples;
 mod http_api;
 mod kinds;
+mod layers;
 mod links;
 mod pages;
 mod readme;

@@ -15,6 +15,7 @@ mod import;
 mod metrics;
 mod moves;
 mod object;
+mod operations;
 mod pairs;
 mod placement;
 mod placer;

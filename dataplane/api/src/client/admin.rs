@@ -7,9 +7,8 @@ use url::form_urlencoded;
 
 use super::{Client, Error, parsed};
 use crate::admin::{
-    AppliedObject, ChangeDatabase, ChangeFormatLevel, ChangeLeader, ChangeMembers, CreateDatabase, Database,
-    DatabaseChecksum, DatabaseList, Group, GroupList, ListDatabases, Metrics, NodeList, ObjectList, ROOT,
-    WriteActivity,
+    AppliedObject, ChangeDatabase, ChangeFormatLevel, ChangeLeader, CreateDatabase, Database, DatabaseList,
+    Group, ListDatabases, ObjectList, ROOT,
 };
 use crate::{Code, DatabaseId, DatabaseName, GroupName, Kind, NodeId};
 
@@ -59,28 +58,6 @@ impl Client {
         .await
     }
 
-    /// One database.
-    pub async fn get_database(&self, name: &DatabaseName) -> Result<Database, Error> {
-        self.get(&format!("/databases/{name}")).await
-    }
-
-    /// Returns the checksum of the contacted node's own copy. The node reads every page.
-    pub async fn checksum(&self, name: &DatabaseName) -> Result<DatabaseChecksum, Error> {
-        self.get(&format!("/databases/{name}/checksum")).await
-    }
-
-    /// Returns the write that the database is busy with.
-    pub async fn running_write(&self, name: &DatabaseName) -> Result<WriteActivity, Error> {
-        self.get(&format!("/databases/{name}/running-write")).await
-    }
-
-    /// Cancels that write, and returns it. A commit that has been proposed is not cancelled.
-    pub async fn cancel_write(&self, name: &DatabaseName) -> Result<WriteActivity, Error> {
-        let url = self.admin_url(&format!("/databases/{name}/running-write"));
-        self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
-            .await
-    }
-
     /// Streams one version of the database to `take` as an SQLite file. The file is complete if no error is
     /// returned.
     pub async fn copy_database(
@@ -92,17 +69,6 @@ impl Client {
         self.download(url, take).await
     }
 
-    /// Changes a database's settings and returns the database.
-    pub async fn change_database(
-        &self,
-        name: &DatabaseName,
-        change: &ChangeDatabase,
-    ) -> Result<Database, Error> {
-        let url = self.admin_url(&format!("/databases/{name}"));
-        self.json(Method::PATCH, url, HeaderMap::new(), Some(change))
-            .await
-    }
-
     /// Like [`Client::change_database`], but only if the database has this id.
     pub async fn change_database_by_id(
         &self,
@@ -112,14 +78,6 @@ impl Client {
     ) -> Result<Database, Error> {
         let url = self.admin_url(&format!("/databases/{name}?id={id}"));
         self.json(Method::PATCH, url, HeaderMap::new(), Some(change))
-            .await
-    }
-
-    /// Drops the database with this name and returns its tombstone. A retry may drop a newer database that
-    /// has reused the name.
-    pub async fn drop_database(&self, name: &DatabaseName) -> Result<Database, Error> {
-        let url = self.admin_url(&format!("/databases/{name}"));
-        self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
             .await
     }
 
@@ -163,64 +121,14 @@ impl Client {
             .await
     }
 
-    /// Groups with a member on that node.
-    pub async fn list_groups(&self) -> Result<GroupList, Error> {
-        self.get("/groups").await
-    }
-
-    /// One group.
-    pub async fn get_group(&self, name: &GroupName) -> Result<Group, Error> {
-        self.get(&format!("/groups/{name}")).await
-    }
-
-    /// Changes the roles of members and returns the group.
-    pub async fn change_members(&self, name: &GroupName, change: &ChangeMembers) -> Result<Group, Error> {
-        let url = self.admin_url(&format!("/groups/{name}/members"));
-        self.json(Method::PUT, url, HeaderMap::new(), Some(change)).await
-    }
-
-    /// Advances the deletion of a group that has no databases. Repeat the call until the result has `ended`
-    /// set.
-    pub async fn end_group(&self, name: &GroupName) -> Result<Group, Error> {
-        let url = self.admin_url(&format!("/groups/{name}"));
-        self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
-            .await
-    }
-
-    /// Permanently removes a member and returns the group.
-    pub async fn remove_member(&self, name: &GroupName, member: NodeId) -> Result<Group, Error> {
-        let url = self.admin_url(&format!("/groups/{name}/members/{member}"));
-        self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
-            .await
-    }
-
     /// Raises the format level and returns the group.
     pub async fn change_format_level(&self, name: &GroupName, level: u32) -> Result<Group, Error> {
-        let url = self.admin_url(&format!("/groups/{name}/format-level"));
-        self.json(
-            Method::PUT,
-            url,
-            HeaderMap::new(),
-            Some(&ChangeFormatLevel { level }),
-        )
-        .await
+        self.put_format_level(name, &ChangeFormatLevel { level }).await
     }
 
     /// Transfers leadership to `node` and returns the group.
     pub async fn change_leader(&self, name: &GroupName, node: NodeId) -> Result<Group, Error> {
-        let url = self.admin_url(&format!("/groups/{name}/leader"));
-        self.json(Method::PUT, url, HeaderMap::new(), Some(&ChangeLeader { node }))
-            .await
-    }
-
-    /// Lists the known nodes.
-    pub async fn list_nodes(&self) -> Result<NodeList, Error> {
-        self.get("/nodes").await
-    }
-
-    /// Returns the node's metrics.
-    pub async fn metrics(&self) -> Result<Metrics, Error> {
-        self.get("/metrics").await
+        self.put_leader(name, &ChangeLeader { node }).await
     }
 
     /// Treats the whole URL path as a proxy prefix, so that the client selects no database.

@@ -19,7 +19,10 @@ impl Client {
 
     /// Uploads the part of the file that begins at `offset`. The import goes on by itself once it has all.
     pub async fn put_import_part(&self, import: &Import, offset: u64, part: Bytes) -> Result<Import, Error> {
-        let url = format!("{}/parts?offset={offset}", self.import_url(import));
+        let url = self.admin_url(&format!(
+            "/groups/{}/imports/{}/parts?offset={offset}",
+            import.group, import.id
+        ));
         let binary = (
             header::CONTENT_TYPE,
             HeaderValue::from_static("application/octet-stream"),
@@ -33,27 +36,11 @@ impl Client {
 
     /// The import as it is now. The server waits up to a quarter of a second for its end.
     pub async fn get_import(&self, import: &Import) -> Result<Import, Error> {
-        self.json(
-            Method::GET,
-            self.import_url(import),
-            HeaderMap::new(),
-            None::<&()>,
-        )
-        .await
+        self.import_by_id(&import.group, import.id).await
     }
 
     /// Asks the import to stop. It may still complete.
     pub async fn cancel_import(&self, import: &Import) -> Result<Import, Error> {
-        self.json(
-            Method::DELETE,
-            self.import_url(import),
-            HeaderMap::new(),
-            None::<&()>,
-        )
-        .await
-    }
-
-    fn import_url(&self, import: &Import) -> String {
-        self.admin_url(&format!("/groups/{}/imports/{}", import.group, import.id))
+        self.cancel_import_by_id(&import.group, import.id).await
     }
 }

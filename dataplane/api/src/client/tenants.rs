@@ -20,13 +20,6 @@ impl Client {
         self.call(Method::POST, &path, request).await
     }
 
-    /// Revokes every token that was issued for this one database.
-    pub async fn revoke_tokens(&self, name: &DatabaseName) -> Result<Database, Error> {
-        let url = self.admin_url(&format!("/databases/{name}/tokens"));
-        self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
-            .await
-    }
-
     /// What the clients of a database have used.
     pub async fn usage(&self, name: &DatabaseName, query: GetUsage) -> Result<Usage, Error> {
         let times = [("from_ms", query.from_ms), ("to_ms", query.to_ms)].into_iter();

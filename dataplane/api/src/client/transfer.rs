@@ -2,25 +2,14 @@
 
 use super::{Client, Error};
 use crate::admin::{
-    CopyOptions, DeclareStandby, FollowSource, Grant, Group, NameStandby, Pairing, RemoteSource,
-    RequestGrant, Standby, TransferRequest,
+    CopyOptions, DeclareStandby, Grant, Group, NameStandby, Pairing, RemoteSource, RequestGrant, Standby,
+    TransferRequest,
 };
 use crate::{Code, DatabaseId, DatabaseName, GroupName};
 use bytes::Bytes;
 use http::{HeaderMap, Method};
 
 impl Client {
-    /// Permits `group` to copy a database of this server. Repeating the call returns the same token.
-    pub async fn grant(
-        &self,
-        name: &DatabaseName,
-        group: &GroupName,
-        request: &RequestGrant,
-    ) -> Result<Grant, Error> {
-        let path = format!("/databases/{name}/grants/{group}");
-        self.call(Method::PUT, &path, request).await
-    }
-
     /// Revokes the grant of a database for `group`, if there is one.
     pub async fn revoke_grant(&self, name: &DatabaseName, group: &GroupName) -> Result<(), Error> {
         let url = self.admin_url(&format!("/databases/{name}/grants/{group}"));
@@ -54,26 +43,13 @@ impl Client {
 
     /// Names the standby of a group of this server in another root. Repeating the call returns the same token.
     pub async fn name_remote_standby(&self, name: &GroupName, standby: &GroupName) -> Result<Pairing, Error> {
-        let (path, group) = (format!("/groups/{name}/remote-standby"), standby.clone());
-        self.call(Method::PUT, &path, &NameStandby { group }).await
+        let group = standby.clone();
+        self.put_remote_standby(name, &NameStandby { group }).await
     }
 
     /// Revokes the pairing of a group, if it has one. See [`RemoveStandby`](crate::admin::RemoveStandby).
     pub async fn remove_remote_standby(&self, name: &GroupName, force: bool) -> Result<Group, Error> {
         let url = self.admin_url(&format!("/groups/{name}/remote-standby?force={force}"));
-        self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
-            .await
-    }
-
-    /// Makes a group of this server the standby of a group in another root.
-    pub async fn follow_source(&self, name: &GroupName, request: &FollowSource) -> Result<Group, Error> {
-        self.call(Method::PUT, &format!("/groups/{name}/source"), request)
-            .await
-    }
-
-    /// Makes a group stop following its source in another root. It deletes its copies in the background.
-    pub async fn remove_source(&self, name: &GroupName) -> Result<Group, Error> {
-        let url = self.admin_url(&format!("/groups/{name}/source"));
         self.json(Method::DELETE, url, HeaderMap::new(), None::<&()>)
             .await
     }

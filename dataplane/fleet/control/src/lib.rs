@@ -61,14 +61,17 @@ impl Control {
             Arc::clone(&placement),
         ));
         let (databases, stop) = (Arc::clone(&node.databases), tasks.stop_token());
-        tasks.spawn(expiry::keep_dropping(Arc::clone(&node), Arc::clone(&admin)));
+        let (of_node, by) = (Arc::clone(&node), Arc::clone(&admin));
+        tasks.spawn(node.while_leading(move |group| {
+            Box::pin(expiry::drop_expired(Arc::clone(&of_node), Arc::clone(&by), group))
+        }));
         tasks.spawn(orion_session::usage::keep_collecting(Arc::clone(&node)));
         let reconciler = Arc::new(Reconciler {
             manifests,
             admin: Arc::clone(&admin),
             placement,
             url: if self.is_url_stable { url } else { String::new() },
-            scripts: Scripts::new(node.id(), databases, self.source_urls, stop.clone()),
+            scripts: Scripts::new(node.id(), databases, self.source_urls, tasks.clone()),
             sessions,
         });
         let (owner, stop) = (tasks.clone(), stop.clone());

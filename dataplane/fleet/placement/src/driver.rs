@@ -97,6 +97,7 @@ impl Driver {
     pub(super) async fn run(self) {
         let mut restart = self.placement.restart.subscribe();
         let (mut fenced_since, mut pause) = (None, Duration::ZERO);
+        let mut pauses = orion_core::backoff::Pauses::between(RETRY[0], RETRY[1]);
         while let Some(record) = self.group().catalog.moves.get(self.id) {
             if !record.stage.is_running() {
                 return self.finish(&record).await;
@@ -118,10 +119,13 @@ impl Driver {
                 result = attempt => result,
             };
             pause = match result {
-                Ok(()) => Duration::ZERO,
+                Ok(()) => {
+                    pauses.reset();
+                    Duration::ZERO
+                }
                 Err(error) => {
                     self.note_error(&record, &error).await;
-                    (pause * 2).clamp(RETRY[0], RETRY[1])
+                    pauses.take()
                 }
             };
         }

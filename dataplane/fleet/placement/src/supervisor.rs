@@ -6,19 +6,15 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use orion_api::DatabaseId;
 use orion_api::admin::OperationId;
+use orion_core::tasks::Duties;
 use orion_engine::node::Hosted;
 use orion_group::group::moves::{MoveRecord, Side, Stage};
-use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::task::{self, JoinSet};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// The pause after a task has panicked, before it is started again.
-const AFTER_PANIC: Duration = Duration::from_secs(1);
-
 /// What a task works on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Job {
     Move(OperationId),
     Announce(OperationId),
@@ -36,33 +32,6 @@ enum Job {
     Copy(DatabaseId),
 }
 
-#[derive(Default)]
-struct Tasks {
-    set: JoinSet<()>,
-    jobs: HashMap<task::Id, Job>,
-}
-
-impl Tasks {
-    fn ensure(&mut self, job: Job, work: impl FnOnce() -> BoxFuture<'static, ()>) {
-        if !self.jobs.values().any(|running| *running == job) {
-            self.jobs.insert(self.set.spawn(work()).id(), job);
-        }
-    }
-
-    /// Waits for a task to end; for ever if none runs.
-    async fn next(&mut self) {
-        match self.set.join_next_with_id().await {
-            Some(Ok((id, ()))) => drop(self.jobs.remove(&id)),
-            Some(Err(error)) => {
-                tracing::error!(%error, "a placement task has panicked, and is started again");
-                self.jobs.remove(&error.id());
-                tokio::time::sleep(AFTER_PANIC).await;
-            }
-            None => std::future::pending().await,
-        }
-    }
-}
-
 impl Placement {
     /// Carries out moves and drains until `stop`.
     pub fn run(self: Arc<Placement>, stop: CancellationToken) -> BoxFuture<'static, ()> {
@@ -78,21 +47,12 @@ impl Placement {
 
     async fn supervise(self: Arc<Placement>, hosted: Arc<Hosted>) {
         hosted.trusted.wait().await;
-        while hosted.group.wait_until_serving().await.is_ok() {
-            let Some(term) = hosted.group.serving_term() else {
-                tokio::task::yield_now().await;
-                continue;
-            };
-            tokio::select! {
-                () = hosted.group.wait_until_term_is_over(term) => {}
-                () = self.lead(&hosted) => {}
-            }
-        }
+        hosted.group.while_leading(|| self.lead(&hosted)).await;
     }
 
     /// Runs for one term. Its tasks end when it is dropped.
     async fn lead(self: &Arc<Placement>, hosted: &Arc<Hosted>) {
-        let (mut tasks, mut restart) = (Tasks::default(), self.restart.subscribe());
+        let (mut tasks, mut restart) = (Duties::default(), self.restart.subscribe());
         loop {
             let changed = self.node.groups.placement_changed();
             let settings = hosted.placement();
@@ -115,13 +75,13 @@ impl Placement {
             tokio::select! {
                 () = changed => {}
                 _ = restart.changed() => {}
-                () = tasks.next() => {}
+                _ = tasks.next_ended() => {}
             }
         }
     }
 
     /// Starts the tasks that the group's settings call for. Each ends by itself when they no longer do.
-    fn ensure_duties(self: &Arc<Placement>, tasks: &mut Tasks, hosted: &Arc<Hosted>) {
+    fn ensure_duties(self: &Arc<Placement>, tasks: &mut Duties<Job>, hosted: &Arc<Hosted>) {
         type Duty = fn(Arc<Placement>, Arc<Hosted>) -> BoxFuture<'static, ()>;
         let catalog = &hosted.group.catalog;
         let duties: [(Job, bool, Duty); 10] = [

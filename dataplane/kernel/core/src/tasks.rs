@@ -1,6 +1,11 @@
-//! [`Tasks`] owns the background tasks of a server, so that none outlives it.
+//! [`Tasks`] owns the background tasks of a server, so that none outlives it. [`Duties`] owns those of one term of a
+//! leader.
 
-use tokio::task::JoinHandle;
+use futures::future::BoxFuture;
+use std::collections::{HashMap, HashSet};
+use std::hash::Hash;
+use std::time::Duration;
+use tokio::task::{self, JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -46,5 +51,74 @@ impl Tasks {
         self.stop.cancel();
         self.tracker.close();
         self.tracker.wait().await;
+    }
+}
+
+/// The pause after a duty has panicked, before it counts as ended.
+const AFTER_PANIC: Duration = Duration::from_secs(1);
+
+/// At most one task for each key. Dropping the set ends them.
+pub struct Duties<K> {
+    set: JoinSet<()>,
+    keys: HashMap<task::Id, K>,
+    running: HashSet<K>,
+}
+
+impl<K> Default for Duties<K> {
+    fn default() -> Duties<K> {
+        Duties {
+            set: JoinSet::new(),
+            keys: HashMap::new(),
+            running: HashSet::new(),
+        }
+    }
+}
+
+impl<K: Copy + Eq + Hash> Duties<K> {
+    /// Starts `work`, unless a task for `key` is running.
+    pub fn ensure(&mut self, key: K, work: impl FnOnce() -> BoxFuture<'static, ()>) {
+        if self.running.insert(key) {
+            self.keys.insert(self.set.spawn(work()).id(), key);
+        }
+    }
+
+    /// Waits for a task to end, and returns its key. It waits for ever if none runs, and is safe to cancel.
+    pub async fn next_ended(&mut self) -> K {
+        loop {
+            let id = match self.set.join_next_with_id().await {
+                Some(Ok((id, ()))) => id,
+                Some(Err(error)) => {
+                    tracing::error!(%error, "a leader's task has panicked, and is started again");
+                    if let Some(key) = self.keys.remove(&error.id()) {
+                        self.keys
+                            .insert(self.set.spawn(tokio::time::sleep(AFTER_PANIC)).id(), key);
+                    }
+                    continue;
+                }
+                None => std::future::pending().await,
+            };
+            if let Some(key) = self.keys.remove(&id) {
+                self.running.remove(&key);
+                return key;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_duty_runs_once_at_a_time_and_ends_late_after_a_panic() {
+        let (mut duties, began) = (Duties::default(), tokio::time::Instant::now());
+        duties.ensure(1, || async { panic!("in a test") }.boxed());
+        duties.ensure(1, || unreachable!("it is running"));
+        duties.ensure(2, || async {}.boxed());
+        assert_eq!((duties.next_ended().await, began.elapsed()), (2, Duration::ZERO));
+        assert_eq!((duties.next_ended().await, began.elapsed()), (1, AFTER_PANIC));
+        duties.ensure(1, || async {}.boxed());
+        assert_eq!(duties.next_ended().await, 1);
     }
 }

@@ -4,6 +4,7 @@
 //! of several characters is several tokens. A dialect adds its own forms by checking for them before
 //! [`first`].
 
+pub mod names;
 pub mod postgres;
 
 use std::ops::Range;

@@ -9,10 +9,15 @@ use maud::{Markup, html};
 use orion_api::Value;
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::{Statement, StatementResult};
+pub(crate) use orion_lexer::names::quoted;
 use serde::Deserialize;
 
-const TABLES: &str = "SELECT name, type AS kind, wr AS without_rowid FROM pragma_table_list WHERE schema = 'main' \
-    AND type <> 'shadow' AND name NOT GLOB 'sqlite_*' ORDER BY name GLOB '_orion_*', name COLLATE NOCASE";
+const TABLES: &str = concat!(
+    "SELECT name, type AS kind, wr AS without_rowid FROM pragma_table_list WHERE schema = 'main' \
+    AND type <> 'shadow' AND name NOT GLOB 'sqlite_*' ORDER BY ",
+    orion_lexer::is_internal!("name"),
+    ", name COLLATE NOCASE"
+);
 
 const COLUMNS: &str =
     "SELECT name, upper(type) AS kind, pk, hidden FROM pragma_table_xinfo(?1) WHERE hidden <> 1";
@@ -41,10 +46,6 @@ pub(crate) struct Table {
     /// The expressions that identify a row. Without any, the rows cannot be edited.
     pub key: Vec<String>,
     client: Client,
-}
-
-pub(crate) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 pub(crate) async fn list(client: &Client) -> Result<Vec<Listed>, Error> {

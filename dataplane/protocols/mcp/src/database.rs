@@ -25,8 +25,11 @@ const SUMMARY_ROWS: usize = 100_000;
 const SUMMARY_COLUMNS: usize = 100;
 
 /// The tables and views of the application, without those of SQLite, of its modules and of the server.
-const TABLES: &str = "SELECT name, type FROM pragma_table_list WHERE schema = 'main' AND type != 'shadow' \
-    AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '_orion_*'";
+const TABLES: &str = concat!(
+    "SELECT name, type FROM pragma_table_list WHERE schema = 'main' AND type != 'shadow' \
+    AND NOT ",
+    orion_lexer::is_internal!("name")
+);
 
 /// Why a tool failed.
 #[derive(Debug, thiserror::Error)]

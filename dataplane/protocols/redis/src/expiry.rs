@@ -11,6 +11,7 @@ use futures::FutureExt;
 use orion_api::Kind;
 use orion_api::Value::Integer;
 use orion_core::memory_pool::{MemoryPool, Reservation};
+use orion_core::tasks::Tasks;
 use orion_engine::database::{Access, Databases, Error, RequestOptions};
 use orion_session::{Abort, Procedure, Transaction, call};
 use parking_lot::Mutex;
@@ -19,7 +20,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
 
 /// The least time between two sweeps of a database.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -34,15 +34,15 @@ pub(crate) struct Sweeper {
     /// Wakes the task of each database that has one. The key is the name, because connections follow the name
     /// when a database is dropped and created again.
     tasks: Mutex<HashMap<String, Arc<Notify>>>,
-    stop: CancellationToken,
+    owner: Tasks,
 }
 
 impl Sweeper {
-    pub(crate) fn new(databases: Arc<Databases>, stop: CancellationToken) -> Arc<Sweeper> {
+    pub(crate) fn new(databases: Arc<Databases>, owner: Tasks) -> Arc<Sweeper> {
         Arc::new(Sweeper {
             databases,
             tasks: Mutex::default(),
-            stop,
+            owner,
         })
     }
 
@@ -55,7 +55,7 @@ impl Sweeper {
         let used = Arc::new(Notify::new());
         tasks.insert(database.to_owned(), Arc::clone(&used));
         let task = Arc::clone(self).keep_sweeping(database.to_owned(), used);
-        tokio::spawn(self.stop.clone().run_until_cancelled_owned(task));
+        self.owner.spawn(task);
     }
 
     async fn keep_sweeping(self: Arc<Self>, database: String, used: Arc<Notify>) {

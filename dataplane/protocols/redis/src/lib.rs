@@ -27,6 +27,7 @@ use connection::{Connection, Gatherings};
 use error::Error;
 use expiry::Sweeper;
 use futures::future::BoxFuture;
+use orion_core::tasks::Tasks;
 use orion_engine::node::Node;
 use orion_listener::{Protocol, Socket};
 use orion_session::Gateway;
@@ -34,7 +35,6 @@ use pubsub::{Hub, Members};
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 use std::time::Instant;
-use tokio_util::sync::CancellationToken;
 use waiters::Waiters;
 
 /// A node's Redis front end.
@@ -51,14 +51,14 @@ pub struct Server {
 }
 
 impl Server {
-    /// Creates the front end. It starts tasks only once it is used, and they end at `stop`.
-    pub fn start(gateway: Gateway, node: Arc<Node>, stop: CancellationToken) -> Arc<Server> {
+    /// Creates the front end. It starts tasks only once it is used.
+    pub fn start(gateway: Gateway, node: Arc<Node>, tasks: Tasks) -> Arc<Server> {
         Arc::new(Server {
             gateway,
             gatherings: Gatherings::default(),
             hub: Arc::default(),
-            sweeper: Sweeper::new(Arc::clone(&node.databases), stop.clone()),
-            members: Members::new(&node, stop),
+            sweeper: Sweeper::new(Arc::clone(&node.databases), tasks.clone()),
+            members: Members::new(&node, tasks),
             proxies: Arc::default(),
             waiters: Arc::default(),
             next_client_id: AtomicI64::new(1),

@@ -110,9 +110,9 @@ async fn for_large_vector_tables(database: &Client, schema: &[String]) -> anyhow
     for (table, advice) in sql::advise_on_vectors(schema) {
         // A table without a rowid cannot have such an index.
         let query = format!(
-            "SELECT 1 FROM {} WHERE (SELECT NOT wr FROM pragma_table_list('{}')) LIMIT 1 OFFSET {LARGE_VECTOR_TABLE} - 1",
+            "SELECT 1 FROM {} WHERE (SELECT NOT wr FROM pragma_table_list({})) LIMIT 1 OFFSET {LARGE_VECTOR_TABLE} - 1",
             sql::quoted(&table),
-            table.replace('\'', "''")
+            orion_lexer::names::string(&table)
         );
         let found = database
             .execute(Statement::new(query), &SqlOptions::default())

@@ -17,8 +17,11 @@ const KEYWORDS: &str = "ALTER AND ANALYZE BEGIN BETWEEN CASE COLUMN COMMIT CONFL
     TEXT THEN TRANSACTION TRIGGER UNION UNIQUE UPDATE USING VALUES VIEW WHEN WHERE WITH";
 
 /// Views and virtual tables are not asked for their columns, because that can fail.
-const NAMES: &str = "SELECT t.name, c.name FROM sqlite_schema AS t LEFT JOIN pragma_table_info(iif(t.rootpage > 0, t.name, '')) AS c \
-    WHERE t.type IN ('table', 'view') AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB '_orion_*'";
+const NAMES: &str = concat!(
+    "SELECT t.name, c.name FROM sqlite_schema AS t LEFT JOIN pragma_table_info(iif(t.rootpage > 0, t.name, '')) AS c \
+    WHERE t.type IN ('table', 'view') AND NOT ",
+    orion_lexer::is_internal!("t.name")
+);
 
 /// The user waits for this.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -101,7 +101,7 @@ impl Column {
                 self.name
             ));
         }
-        Ok(format!("'{}'", text.replace('\'', "''")))
+        Ok(orion_lexer::names::string(text))
     }
 }
 

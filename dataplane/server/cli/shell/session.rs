@@ -463,7 +463,7 @@ impl Session {
                 db::tables::nodes(&self.client.list_nodes().await?).print(out)?;
             }
             Dot::System(Some(view)) => {
-                let sql = format!("SELECT * FROM \"{}\"", view.replace('"', "\"\""));
+                let sql = format!("SELECT * FROM {}", orion_lexer::names::quoted(&view));
                 let system = self.client.with_database(DatabaseName::of_views().as_str());
                 let result = system.execute(Statement::new(sql), &Default::default()).await?;
                 render::write(&result, &self.style, out)?;

@@ -27,6 +27,7 @@ pub use metrics::Metrics;
 
 use orion_api::{Code, Kind};
 use orion_core::memory_pool::{MemoryPool, Reservation};
+use orion_core::tasks::Tasks;
 use orion_engine::database::{Admission, Database, Databases, RequestOptions};
 use orion_engine::node::Node;
 use orion_feed::Permits;
@@ -36,7 +37,6 @@ use orion_web::Routes;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{OnceCell, Semaphore};
-use tokio_util::sync::CancellationToken;
 use url::Url;
 use uuid::Uuid;
 
@@ -59,8 +59,8 @@ pub struct Parts {
     pub webhook_urls: Vec<Url>,
     /// Sends webhooks.
     pub outbound: orion_session::outbound::Outbound,
-    /// Ends all streams and background work.
-    pub stop: CancellationToken,
+    /// Owns the background work. Its stop also ends all streams.
+    pub tasks: Tasks,
 }
 
 /// The actions of a node.
@@ -95,7 +95,11 @@ impl Server {
             deliveries: Semaphore::new(TASKS_MAX),
             sagas: Semaphore::new(TASKS_MAX),
         });
-        server.spawn(keeper::supervise(Arc::clone(&server), node.each_hosted()));
+        let shared = Arc::clone(&server);
+        server
+            .parts
+            .tasks
+            .spawn(node.while_leading(move |group| Box::pin(keeper::lead(Arc::clone(&shared), group))));
         server
     }
 
@@ -113,11 +117,6 @@ impl Server {
             add(&mut table);
         }
         table.routes
-    }
-
-    /// Runs a task until the server stops.
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(self.parts.stop.clone().run_until_cancelled_owned(task));
     }
 }
 
@@ -148,24 +147,6 @@ async fn run_with<T: Send + 'static>(
 fn is_transient(error: &Error) -> bool {
     let is_limited = matches!(error.code, Code::Quota | Code::Blocked | Code::RequestTimeout);
     is_limited || orion_web::status(error.kind()).is_server_error() || error.kind() == Kind::Unauthenticated
-}
-
-/// The pauses between attempts. They double up to a limit.
-struct Backoff {
-    next: Duration,
-    longest: Duration,
-}
-
-impl Backoff {
-    fn up_to(longest: Duration) -> Backoff {
-        let next = Duration::from_millis(100);
-        Backoff { next, longest }
-    }
-
-    async fn wait(&mut self) {
-        tokio::time::sleep(self.next).await;
-        self.next = (self.next * 2).min(self.longest);
-    }
 }
 
 fn invalid(message: impl Into<String>) -> Error {

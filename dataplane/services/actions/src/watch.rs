@@ -6,9 +6,10 @@
 use crate::calls::Call;
 use crate::rows::{encode, integer};
 use crate::statements::{self, Named, Statement};
-use crate::{Backoff, Server, is_transient, notifications};
+use crate::{Server, is_transient, notifications};
 use orion_api::Kind;
 use orion_api::hrana::Argument;
+use orion_core::backoff::Pauses;
 use orion_engine::database::{Access, ReadSet};
 use orion_session::{Authorized, Error, Job, Session, Transaction};
 use serde::de::DeserializeOwned;
@@ -138,7 +139,7 @@ impl Watch {
 
     /// The first query fails at once. Later calls outlast a change of leader.
     async fn ask<T: DeserializeOwned>(&self, step: Step) -> Result<T, Error> {
-        let (mut failed_at, mut backoff) = (None, Backoff::up_to(Duration::from_millis(400)));
+        let (mut failed_at, mut backoff) = (None, Pauses::up_to(Duration::from_millis(400)));
         loop {
             match self.server.ask(&self.session, Call::Watch(step.clone())).await {
                 Err(error)

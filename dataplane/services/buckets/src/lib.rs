@@ -15,9 +15,9 @@ mod state;
 mod store;
 
 use background::Background;
+use orion_core::tasks::Tasks;
 use orion_engine::node::Node;
 use std::sync::Arc;
-use tokio_util::sync::CancellationToken;
 use url::Url;
 
 /// The buckets of a node.
@@ -27,8 +27,8 @@ pub struct Server {
 
 impl Server {
     /// Starts the background work, which runs until `stop`. Peers must lie under one of `peer_urls`.
-    pub fn start(node: &Node, peer_urls: Vec<Url>, stop: CancellationToken) -> Arc<Server> {
-        let background = Background::start(node, peer::AllowList(peer_urls), stop);
+    pub fn start(node: &Node, peer_urls: Vec<Url>, tasks: Tasks) -> Arc<Server> {
+        let background = Background::start(node, peer::AllowList(peer_urls), tasks);
         Arc::new(Server { background })
     }
 

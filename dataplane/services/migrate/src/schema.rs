@@ -8,9 +8,6 @@ use crate::migration::Migration;
 use crate::{Error, Feature};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-/// The prefix of the server's own tables.
-const RESERVED: &str = "_orion_";
-
 /// The tables in which FTS3 to FTS5 and R-tree store a virtual table `t` are named `t_<suffix>`.
 const SHADOW_SUFFIXES: [&str; 11] = [
     "config", "content", "data", "docsize", "idx", "node", "parent", "rowid", "segdir", "segments", "stat",
@@ -93,7 +90,7 @@ impl Schema {
     fn check(&self, name: &str, migration: &Migration, line: usize) -> Result<(), Error> {
         let (file, table) = (migration.name.clone(), name.to_owned());
         match self.owner(name).cloned() {
-            _ if name.starts_with(RESERVED) => Err(Error::Reserved { file, line, table }),
+            _ if name.starts_with(orion_lexer::names::RESERVED) => Err(Error::Reserved { file, line, table }),
             // Flyway gives its folders no meaning.
             Some(owner) if owner != file.feature() && file.flyway().is_none() => Err(Error::Owned {
                 file,

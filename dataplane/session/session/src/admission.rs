@@ -3,7 +3,7 @@
 
 use crate::auth::{AuthError, Grant, SharedAuth};
 use crate::directory::{Asker, Directory, Need, relay_to};
-use crate::hrana::{Answer, ConnectionPermit, ConnectionPermits, Databases, Service, Target};
+use crate::hrana::{Answer, Batons, ConnectionPermit, ConnectionPermits, Databases, Service, Target};
 use crate::names::{self, Meant};
 use crate::observe::current;
 use crate::{Caller, NodeDatabases, Templates};
@@ -216,6 +216,22 @@ impl<D: Databases> Sessions<D> {
             .await?
             .outcomes
             .into_values()
+    }
+
+    /// Runs an admitted pipeline on this node. All protocols come here. The arguments before it are those of its
+    /// [`Admitted`].
+    pub async fn pipeline(
+        &self,
+        (database, options): (&D::Database, &RequestOptions),
+        (name, default_version): (&str, Option<Version>),
+        pipeline: PipelineRequest,
+        batons: Batons,
+    ) -> Result<Answer, Error> {
+        let _permit = self.permit(database, pipeline.baton.as_deref())?;
+        let running = self.service.pipeline_with(database, pipeline, options, batons);
+        let answer = crate::cohort::stage(std::pin::pin!(running)).await?;
+        self.note_answer(name, default_version, &answer);
+        Ok(answer)
     }
 
     /// Reports a pipeline that has run to its trace. The other arguments are those of its [`Admitted`].

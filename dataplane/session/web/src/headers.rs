@@ -95,7 +95,8 @@ pub fn trace_context(headers: &HeaderMap) -> TraceContext {
     TraceContext::read(|name| headers.get(name)?.to_str().ok())
 }
 
-fn preferences(headers: &HeaderMap) -> Result<Preferences, Error> {
+/// What the headers ask of reads and of time.
+pub fn preferences(headers: &HeaderMap) -> Result<Preferences, Error> {
     let session_token = text(headers, &SESSION_TOKEN)?.map(str::to_owned);
     let max_staleness = number(headers, &MAX_STALENESS)?.map(Duration::from_millis);
     let read_policy = named_policy(headers)?;

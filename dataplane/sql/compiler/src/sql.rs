@@ -1,14 +1,7 @@
 //! Writes the pieces of SQLite's SQL.
 
+pub(crate) use orion_lexer::names::{quoted, string};
 use orion_sql_types::{Value, text};
-
-pub(crate) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
-pub(crate) fn string(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
-}
 
 pub(crate) fn list<T: AsRef<str>>(items: impl IntoIterator<Item = T>) -> String {
     let mut list = String::new();

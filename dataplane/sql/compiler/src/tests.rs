@@ -302,13 +302,14 @@ impl rusqlite::functions::WindowAggregate<(), i64> for Uncalled {
 
 #[test]
 fn every_function_can_be_called_with_the_types_of_its_signature() {
+    use orion_functions as _;
     use orion_sql_types::signature::Pattern;
     let shop = shop();
-    for (name, function) in orion_functions::functions() {
+    for (name, function) in orion_extension::functions() {
         for count in function.arguments.clone().map(|count| count as i32) {
             let flags = rusqlite::functions::FunctionFlags::default();
             let registered = match function.body {
-                orion_functions::Body::Scalar(_) => {
+                orion_extension::Body::Scalar(_) => {
                     shop.0.create_scalar_function(name, count, flags, |_| Ok(0))
                 }
                 _ => shop.0.create_window_function(name, count, flags, Uncalled),

@@ -285,5 +285,6 @@ async fn objects(stream: &mut Stream, is_temporary: bool) -> Result<Vec<Object>,
 }
 
 async fn pause(attempt: u32) {
-    tokio::time::sleep(Duration::from_millis(1 << attempt.min(9))).await;
+    let pauses = orion_core::backoff::Pauses::between(Duration::from_millis(1), Duration::from_millis(512));
+    tokio::time::sleep(pauses.after(attempt)).await;
 }

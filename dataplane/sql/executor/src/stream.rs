@@ -174,7 +174,7 @@ impl Stream {
     ) -> Result<(Vec<Column>, BTreeMap<String, Vec<Column>>), Error> {
         let selects = tables
             .iter()
-            .map(|table| format!("SELECT * FROM \"{}\"", table.replace('"', "\"\"")));
+            .map(|table| format!("SELECT * FROM {}", orion_lexer::names::quoted(table)));
         let texts: Vec<String> = std::iter::once(sql.to_owned()).chain(selects).collect();
         let options = Options {
             stays_open: self.is_open(),

@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 use super::outcome::Outcome;
 use super::reply::{Reader, Status};
 use super::target::Product;
+use orion_core::backoff::Pauses;
 
 /// Longest wait between attempts to connect again.
 const BACKOFF_MAX: Duration = Duration::from_millis(100);
@@ -20,7 +21,7 @@ pub(crate) struct Connection {
     address: String,
     stream: Option<TcpStream>,
     reader: Reader,
-    backoff: Duration,
+    backoff: Pauses,
 }
 
 impl Connection {
@@ -30,7 +31,7 @@ impl Connection {
             address: address.to_owned(),
             stream: None,
             reader: Reader::default(),
-            backoff: Duration::ZERO,
+            backoff: Pauses::between(Duration::from_millis(1), BACKOFF_MAX),
         }
     }
 
@@ -49,11 +50,10 @@ impl Connection {
     /// backoff, so that an unavailable server is not flooded.
     pub(crate) async fn exchange(&mut self, product: Product, request: &[u8]) -> Outcome {
         if self.connect().await.is_err() {
-            self.backoff = (self.backoff * 2).clamp(Duration::from_millis(1), BACKOFF_MAX);
-            tokio::time::sleep(self.backoff).await;
+            self.backoff.wait().await;
             return Outcome::Refused("CONNECT_FAILED".into());
         }
-        self.backoff = Duration::ZERO;
+        self.backoff.reset();
         match self.request(request).await {
             Ok(status) => product.judge(status.code, self.reader.body()),
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {

@@ -20,12 +20,14 @@ const GROUP_BYTES: usize = 32 << 20;
 /// The tables that hold data of their own, or else the wanted tables and views. A virtual table holds data if it
 /// keeps content or is an R-tree.
 pub(crate) fn names(snapshot: &Connection, wanted: &BTreeSet<String>) -> Result<Vec<String>> {
-    let mut all = snapshot.prepare(
+    let mut all = snapshot.prepare(concat!(
         "SELECT name, type = 'table' OR type = 'virtual' AND EXISTS (SELECT 1 FROM pragma_table_list s
              WHERE s.type = 'shadow' AND s.name IN (t.name || '_content', t.name || '_node'))
          FROM pragma_table_list t
-         WHERE schema = 'main' AND name NOT GLOB 'sqlite_*' AND lower(name) NOT GLOB '_orion_*' ORDER BY name",
-    )?;
+         WHERE schema = 'main' AND NOT ",
+        orion_lexer::is_internal!("lower(name)"),
+        " ORDER BY name"
+    ))?;
     let mut names = Vec::new();
     for table in all.query_map([], |row| <(String, bool)>::try_from(row))? {
         let (name, has_data) = table?;
@@ -52,8 +54,8 @@ pub(crate) fn has_view(snapshot: &Connection, wanted: &BTreeSet<String>) -> Resu
 
 fn select<'c>(snapshot: &'c Connection, table: &str) -> Result<Statement<'c>> {
     Ok(snapshot.prepare(&format!(
-        "SELECT * FROM \"{}\" NOT INDEXED",
-        table.replace('"', "\"\"")
+        "SELECT * FROM {} NOT INDEXED",
+        orion_lexer::names::quoted(table)
     ))?)
 }
 

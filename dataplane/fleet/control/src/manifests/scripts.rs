@@ -10,6 +10,7 @@ use orion_api::hrana::Outcome;
 use orion_api::{Code, NodeId};
 use orion_core::contention;
 use orion_core::memory_pool::MemoryPool;
+use orion_core::tasks::Tasks;
 use orion_crds::Database;
 use orion_engine::database::{Databases, Error, RequestOptions};
 use orion_plan::{Load, SourceSeen, refused_script, script_of};
@@ -20,7 +21,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 use url::Url;
 
 /// The pause before a refused script is downloaded again, in case it has been fixed.
@@ -41,7 +41,7 @@ pub(crate) struct Scripts {
     runs: Mutex<Runs>,
     /// Notified when a script has been loaded or refused, and when an SQL task has ended.
     pub(super) ended: Notify,
-    pub(super) stop: CancellationToken,
+    pub(super) tasks: Tasks,
 }
 
 /// Runs of scripts, by the uid of the object.
@@ -95,7 +95,7 @@ impl Scripts {
         node: NodeId,
         databases: Arc<Databases>,
         allowed: Vec<Url>,
-        stop: CancellationToken,
+        tasks: Tasks,
     ) -> Arc<Scripts> {
         let replies = MemoryPool::new(REPLY_BYTES, 0, Duration::ZERO);
         Arc::new(Scripts {
@@ -104,7 +104,7 @@ impl Scripts {
             downloads: Downloads::from(allowed),
             runs: Mutex::default(),
             ended: Notify::new(),
-            stop,
+            tasks,
         })
     }
 
@@ -132,18 +132,13 @@ impl Scripts {
         }
         let (scripts, database, made) = (Arc::clone(self), database.clone(), made.clone());
         let manifests = Arc::clone(manifests);
-        tokio::spawn(async move {
-            let ran = scripts
-                .stop
-                .run_until_cancelled(scripts.load(&manifests, &database, &made, is_wanted))
-                .await;
-            let seen = match ran {
-                Some(Ok(seen)) => seen,
-                Some(Err(error)) => {
+        self.tasks.spawn(async move {
+let seen = match scripts.load(&manifests, &database, &made, is_wanted).await {
+                Ok(seen) => seen,
+                Err(error) => {
                     tracing::info!(database = %made.name, %error, "the database's initial script did not run; retrying");
                     SourceSeen::Untried
                 }
-                None => SourceSeen::Untried,
             };
             if scripts.runs.lock().end(uid(&database), seen, Instant::now()) {
                 scripts.ended.notify_waiters();

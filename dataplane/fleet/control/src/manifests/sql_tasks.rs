@@ -35,7 +35,7 @@ impl Reconciler {
         }
         let (manifests, scripts) = (Arc::clone(&self.manifests), Arc::clone(&self.scripts));
         let (database, actual, sessions) = (database.clone(), actual.clone(), Arc::clone(&self.sessions));
-        tokio::spawn(self.scripts.stop.clone().run_until_cancelled_owned(async move {
+        self.scripts.tasks.spawn(async move {
             let result = manifests
                 .make_change(&sessions, &database, &actual, &task.change)
                 .await;
@@ -46,7 +46,7 @@ impl Reconciler {
             );
             drop(slot);
             scripts.ended.notify_waiters();
-        }));
+        });
     }
 }
 

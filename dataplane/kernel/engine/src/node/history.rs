@@ -3,6 +3,7 @@
 
 use super::Hosted;
 use super::lifecycle::LifecycleError;
+use orion_core::backoff::Pauses;
 use orion_core::entry::{Inherit, Kind, TOMBSTONE_FORMAT, TokenKeys};
 use orion_core::error_chain;
 use orion_group::archive::retained;
@@ -10,10 +11,10 @@ use orion_group::group::{self, Database};
 use orion_storage::base::Bases;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// The shortest and the longest pause between two looks at the archive's progress.
-const POLL: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(50)];
+const POLL: Pauses = Pauses::between(Duration::from_millis(2), Duration::from_millis(50));
 
 /// How long a request waits for the archive.
 const ARCHIVE_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -24,11 +25,10 @@ const INHERITED_AT_ONCE: usize = 1000;
 impl Hosted {
     /// Waits until the log archive, if there is one, has the entry at `index`.
     pub async fn wait_until_archived(&self, index: u64) {
-        let mut pause = POLL[0];
+        let mut pauses = POLL;
         while self.is_archived && !self.group.has_archived(index) {
             self.group.fencing.wake_archiver();
-            sleep(pause).await;
-            pause = (pause * 2).min(POLL[1]);
+            pauses.wait().await;
         }
     }
 

@@ -335,6 +335,22 @@ impl Node {
         each.scan((), |(), hosted| future::ready(hosted)).boxed()
     }
 
+    /// The work of running `duty` for each of its groups, [while it leads that group](Group::while_leading).
+    pub fn while_leading(
+        &self,
+        duty: impl Fn(Arc<Group>) -> future::BoxFuture<'static, ()> + Send + Sync + 'static,
+    ) -> future::BoxFuture<'static, ()> {
+        let groups = self.each_hosted();
+        Box::pin(async move {
+            let duty = &duty;
+            let lead = |hosted: Arc<Hosted>| async move {
+                let group = &hosted.group;
+                group.while_leading(|| duty(Arc::clone(group))).await;
+            };
+            groups.for_each_concurrent(None, lead).await;
+        })
+    }
+
     /// Each of its groups takes so many databases from now on.
     pub fn set_databases_max(&self, most: usize) {
         for hosted in self.hosted() {

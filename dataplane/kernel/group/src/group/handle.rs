@@ -394,6 +394,20 @@ impl Group {
         self.leadership.wait_until_serving().await.map_err(Error::Stopped)
     }
 
+    /// Runs `work` while this node [serves](Group::serves), and again whenever it returns. The end of a term drops it.
+    /// Returns when the group has stopped.
+    pub async fn while_leading<F: Future<Output = ()>>(&self, mut work: impl FnMut() -> F) {
+        while self.wait_until_serving().await.is_ok() {
+            match self.serving_term() {
+                Some(term) => tokio::select! {
+                    () = self.wait_until_term_is_over(term) => {}
+                    () = work() => {}
+                },
+                None => tokio::time::sleep(std::time::Duration::from_millis(1)).await,
+            }
+        }
+    }
+
     /// Waits until the group fails permanently in this process, and returns the cause. Either the group uses
     /// a format that this release cannot read, or Raft has stopped unexpectedly.
     pub async fn failed(&self) -> Error {

@@ -18,6 +18,7 @@ use super::outage::Outage;
 use crate::archive;
 use crate::group::{self, Group, Groups};
 use orion_api::{DatabaseId, Epoch};
+use orion_core::backoff::Pauses;
 use orion_core::error_chain;
 use orion_storage::base::Tables;
 use orion_storage::store;
@@ -97,7 +98,7 @@ pub struct Scheduler {
     flush_age: FlushAge,
     cleanups: Cleanups,
     /// The databases whose materialization found damage, with their last retry delay.
-    corrupt: HashMap<DatabaseId, Duration>,
+    corrupt: HashMap<DatabaseId, Pauses>,
     /// The databases that are due: large ones and then small ones, each with the most urgent first.
     due: VecDeque<Arc<group::Database>>,
     /// The due or running databases whose writers are waiting.
@@ -322,8 +323,8 @@ impl Scheduler {
                         }
                     }
                     Err(error) if error.is_of_damage() => {
-                        let longer = |pause: &mut Duration| *pause = (*pause * 2).min(CORRUPT_RETRY_MAX);
-                        pause = *self.corrupt.entry(id).and_modify(longer).or_insert(RETRY_AFTER);
+                        let first = Pauses::between(RETRY_AFTER, CORRUPT_RETRY_MAX);
+                        pause = self.corrupt.entry(id).or_insert(first).take();
                     }
                     Err(_) => is_news = self.outage.failed(id, Instant::now()),
                 }

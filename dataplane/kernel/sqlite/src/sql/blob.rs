@@ -75,7 +75,7 @@ impl Location {
             true => Err(Error::arguments(
                 "the name of a table or column cannot contain a NUL",
             )),
-            false => Ok(names.map(|name| format!("\"{}\"", name.replace('"', "\"\"")))),
+            false => Ok(names.map(|name| super::quoted(name))),
         }
     }
 }

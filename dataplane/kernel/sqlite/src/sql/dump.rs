@@ -17,6 +17,7 @@ use super::shadow_index::PREFIX;
 use super::statement::row_bytes;
 use super::vector::{VectorIndex, libsql_file};
 use super::{Args, Budget, Code, Connection, Error, Value, words};
+use orion_lexer::names::{quoted, string};
 use rusqlite::types::ValueRef;
 use std::io::{self, Write};
 
@@ -237,7 +238,7 @@ pub(super) fn write(
     out: &mut impl Write,
     purpose: For,
 ) -> Result<(), DumpError> {
-    let like = |pattern: &String| format!("tbl_name LIKE '{}'", pattern.replace('\'', "''"));
+    let like = |pattern: &String| format!("tbl_name LIKE {}", string(pattern));
     let chosen = patterns.iter().map(like).collect::<Vec<_>>().join(" OR ");
     let dump = Dump {
         source,
@@ -360,10 +361,10 @@ impl<S: Source, W: Write> Dump<'_, S, W> {
 
     /// Writes a virtual table into the schema without its module, which would create the shadow tables again.
     fn schema_entry(&mut self, name: &str, definition: &str) -> io::Result<()> {
-        let [name, definition] = [name, definition].map(|text| text.replace('\'', "''"));
+        let [name, definition] = [name, definition].map(string);
         self.statement("PRAGMA writable_schema=ON")?;
         self.statement(&format!(
-            "INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)VALUES('table','{name}','{name}',0,'{definition}')"
+            "INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)VALUES('table',{name},{name},0,{definition})"
         ))?;
         self.statement("PRAGMA writable_schema=OFF")
     }
@@ -674,11 +675,6 @@ pub fn terminator(sql: &str) -> &'static str {
         (true, false) => "\n;",
         (true, true) => "\n /**/;",
     }
-}
-
-/// A name between double quotes, those inside doubled.
-pub fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// Writes an SQL literal that SQLite reads back as the same value.

@@ -102,7 +102,10 @@ impl File {
     }
 
     fn has_rows(&mut self, index: &str) -> Result<bool, Error> {
-        let any = format!("SELECT 1 FROM \"{}_docsize\" LIMIT 1", index.replace('"', "\"\""));
+        let any = format!(
+            "SELECT 1 FROM {} LIMIT 1",
+            super::quoted(&format!("{index}_docsize"))
+        );
         Ok(!self.rows(&any, &Args::NONE)?.is_empty())
     }
 

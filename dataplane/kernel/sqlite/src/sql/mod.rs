@@ -9,7 +9,6 @@
 //! database. SQLite's authorizer (`policy`) or the VFS (`vfs::pragma`) refuses forbidden actions. No refusal
 //! depends on parsing the text.
 
-mod action_tables;
 mod alter_column;
 mod arguments;
 mod audit;
@@ -73,7 +72,7 @@ pub use change_feed::may_have_change_feed;
 pub use connection::{Connection, InterruptHandle};
 pub use deprecated::TransactionStep;
 pub use dump::{DumpError, dump};
-pub use dump::{dump_tables, quoted, terminator};
+pub use dump::{dump_tables, terminator};
 pub use error::OVERLOADED;
 pub use error::{Code, Error, Kind, Loss};
 pub use facts::{Classification, TransactionControl};
@@ -82,6 +81,7 @@ pub use insights::{Advice, Improvement, Insights, Profile, advise, advise_on_vec
 pub use local_file::{LocalFile, check_file, check_integrity, convert_vector_indexes};
 pub use options::{Access, Allowance, Limits, Options, Role};
 pub use orion_api::Value;
+pub use orion_lexer::names::quoted;
 pub use result::{Column, Description, Effort, Parameter, StatementResult};
 pub use rights::Rights;
 pub use script_file::ScriptRunner;

@@ -93,7 +93,7 @@ impl Rights {
         // These would let a token reach other tables: later, under another name, or through a module.
         let all_data = || Action::DATA.into_iter().try_for_each(on_all);
         let on = |action: Action, table: &str| {
-            if action != DataRead && super::action_tables::contain(table) {
+            if action != DataRead && orion_lexer::names::is_of_actions(table) {
                 all_data()?;
             }
             self.permissions.check(action, Some(table))

@@ -11,28 +11,9 @@
 //! connection. A wrong "yes" leaves child rows without a parent, and a wrong "no" deletes them. The rule
 //! therefore leans towards "yes".
 
-use super::dump::quoted;
+use orion_lexer::names::{self, quoted};
 use rusqlite::{Connection, Result, Row};
 use std::collections::{BTreeMap, HashSet};
-
-/// The tables of the change feed, the Redis protocol and buckets. Their ids and names could pass for keys.
-const SERVER_TABLES: [&str; 15] = [
-    super::change_feed::TABLE,
-    "redis_keys",
-    "redis_hashes",
-    "redis_lists",
-    "redis_sets",
-    "redis_sorted_sets",
-    "redis_streams",
-    "redis_stream_entries",
-    "redis_stream_groups",
-    "redis_stream_consumers",
-    "redis_stream_pending",
-    "redis_scripts",
-    "orion_buckets",
-    "orion_bucket_keys",
-    "orion_bucket_peers",
-];
 
 /// An ordinary table. SQLite ignores ASCII case in names, so all names here are in lower case.
 struct Table {
@@ -227,7 +208,8 @@ fn tables(sqlite: &Connection) -> Result<Vec<Table>> {
         if name_in(row, "type")? == "table"
             && !name.starts_with("sqlite_")
             && !name.starts_with(super::shadow_index::PREFIX)
-            && !SERVER_TABLES.contains(&name.as_str())
+            // The ids and names in the server's tables could pass for keys.
+            && name != names::CHANGE_FEED && !names::is_of_keys(&name)
         {
             names.push((name_in(row, "schema")?, name));
         }

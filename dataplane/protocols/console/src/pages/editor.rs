@@ -70,9 +70,12 @@ pub(crate) async fn show(database: Database, Form(selection): Form<Selection>) -
 }
 
 /// Views and virtual tables are not asked for their columns, because that can fail.
-const NAMES: &str = "SELECT t.name AS \"table\", c.name AS \"column\" FROM sqlite_schema AS t \
+const NAMES: &str = concat!(
+    "SELECT t.name AS \"table\", c.name AS \"column\" FROM sqlite_schema AS t \
     LEFT JOIN pragma_table_info(iif(t.rootpage > 0, t.name, '')) AS c \
-    WHERE t.type IN ('table', 'view') AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB '_orion_*'";
+    WHERE t.type IN ('table', 'view') AND NOT ",
+    orion_lexer::is_internal!("t.name")
+);
 
 /// The tables and their columns, for completion.
 pub(crate) async fn names(database: Database) -> Result<Json<Vec<serde_json::Value>>, Error> {

@@ -9,8 +9,12 @@ use maud::{Markup, html};
 use orion_api::DatabaseName;
 use serde::Deserialize;
 
-const OBJECTS: &str = "SELECT type AS kind, name, tbl_name, sql FROM sqlite_schema \
-    WHERE sql IS NOT NULL AND name NOT GLOB 'sqlite_*' ORDER BY name GLOB '_orion_*', name COLLATE NOCASE";
+const OBJECTS: &str = concat!(
+    "SELECT type AS kind, name, tbl_name, sql FROM sqlite_schema \
+    WHERE sql IS NOT NULL AND name NOT GLOB 'sqlite_*' ORDER BY ",
+    orion_lexer::is_internal!("name"),
+    ", name COLLATE NOCASE"
+);
 
 const COLUMNS: &str = r#"SELECT name, type AS kind, "notnull", dflt_value, pk, hidden,
     (SELECT group_concat("table" || coalesce('(' || "to" || ')', ''), ', ')

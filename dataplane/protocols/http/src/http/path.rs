@@ -52,6 +52,25 @@ impl<S: Send + Sync> FromRequestParts<S> for NamePair {
     }
 }
 
+/// All names in the path, by their keys in the route.
+pub(super) struct Names(RawPathParams);
+
+impl Names {
+    pub(super) fn get(&self, key: &str) -> Result<&str, HttpError> {
+        let found = self.0.iter().find(|(it, _)| *it == key);
+        found.map(|(_, name)| name).ok_or_else(wrong)
+    }
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Names {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Names, HttpError> {
+        let names = RawPathParams::from_request_parts(parts, state).await;
+        names.map(Names).map_err(|_| wrong())
+    }
+}
+
 fn wrong() -> HttpError {
     HttpError::new(Code::InvalidRequest, "the name in the path is not UTF-8")
 }

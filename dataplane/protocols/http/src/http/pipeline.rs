@@ -1,12 +1,11 @@
 //! The handler of `POST /v2/pipeline`, `POST /v3/pipeline` and `POST /v3-protobuf/pipeline`.
 
 use super::body::Arrival;
-use super::cohort;
 use super::headers::{self, Asked};
 use super::path::InPath;
 use super::state::{Admitted, Http, json, malformed, parse};
 use super::status::HttpError;
-use crate::hrana::{Answer, Databases, Outcomes, idempotency_key};
+use crate::hrana::{Answer, Batons, Databases, Outcomes, idempotency_key};
 use axum::extract::{Request, State};
 use axum::response::Response;
 use http::Method;
@@ -23,7 +22,6 @@ pub(super) use orion_web::reply::{held, reply_of};
 use orion_wire::{Encoding, write_protobuf_reply};
 use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
-use std::pin::pin;
 use std::sync::Arc;
 
 /// The initial capacity of a reply buffer. The result of a small SELECT fits without growing it.
@@ -114,14 +112,16 @@ pub(super) async fn execute<D: Databases>(
     };
     let count = |pipeline: &PipelineRequest| pipeline.requests.iter().map(parts_of).sum();
     let (admitted, request) = http.receive(path, parts, body, understand, count).await?;
-    let (database, options) = (&admitted.database, &admitted.asked.options);
-    let _permit = http.permit(database, request.baton.as_deref())?;
-    let answer = cohort::stage(pin!(http.service.pipeline(database, request, options))).await;
-    match answer {
-        Ok(answer) => {
-            http.note_answer(&admitted, &answer);
-            Ok((admitted, answer))
-        }
+    let (target, name) = (
+        (&admitted.database, &admitted.asked.options),
+        (&*admitted.name, admitted.default_version),
+    );
+    match http
+        .sessions
+        .pipeline(target, name, request, Batons::Always)
+        .await
+    {
+        Ok(answer) => Ok((admitted, answer)),
         Err(error) => {
             body.reservation = Some(admitted.body_reservation);
             Err(error.into())

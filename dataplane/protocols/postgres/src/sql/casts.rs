@@ -91,7 +91,7 @@ fn literal_of(value: Value) -> Option<String> {
     Some(match value {
         Value::Integer(integer) => format!("({integer})"),
         Value::Real(real) if real.is_finite() => format!("({real:?})"),
-        Value::Text(text) => format!("'{}'", text.replace('\'', "''")),
+        Value::Text(text) => orion_lexer::names::string(&text),
         Value::Blob(bytes) => format!("x'{bytes:x}'"),
         Value::Real(_) | Value::Null => return None,
     })

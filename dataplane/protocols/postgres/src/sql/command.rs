@@ -301,7 +301,7 @@ fn savepoint(rest: &mut &[Node<'_>]) -> Result<String, Error> {
     if rest.len() > 1 {
         skip(rest, &["SAVEPOINT"]);
     }
-    Ok(format!("\"{}\"", identifier(rest)?.replace('"', "\"\"")))
+    Ok(orion_lexer::names::quoted(&identifier(rest)?))
 }
 
 fn identifier(rest: &mut &[Node<'_>]) -> Result<String, Error> {

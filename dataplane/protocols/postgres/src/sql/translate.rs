@@ -138,7 +138,7 @@ impl Translator {
                 self.write(&node.inner, out)?;
                 out.push_str(node.text);
             }
-            (Token::Escaped, ..) => out.extend([" '", &string(node)?.replace('\'', "''"), "'"]),
+            (Token::Escaped, ..) => out.extend([" ", &orion_lexer::names::string(&string(node)?)]),
             // SQLite would number `$2` and `$1` in the order of their appearance.
             (Token::Parameter, Some(_), None) => out.extend(["?", &node.text[1..]]),
             (Token::Parameter, Some(index), Some(arguments)) => out.extend(["(", &arguments[index], ")"]),

@@ -9,6 +9,7 @@ use crate::{number, routes};
 use bytes::Bytes;
 use futures::future::join_all;
 use orion_api::NodeId;
+use orion_core::tasks::Tasks;
 use orion_engine::node::Node;
 use orion_session::{Call, Caller};
 use parking_lot::Mutex;
@@ -16,7 +17,6 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -29,15 +29,15 @@ const REPLY_BYTES_MAX: usize = 16 << 10;
 pub(crate) struct Members {
     peers: orion_session::Members,
     unreachable: Mutex<HashSet<NodeId>>,
-    stop: CancellationToken,
+    tasks: Tasks,
 }
 
 impl Members {
-    pub(crate) fn new(node: &Arc<Node>, stop: CancellationToken) -> Arc<Members> {
+    pub(crate) fn new(node: &Arc<Node>, tasks: Tasks) -> Arc<Members> {
         Arc::new(Members {
             peers: orion_session::Members::of(node),
             unreachable: Mutex::default(),
-            stop,
+            tasks,
         })
     }
 
@@ -58,11 +58,7 @@ impl Members {
         let counts = join_all(members.iter().map(|member| self.ask(*member, &call))).await;
         for (member, count) in members.into_iter().zip(&counts) {
             if count.is_none() && self.unreachable.lock().insert(member) {
-                tokio::spawn(
-                    self.stop
-                        .clone()
-                        .run_until_cancelled_owned(Arc::clone(self).probe(member)),
-                );
+                self.tasks.spawn(Arc::clone(self).probe(member));
             }
         }
         counts.into_iter().flatten().sum()

@@ -7,7 +7,7 @@ use super::webhooks::{Webhook, secret};
 use super::{Row, State, job};
 use crate::metrics::Pending;
 use crate::rows::{decode, encode};
-use crate::{Backoff, Server, now_ms, run};
+use crate::{Server, now_ms, run};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
@@ -15,6 +15,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use http::{Request, StatusCode, header};
 use orion_api::hrana::Statement;
 use orion_api::{Code, Value};
+use orion_core::backoff::Pauses;
 use orion_engine::database::{Access, Database};
 use orion_feed::{Item, Reader, Source, Start};
 use orion_session::{Error, Job, outbound};
@@ -140,7 +141,7 @@ impl Sender {
 
     /// Returns when everything is delivered and recorded, or when the webhook has changed or stopped.
     pub async fn run(mut self) {
-        let (database, mut backoff) = (Arc::clone(&self.database), Backoff::up_to(RETRY_MAX));
+        let (database, mut backoff) = (Arc::clone(&self.database), Pauses::up_to(RETRY_MAX));
         loop {
             let changed = database.changed();
             let delivered = self.deliver().await;
@@ -171,7 +172,7 @@ impl Sender {
                     tokio::join!(backoff.wait(), sleep(std::mem::take(&mut self.pause)));
                 }
                 (Ok(true), Ok(is_at_end)) => {
-                    backoff = Backoff::up_to(RETRY_MAX);
+                    backoff.reset();
                     if is_at_end
                         && timeout(STORE_INTERVALS[0], changed).await.is_err()
                         && self.position == self.row.position

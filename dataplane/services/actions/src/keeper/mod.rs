@@ -8,18 +8,15 @@ mod visits;
 
 use crate::{Server, transactions};
 use futures::StreamExt;
-use futures::stream::BoxStream;
 use orion_api::{DatabaseId, Epoch};
 use orion_core::entry::Alarm;
+use orion_core::tasks::Duties;
 use orion_engine::database::Database;
-use orion_engine::node::{Hosted, Meant};
+use orion_engine::node::Meant;
 use orion_group::group::{self, Group};
 use orion_session::Error;
 use orion_web::HttpError;
-use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::task::JoinSet;
 use uuid::Uuid;
 use visits::Keeper;
 
@@ -65,60 +62,31 @@ async fn change_alarm(
         .map_err(|error| HttpError::in_group(&group.name, error).into())
 }
 
-pub(crate) async fn supervise(server: Arc<Server>, groups: BoxStream<'static, Arc<Hosted>>) {
-    let follow = |hosted: Arc<Hosted>| follow_terms(Arc::clone(&server), Arc::clone(&hosted.group));
-    groups.for_each_concurrent(None, follow).await;
-}
-
-async fn follow_terms(server: Arc<Server>, group: Arc<Group>) {
-    while group.wait_until_serving().await.is_ok() {
-        match group.serving_term() {
-            Some(term) => tokio::select! {
-                () = lead(&server, &group) => {}
-                () = group.wait_until_term_is_over(term) => {}
-            },
-            None => tokio::time::sleep(Duration::from_millis(100)).await,
-        }
-    }
-}
-
 /// A database's keeper, or its wait for the decision of a transaction.
 type Duty = (DatabaseId, Epoch, Option<Uuid>);
 
-async fn lead(server: &Arc<Server>, group: &Arc<Group>) {
-    let (mut tasks, mut running) = (JoinSet::<Duty>::new(), HashSet::<Duty>::new());
+/// Runs for one term.
+pub(crate) async fn lead(server: Arc<Server>, group: Arc<Group>) {
+    let (server, group, mut duties) = (&server, &group, Duties::<Duty>::default());
     let mut entries = group.catalog.all();
     loop {
         for entry in entries.drain(..).filter(|it| it.holds_name()) {
-            let duty = (entry.id, entry.epoch, None);
-            if entry.policy().alarm().is_some() && running.insert(duty) {
-                let keeper = Keeper::new(Arc::clone(server), Arc::clone(group), Arc::clone(&entry));
-                tasks.spawn(async move {
-                    keeper.run().await;
-                    duty
-                });
+            if entry.policy().alarm().is_some() {
+                let keeper = || Keeper::new(Arc::clone(server), Arc::clone(group), Arc::clone(&entry));
+                duties.ensure((entry.id, entry.epoch, None), || Box::pin(keeper().run()));
             }
-            if let Some(prepared) = entry.prepared()
-                && let duty = (entry.id, entry.epoch, Some(prepared.transaction()))
-                && running.insert(duty)
-            {
-                let (server, database) = (
-                    Arc::clone(server),
-                    server.databases.open(Arc::clone(group), &entry),
-                );
-                tasks.spawn(async move {
-                    transactions::await_decision(&server, &database, prepared).await;
-                    duty
+            if let Some(prepared) = entry.prepared() {
+                duties.ensure((entry.id, entry.epoch, Some(prepared.transaction())), || {
+                    let database = server.databases.open(Arc::clone(group), &entry);
+                    let server = Arc::clone(server);
+                    Box::pin(async move { transactions::await_decision(&server, &database, prepared).await })
                 });
             }
         }
         tokio::select! {
             ids = group.catalog.next_acting() => entries.extend(ids.into_iter().filter_map(|id| group.catalog.get(id))),
             // The database may have got the same duty again while its task ended.
-            Some(Ok(duty)) = tasks.join_next() => {
-                running.remove(&duty);
-                entries.extend(group.catalog.get(duty.0));
-            }
+            (id, ..) = duties.next_ended() => entries.extend(group.catalog.get(id)),
         }
     }
 }

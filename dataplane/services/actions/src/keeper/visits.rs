@@ -6,9 +6,10 @@
 use super::{INHERITED, change_alarm};
 use crate::definitions::{self, Kind, Row, Sender, schedules, ttl, webhooks};
 use crate::metrics::Share;
-use crate::{Backoff, Server, now_ms, run, sagas};
+use crate::{Server, now_ms, run, sagas};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use orion_core::backoff::Pauses;
 use orion_core::entry::Alarm;
 use orion_engine::database::{Access, Database};
 use orion_group::group::{self, Group};
@@ -93,7 +94,7 @@ impl Keeper {
 
     /// Returns when the database has left the group or has no alarm.
     pub async fn run(mut self) {
-        let (entry, new_backoff) = (Arc::clone(&self.entry), || Backoff::up_to(Duration::from_secs(5)));
+        let (entry, new_backoff) = (Arc::clone(&self.entry), || Pauses::up_to(Duration::from_secs(5)));
         // After a takeover that may have lost writes, the webhooks must stop although nothing has changed.
         let alarm = (entry.policy().alarm()).filter(|_| entry.policy().lossy_epoch() != entry.epoch);
         let stored = alarm.and_then(|it| {

@@ -103,7 +103,7 @@ async fn subscribe(server: Arc<Server>, mut call: Call) -> Reply {
         })
     });
     let all = stream::iter([first.into_bytes()]).chain(rest);
-    let all = all.take_until(server.parts.stop.clone().cancelled_owned());
+    let all = all.take_until(server.parts.tasks.stop_token().clone().cancelled_owned());
     Ok(orion_feed::event_stream(Body::from_stream(
         all.map(Ok::<_, Infallible>),
     )))

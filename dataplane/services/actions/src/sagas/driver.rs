@@ -13,8 +13,9 @@ use super::{Definition, KEPT_MS, Saga, State, Step, job};
 use crate::calls::Call;
 use crate::metrics::Pending;
 use crate::rows::{decode, encode, text};
-use crate::{Backoff, Server, run};
+use crate::{Server, run};
 use orion_api::{Code, DatabaseId, DatabaseName, Epoch};
+use orion_core::backoff::Pauses;
 use orion_core::error_chain;
 use orion_engine::database::{Access, Database};
 use orion_session::Error;
@@ -28,7 +29,7 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 const AGE_MAX_MS: i64 = KEPT_MS - 24 * 3600 * 1000;
 
 pub(crate) async fn drive(server: Arc<Server>, home: Arc<Database>, id: String) {
-    let (mut backoff, mut pending) = (Backoff::up_to(RETRY_MAX), None);
+    let (mut backoff, mut pending) = (Pauses::up_to(RETRY_MAX), None);
     while let Err(error) = advance(&server, &home, &id, &mut pending).await {
         tracing::debug!(database = home.name(), saga = id, %error, "a saga cannot go on; retrying");
         backoff.wait().await;

@@ -159,7 +159,7 @@ impl Coordinator {
             })?;
         fail::fail_point!("transaction::finish");
         self.finish(decision).await;
-        Arc::clone(&self.server).spawn(self.clean_up(decision));
+        self.server.parts.tasks.clone().spawn(self.clean_up(decision));
         match decision {
             Decision::Commit => Ok(Committed { results }),
             Decision::Abort => Err(Error::new(

@@ -15,6 +15,7 @@ use crate::store::{keys, peers};
 use futures::StreamExt;
 use orion_api::{Code, DatabaseId, Epoch};
 use orion_core::memory_pool::{MemoryPool, Reservation};
+use orion_core::tasks::Tasks;
 use orion_engine::database::{Access, Database, Databases, Error, ForwardTo, RequestOptions};
 use orion_engine::node::Node;
 use orion_group::group::{self, Group, Groups, Setting};
@@ -24,7 +25,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
-use tokio_util::sync::CancellationToken;
 use worker::Worker;
 
 /// How often a leader compares its workers with the catalog, if no move prompts it.
@@ -45,7 +45,7 @@ pub(crate) struct Background {
     /// Held from reading a registration to replacing it.
     registering: tokio::sync::Mutex<()>,
     batches: Semaphore,
-    stop: CancellationToken,
+    tasks: Tasks,
 }
 
 /// A catalog setting that is named after its database's id.
@@ -68,7 +68,7 @@ fn needs_worker(group: &Group, entry: &group::Database) -> Option<bool> {
 }
 
 impl Background {
-    pub fn start(node: &Node, allowed: AllowList, stop: CancellationToken) -> Arc<Background> {
+    pub fn start(node: &Node, allowed: AllowList, tasks: Tasks) -> Arc<Background> {
         let background = Arc::new(Background {
             allowed,
             groups: Arc::clone(&node.groups),
@@ -76,13 +76,12 @@ impl Background {
             workers: Mutex::default(),
             registering: Default::default(),
             batches: Semaphore::new(BATCHES_MAX),
-            stop: stop.clone(),
+            tasks,
         });
-        let (shared, groups) = (Arc::clone(&background), node.each_hosted());
-        let supervise = groups.for_each_concurrent(None, move |hosted| {
-            Arc::clone(&shared).supervise(Arc::clone(&hosted.group))
-        });
-        tokio::spawn(stop.run_until_cancelled_owned(supervise));
+        let shared = Arc::clone(&background);
+        background
+            .tasks
+            .spawn(node.while_leading(move |group| Box::pin(Arc::clone(&shared).lead(group))));
         background
     }
 
@@ -130,8 +129,8 @@ impl Background {
         let start = || {
             let worker = Worker::new(Arc::clone(self), Arc::clone(group), entry);
             let (wake, background) = (Arc::clone(&worker.wake), Arc::clone(self));
-            tokio::spawn(async move {
-                background.stop.run_until_cancelled(worker.run(term)).await;
+            self.tasks.spawn(async move {
+                worker.run(term).await;
                 background.workers.lock().remove(&key);
             });
             wake
@@ -139,25 +138,16 @@ impl Background {
         Some(Arc::clone(self.workers.lock().entry(key).or_insert_with(start)))
     }
 
-    async fn supervise(self: Arc<Self>, group: Arc<Group>) {
+    /// Runs for one term.
+    async fn lead(self: Arc<Self>, group: Arc<Group>) {
         let mut moves = group.catalog.placement_changes();
-        while group.wait_until_serving().await.is_ok() {
-            let Some(term) = group.serving_term() else {
-                tokio::time::sleep(worker::POLL_INTERVAL).await;
-                continue;
-            };
-            let scan = async {
-                self.resume_registered(&group).await;
-                if !self.allowed.0.is_empty() {
-                    self.inspect_arrivals(&group).await;
-                }
-                tokio::time::sleep(worker::POLL_INTERVAL).await;
-                let _ = tokio::time::timeout(SCAN_INTERVAL, moves.changed()).await;
-            };
-            tokio::select! {
-                () = scan => {}
-                () = group.wait_until_term_is_over(term) => {}
+        loop {
+            self.resume_registered(&group).await;
+            if !self.allowed.0.is_empty() {
+                self.inspect_arrivals(&group).await;
             }
+            tokio::time::sleep(worker::POLL_INTERVAL).await;
+            let _ = tokio::time::timeout(SCAN_INTERVAL, moves.changed()).await;
         }
     }
 

@@ -9,6 +9,7 @@ use crate::peer::{Client, Credentials, Error};
 use crate::store::Bucket;
 use crate::store::keys::{self, BATCH_KEYS_MAX, Row};
 use crate::store::peers::{Peer, Progress};
+use orion_core::backoff::Pauses;
 use orion_engine::database::Access;
 use orion_session::{Abort, Transaction};
 use std::convert::Infallible;
@@ -18,14 +19,13 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 const HEARTBEAT: Duration = Duration::from_secs(10);
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 struct Sender {
     worker: Worker,
     peer: Arc<Peer>,
     changes: watch::Receiver<i64>,
-    backoff: Duration,
+    backoff: Pauses,
     /// Halves when a batch fails, to fit the peer's limits or to isolate a key that it rejects.
     batch_keys: usize,
     /// The bucket's TTL, kept here so that a heartbeat need not open the database.
@@ -38,7 +38,7 @@ pub(super) async fn run(worker: Worker, peer: Peer, changes: watch::Receiver<i64
         worker,
         peer: Arc::new(peer),
         changes,
-        backoff: BACKOFF_MIN,
+        backoff: Pauses::up_to(BACKOFF_MAX),
         batch_keys: BATCH_KEYS_MAX,
         ttl_seconds: None,
     };
@@ -71,7 +71,7 @@ impl Sender {
         self.send(client, &[], &mut progress).await?;
         loop {
             while self.send_batch(client, &mut progress).await? {}
-            self.backoff = BACKOFF_MIN;
+            self.backoff.reset();
             if progress.last_error.take().is_some() {
                 self.save(progress.clone()).await?;
             }
@@ -106,7 +106,8 @@ impl Sender {
             return Ok(false);
         }
         let Err(error) = self.send(client, &rows, progress).await else {
-            (self.backoff, self.batch_keys) = (BACKOFF_MIN, (keys_max * 2).min(BATCH_KEYS_MAX));
+            self.backoff.reset();
+            self.batch_keys = (keys_max * 2).min(BATCH_KEYS_MAX);
             return Ok(true);
         };
         self.batch_keys = rows.len().div_ceil(2);
@@ -143,8 +144,7 @@ impl Sender {
         if let Err(error) = self.report(&error).await {
             tracing::debug!(%error, "failed to record the error of a bucket's peer");
         }
-        sleep(self.backoff.mul_f64(rand::random_range(0.5..1.0))).await;
-        self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
+        sleep(self.backoff.take().mul_f64(rand::random_range(0.5..1.0))).await;
     }
 
     /// Stores an error where every member can read it. Repeating the same error writes nothing.

@@ -15,8 +15,7 @@ use crate::forward::{Forwarder, Leaders, Relays};
 use crate::hrana::{Batons, Databases, Target, token};
 use crate::observe::{self, Observation, Observer, Source};
 use crate::{
-    Admitted, Authorized, Caller, Endpoints, NodeDatabases, Procedure, Sessions, TraceContext, cohort,
-    fair_queue,
+    Admitted, Authorized, Caller, Endpoints, NodeDatabases, Procedure, Sessions, TraceContext, fair_queue,
 };
 use bytes::Bytes;
 use futures::FutureExt;
@@ -27,7 +26,6 @@ use orion_core::memory_pool::Reservation;
 use orion_engine::database::{self, Allowance, ForwardTo, Position, Purpose};
 use parking_lot::Mutex;
 use std::net::IpAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -368,11 +366,13 @@ impl<D: Databases> Session<D> {
     ) -> Result<Reply, database::Error> {
         let (sessions, mut admitted) = (self.sessions(), self.admit(purpose).await?);
         self.line_up(&mut admitted, bytes).await;
-        let (database, options) = (&admitted.database, &admitted.options);
-        let _permit = sessions.permit(database, pipeline.baton.as_deref())?;
-        let running = (sessions.service).pipeline_with(database, pipeline, options, Batons::ForState);
-        let answer = cohort::stage(pin!(running)).await?;
-        sessions.note_answer(&admitted.name, admitted.default_version, &answer);
+        let (target, name) = (
+            (&admitted.database, &admitted.options),
+            (&*admitted.name, admitted.default_version),
+        );
+        let answer = sessions
+            .pipeline(target, name, pipeline, Batons::ForState)
+            .await?;
         self.remember(&admitted, answer.seen);
         Ok(Reply {
             baton: answer.baton,

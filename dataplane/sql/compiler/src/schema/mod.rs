@@ -99,7 +99,7 @@ impl Schema {
         };
         for object in objects
             .iter()
-            .filter(|it| !it.table.starts_with("sqlite_") && !it.table.starts_with("_orion_"))
+            .filter(|it| !orion_lexer::names::is_internal(&it.table))
         {
             let Object { name, sql, .. } = object;
             let oid = FIRST_OID

@@ -85,10 +85,7 @@ pub(super) struct Graph<'a> {
 impl<'a> Graph<'a> {
     /// Prepares to read the table that the first three arguments name. `weight` is the place of another column.
     pub(super) fn open(call: &'a Call<'a>, weight: Option<usize>, direction: Direction) -> Result<Graph<'a>> {
-        let quoted = |place: usize| {
-            call.text(place)
-                .map(|name| format!("\"{}\"", name.replace('"', "\"\"")))
-        };
+        let quoted = |place: usize| call.text(place).map(|name| orion_lexer::names::quoted(&name));
         // Without the alias, SQLite would take an unknown name for a string.
         let column = |place: usize| quoted(place).map(|name| format!("edges.{name}"));
         let weight = weight.filter(|place| call.raw(*place) != ValueRef::Null);

@@ -269,7 +269,7 @@ pub fn quote_identifier(name: &str) -> Cow<'_, str> {
     if is_plain {
         name.into()
     } else {
-        format!("\"{}\"", name.replace('"', "\"\"")).into()
+        orion_lexer::names::quoted(name).into()
     }
 }
 

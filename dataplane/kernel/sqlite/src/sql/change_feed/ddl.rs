@@ -3,8 +3,8 @@
 //! A statement without an effect on the main schema, such as one for a TEMP table, thus causes no event.
 
 use super::events::{Events, Table};
-use crate::sql::action_tables;
 use crate::sql::dialect::tokens;
+use orion_lexer::names::is_of_actions;
 use rusqlite::Connection;
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ impl Schema {
     ) -> rusqlite::Result<()> {
         let after = Schema::read(sqlite)?;
         let changed = self.0.symmetric_difference(&after.0);
-        let changed = Vec::from_iter(changed.filter(|(table, _)| !action_tables::contain(table)));
+        let changed = Vec::from_iter(changed.filter(|(table, _)| !is_of_actions(table)));
         let tables = BTreeSet::from_iter(changed.iter().map(|(table, _)| table));
         let mut start = tokens::of_statement(sql).zip(["CREATE", "TABLE"]);
         match changed[..] {

@@ -3,10 +3,10 @@
 use super::switch::TABLE;
 use crate::sql::statement::{failure, owned, value_of};
 use crate::sql::table_info::TableInfo;
-use crate::sql::{action_tables, quoted};
 use crate::vfs::{Fault, Held, Link, Operation, Refusal, RowChange, ScratchFile, Side, scratch_failed};
 use foldhash::fast::RandomState;
 use orion_api::hrana::Plain;
+use orion_lexer::names::{is_of_actions, quoted};
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, ffi};
 use serde::Serialize;
@@ -25,7 +25,7 @@ impl Tables {
             }
             Ok(())
         })?;
-        names.retain(|name| name != TABLE && !name.starts_with("sqlite_") && !action_tables::contain(name));
+        names.retain(|name| name != TABLE && !name.starts_with("sqlite_") && !is_of_actions(name));
         let entry = |name: String| Table::read(sqlite, &name).map(|table| (name.into_bytes(), table));
         names.into_iter().map(entry).collect::<Result<_, _>>().map(Tables)
     }

@@ -8,7 +8,7 @@ use orion_core::clock::now_ms;
 use rusqlite::Connection;
 use rusqlite::hooks::{AuthAction, AuthContext};
 
-pub(in crate::sql) const TABLE: &str = "_orion_changes";
+pub(in crate::sql) const TABLE: &str = orion_lexer::names::CHANGE_FEED;
 
 macro_rules! definition {
     () => {

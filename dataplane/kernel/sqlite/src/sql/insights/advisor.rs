@@ -181,7 +181,7 @@ impl SchemaCopy {
                 table_name,
                 column_name,
             } = context.action
-                && !table_name.starts_with("_orion_")
+                && !table_name.starts_with(orion_lexer::names::RESERVED)
             {
                 read.lock()
                     .entry(table_name.to_owned())

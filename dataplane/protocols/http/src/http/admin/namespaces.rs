@@ -147,7 +147,7 @@ async fn fork(
     };
     loop {
         // Each call waits briefly for the end of the job.
-        let job = match super::history::history(&*admin)?.fork(request.clone()).await {
+        let job = match super::operations::history(&*admin)?.fork(request.clone()).await {
             Err(error) if error.code == Code::DatabaseExists => return Ok(exists(&to)),
             job => job?,
         };
@@ -215,7 +215,10 @@ async fn stats(State(admin): Server, NamePath(name): NamePath) -> Result<Json<Va
         from_ms: Some(0),
         ..GetUsage::default()
     };
-    match super::tenants::tenants(&*admin)?.usage(database.name, all).await {
+    match super::operations::tenants(&*admin)?
+        .usage(database.name, all)
+        .await
+    {
         Ok(usage) => {
             stats["rows_read_count"] = usage.total.rows_read.into();
             stats["rows_written_count"] = usage.total.rows_written.into();

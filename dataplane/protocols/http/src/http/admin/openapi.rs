@@ -1,6 +1,8 @@
 //! The OpenAPI document, generated from the handlers and types.
 
+use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
+use utoipa::openapi::{Object, Required, Type};
 use utoipa::{Modify, OpenApi};
 
 #[derive(OpenApi)]
@@ -13,75 +15,6 @@ use utoipa::{Modify, OpenApi};
     ),
     modifiers(&Token),
     security((), ("token" = [])),
-    paths(
-        super::list_databases,
-        super::create_database,
-        super::get_database,
-        super::checksum,
-        super::running_write,
-        super::cancel_write,
-        super::copy_database,
-        super::change_database,
-        super::drop_database,
-        super::erase_database,
-        super::tenants::create_by_rule,
-        super::tenants::usage,
-        super::tenants::create_token,
-        super::tenants::create_broad_token,
-        super::tenants::revoke_tokens,
-        super::imports::start_import,
-        super::imports::put_import_part,
-        super::imports::get_import,
-        super::imports::cancel_import,
-        super::history::get_history,
-        super::history::restore,
-        super::history::restore_in_place,
-        super::history::verify,
-        super::history::rebuild,
-        super::list_groups,
-        super::get_group,
-        super::end_group,
-        super::change_members,
-        super::remove_member,
-        super::change_leader,
-        super::change_format_level,
-        super::list_objects,
-        super::get_object,
-        super::apply_object,
-        super::delete_object,
-        super::list_nodes,
-        super::metrics,
-        super::placement::plan_move,
-        super::placement::probe_forwarding,
-        super::placement::start_move,
-        super::placement::list_operations,
-        super::placement::get_operation,
-        super::placement::cancel_operation,
-        super::placement::repair_operation,
-        super::placement::reconcile,
-        super::placement::check_arrival,
-        super::placement::expect_arrival,
-        super::transfers::grant,
-        super::transfers::revoke_grant,
-        super::transfers::transfer,
-        super::transfers::name_remote_standby,
-        super::transfers::remove_remote_standby,
-        super::transfers::follow_source,
-        super::transfers::remove_source,
-        super::placement::create_group,
-        super::placement::set_member,
-        super::placement::change_placement,
-        super::fleet::get_fleet,
-        super::fleet::forget_group,
-        super::fleet::explain,
-        super::fleet::change_pin,
-        super::standbys::all_standbys,
-        super::standbys::list_standbys,
-        super::standbys::declare_standby,
-        super::standbys::remove_standby,
-        super::standbys::reconcile_standbys,
-        super::standbys::start_promotion
-    ),
     tags(
         (name = "databases", description = "SQLite databases"),
         (name = "tokens", description = "Tokens that the server signs"),
@@ -109,7 +42,35 @@ impl Modify for Token {
 
 /// The document of this release.
 pub fn document() -> utoipa::openapi::OpenApi {
+    let mut table = super::operations::Document::openapi();
+    for (path, item) in &mut table.paths.paths {
+        let names = path
+            .split('/')
+            .filter_map(|it| it.strip_prefix('{')?.strip_suffix('}'));
+        let names = Vec::from_iter(names.map(in_path));
+        let operations = [
+            &mut item.get,
+            &mut item.put,
+            &mut item.post,
+            &mut item.patch,
+            &mut item.delete,
+        ];
+        for operation in operations.into_iter().flatten().filter(|_| !names.is_empty()) {
+            operation
+                .parameters
+                .get_or_insert_default()
+                .splice(..0, names.iter().cloned().map(Into::into));
+        }
+    }
     Document::openapi()
+        .merge_from(table)
+        .merge_from(super::special::Document::openapi())
+}
+
+fn in_path(name: &str) -> Parameter {
+    let parameter = ParameterBuilder::new().name(name).parameter_in(ParameterIn::Path);
+    let text = Object::with_type(Type::String);
+    parameter.required(Required::True).schema(Some(text)).build()
 }
 
 #[cfg(test)]

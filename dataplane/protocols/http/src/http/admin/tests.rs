@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use async_trait::async_trait;
+use bytes::Bytes;
 use futures::StreamExt;
-use orion_api::admin::{DatabaseState, Limits, LimitsChange, TokenKeys};
+use orion_api::admin::*;
 use orion_api::client::Client;
 use orion_api::hrana::ReadPolicy;
-use orion_api::{Epoch, Version};
+use orion_api::{Code, DatabaseId, Epoch, GroupName, NodeId, Version};
 use parking_lot::Mutex;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;

@@ -1,0 +1,70 @@
+//! Writes names and texts into SQL, and lists the tables that the server keeps in a database.
+
+/// The start of the names that only the server may create. Tools do not show these tables.
+pub const RESERVED: &str = "_orion_";
+
+/// The table of the change feed.
+pub const CHANGE_FEED: &str = "_orion_changes";
+
+/// The tables of procedures, schedules, webhooks, locks and sagas.
+///
+/// The change feed leaves them out, or a webhook would report its own progress for ever. Their rows make the server
+/// act, so a token needs all rights on data to change them. A build without that wing guards them too.
+const OF_ACTIONS: [&str; 5] = [
+    "_orion_actions",
+    "_orion_locks",
+    "_orion_notifications",
+    "_orion_saga_steps",
+    "_orion_sagas",
+];
+
+/// The tables of Redis's keys and of buckets. They hold users' data, so tools show them like any other.
+const OF_KEYS: [&str; 14] = [
+    "redis_keys",
+    "redis_hashes",
+    "redis_lists",
+    "redis_sets",
+    "redis_sorted_sets",
+    "redis_streams",
+    "redis_stream_entries",
+    "redis_stream_groups",
+    "redis_stream_consumers",
+    "redis_stream_pending",
+    "redis_scripts",
+    "orion_buckets",
+    "orion_bucket_keys",
+    "orion_bucket_peers",
+];
+
+/// Whether the actions keep their state in this table.
+pub fn is_of_actions(table: &str) -> bool {
+    OF_ACTIONS.iter().any(|name| name.eq_ignore_ascii_case(table))
+}
+
+/// Whether Redis's commands or the buckets keep their keys in this table.
+pub fn is_of_keys(table: &str) -> bool {
+    OF_KEYS.iter().any(|name| name.eq_ignore_ascii_case(table))
+}
+
+/// Whether a table belongs to SQLite or to the server. [`is_internal!`](crate::is_internal) asks the same in SQL.
+pub fn is_internal(table: &str) -> bool {
+    table.starts_with("sqlite_") || table.starts_with(RESERVED)
+}
+
+/// The text of an SQL condition: the name in `$column` belongs to SQLite or to the server.
+#[macro_export]
+macro_rules! is_internal {
+    ($column:literal) => {
+        concat!("(", $column, " GLOB 'sqlite_*' OR ", $column, " GLOB '_orion_*')")
+    };
+}
+
+/// A name between double quotes, those inside doubled.
+pub fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// A text between single quotes, those inside doubled.
+pub fn string(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
