@@ -1,6 +1,7 @@
 //! The documentation agrees with the product: the reference pages are current, no link is dead, and the
 //! README's commands and the manual's examples work.
 
+mod cli;
 mod examples;
 mod http_api;
 mod kinds;

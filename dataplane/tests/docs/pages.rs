@@ -1,11 +1,10 @@
-//! The reference pages of the configuration, the chart, the command line and the metrics.
+//! The reference pages of the configuration, the chart and the metrics.
 
-use crate::{ORION, server};
+use crate::server;
 use orion_core::port::free_address;
 use orion_testkit::authority::{self, Authority};
 use orion_testkit::reference::{self, at_root, check, read};
 use std::net::SocketAddr;
-use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -34,14 +33,6 @@ fn the_chart_reference_is_current() {
          ```yaml\n{values}```\n"
     );
     check("chart-values.md", &text);
-}
-
-#[test]
-fn the_cli_reference_is_current() {
-    check(
-        "cli.md",
-        &format!("# Command line\n\n{}", reference::help(Path::new(ORION), &[])),
-    );
 }
 
 async fn request(address: SocketAddr, head: &str, body: &str) -> String {
