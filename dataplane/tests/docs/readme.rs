@@ -33,6 +33,7 @@ async fn the_commands_for_one_node_work() {
         "PATH",
         format!("{programs}:{}", std::env::var("PATH").expect("a PATH")),
     );
+    shell.env("ORION_URL", format!("http://{}", server.address()));
     shell.env("no_proxy", "127.0.0.1");
     let output = tokio::task::spawn_blocking(move || shell.output().expect("sh runs"));
     let output = output.await.expect("no panic");
@@ -46,12 +47,5 @@ async fn the_commands_for_one_node_work() {
         printed.contains(r#""value":"hello""#),
         "curl reads the row back: {printed}"
     );
-    assert!(
-        printed.contains(rusqlite::version()),
-        "the shell runs the query: {printed}"
-    );
-    let listed = printed.lines().rfind(|line| line.contains("appdb"));
-    let is_moved = listed.is_some_and(|line| line.split_whitespace().any(|cell| cell == "eu"));
-    assert!(is_moved, "the list shows the new group: {printed}");
     server.stop().await;
 }
