@@ -20,7 +20,7 @@ CLIENT_TESTS = $(TEST_BINARY) tests/clients/run
 # the tests that tests/stores/run starts with their emulators.
 NOT_LONG := sql::tests::speed:: many::a_takeover many::a_group_of_three large::scale::a_cold_scan branches::scale:: pairs::scale:: templates::from_a_create cost_of_statement_statistics fifty_groups_and_5000 heap_limit_in_a_child_process clouds::
 
-.PHONY: run tools test-build test test-long e2e-short e2e check fix generate manifests lint deny images push package chart bench clean-data
+.PHONY: run tools test-build test test-long e2e-short e2e check fix generate docs manifests lint deny images push package chart bench clean-data
 
 run: ## Build and start a server; data in $(DATA)
 	$(CARGO) run --release --package orion -- server --data-dir $(DATA)
@@ -77,6 +77,9 @@ generate: ## The CRDs, config/rbac, config/manager, openapi.json and docs/refere
 	$${CARGO_TARGET_DIR:-target}/debug/orion-crds config/crd charts/orion/crds
 	config/generate
 	ORION_UPDATE_GOLDEN=1 $(CARGO_TEST) -- reference_is_current the_checked_in_document
+
+docs: tools ## The manual as a site in target/docs/site, with its links checked; DOCS_SOURCE_URL links it to the repository
+	docs/site/build.py $(TOOLS) $${CARGO_TARGET_DIR:-target}/docs
 
 manifests: ## The chart, and that kustomize installs what it does
 	config/generate --check

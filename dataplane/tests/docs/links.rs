@@ -105,7 +105,7 @@ fn the_manual_has_only_its_index_and_folders() {
     let index = read("docs/README.md");
     for path in files("docs") {
         let page = path.trim_start_matches("docs/");
-        if page == "README.md" || page.starts_with("images/") {
+        if page == "README.md" || page.starts_with("images/") || page.starts_with("site/") {
             continue;
         }
         assert!(
