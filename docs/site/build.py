@@ -68,6 +68,7 @@ def main():
     check_links(ROOT / "README.md", DOCS)
     stage(book)
     run("mdbook-mermaid", "install", book)
+    shutil.copy(HERE / "mermaid-init.js", book)
     run("mdbook", "build", book)
     # mdBook's page for a missing address links to the root of the web server.
     check_links("--exclude-path", r"404\.html", book / "site")
