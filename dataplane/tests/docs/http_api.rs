@@ -367,7 +367,7 @@ fn the_http_reference_is_current() {
          ## Routes of actions\n\n{}\n\
          ## Headers\n\n{}\n\
          ## Admin routes\n\n\
-         [openapi.json](../../dataplane/api/openapi.json) has the parameters, bodies and replies.\n\n{}\n\
+         `GET /_orion/v1/openapi.json` has the parameters, bodies and replies.\n\n{}\n\
          ## Error codes\n\n\
          The status applies when the whole request fails. The error of one statement is part of a reply with\n\
          status 200. SQLite's own errors keep their names, such as `SQLITE_CONSTRAINT_UNIQUE`.\n\n{}",
