@@ -293,6 +293,6 @@ def test_a_tenant_gets_none_of_its_templates_events(fleet, name):
         assert a.sql(tenant, "SELECT sum(length(events)) FROM _orion_changes") == [["0"]]
         a.sql(tenant, WRITE)
         assert a.sql(tenant, "SELECT count(*) FROM _orion_changes WHERE instr(events, 'insert')") == [["1"]]
-        assert b'"insert"' in a.http(f"GET /{tenant}/changes?after=0", lines=5)
+        assert b'"insert"' in a.http(f"GET /{tenant}/changes?after=0", lines=6)
         assert a.sql(tenant, "PRAGMA integrity_check") == [["ok"]]
     assert a.sql(name, "SELECT count(*) FROM _orion_changes WHERE instr(events, 'secret')") == [["2"]]

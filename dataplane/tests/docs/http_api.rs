@@ -120,7 +120,11 @@ const ROUTES: [[&str; 3]; 27] = [
         "/readyz",
         "Returns 200 if the node can serve, or 503 with the reason.",
     ],
-    ["GET", "/version", "Returns the release, the node id and the [wings](../start/install.md#a-smaller-build) of the build."],
+    [
+        "GET",
+        "/version",
+        "Returns the release, the node id and the [wings](../start/install.md#a-smaller-build) of the build.",
+    ],
 ];
 
 const BUCKET_ROUTES: [[&str; 3]; 13] = [

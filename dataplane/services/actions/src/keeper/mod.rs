@@ -7,7 +7,6 @@
 mod visits;
 
 use crate::{Server, transactions};
-use futures::StreamExt;
 use orion_api::{DatabaseId, Epoch};
 use orion_core::entry::Alarm;
 use orion_core::tasks::Duties;

@@ -12,7 +12,6 @@ mod worker;
 use crate::job::{self, Job};
 use crate::peer::AllowList;
 use crate::store::{keys, peers};
-use futures::StreamExt;
 use orion_api::{Code, DatabaseId, Epoch};
 use orion_core::memory_pool::{MemoryPool, Reservation};
 use orion_core::tasks::Tasks;
