@@ -139,7 +139,7 @@ pub fn main() -> ExitCode {
         #[cfg(feature = "bench")]
         Command::Bench(options) => orion_bench::run(&options, &mut out),
         #[cfg(not(feature = "bench"))]
-        Command::Bench { .. } => anyhow::bail!(crate::wings::lack_of("bench")),
+        Command::Bench { .. } => Err(anyhow::anyhow!(crate::wings::lack_of("bench"))),
         Command::Completions { shell } => {
             // The generator panics if a write fails.
             let mut script = Vec::new();

@@ -72,6 +72,7 @@ impl Object {
     }
 
     /// The objects below this prefix.
+    #[cfg(feature = "lake")]
     pub(super) fn below(&self) -> Store {
         self.store.below(&self.key)
     }
