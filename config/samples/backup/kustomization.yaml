@@ -1,4 +1,4 @@
-# Exports every database of the group main each night. Put your backup bucket's URL into cronjob.yaml, and the
-# credentials of that bucket and a read-only admin token into a Secret. docs/operate/backup.md has the
-# commands.
+# Exports every database of the group main each night. Declare the job's token as token.yaml shows. Put your
+# backup bucket's URL into cronjob.yaml, and its credentials into the Secret backup. docs/operate/backup.md has
+# the commands.
 resources: [cronjob.yaml]

@@ -30,7 +30,12 @@ spec:
             # This Service leads to the group's leader, on which a long export does not expire.
             - name: ORION_URL
               value: http://main-rw.demo.svc:8091
-            # ORION_AUTH_TOKEN, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION.
+            # The operator writes and renews this Secret, because token.yaml declares it.
+            - name: ORION_AUTH_TOKEN
+              valueFrom: {secretKeyRef: {name: lake-token, key: ORION_AUTH_TOKEN}}
+            # If the group serves TLS, use https:// above and add:
+            # - {name: ORION_CA_CERT, value: /etc/orion/ca.crt}
+            # AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION.
             envFrom:
             - secretRef:
                 name: lake
@@ -45,7 +50,16 @@ spec:
             volumeMounts:
             - name: tmp
               mountPath: /tmp
+            - name: ca
+              mountPath: /etc/orion
+              readOnly: true
           volumes:
+          # The Secret has ca.crt only if the group serves TLS.
+          - name: ca
+            secret:
+              secretName: lake-token
+              items: [{key: ca.crt, path: ca.crt}]
+              optional: true
           # This holds four databases and their Parquet files at a time.
           - name: tmp
             emptyDir: {}

@@ -3,6 +3,8 @@ kind: ReplicationGroup
 metadata:
   name: main
 spec:
+  # Refuses the deletion of this group and of its namespace, until you set it to false.
+  deleteProtection: true
   auth:
     requireScope: true
   memberSets:
@@ -28,6 +30,8 @@ kind: ReplicationGroup
 metadata:
   name: dr
 spec:
+  # Refuses the deletion of this group and of its namespace, until you set it to false.
+  deleteProtection: true
   auth:
     requireScope: true
   memberSets:

@@ -4,6 +4,8 @@ metadata:
   name: eu
   namespace: demo
 spec:
+  # Refuses the deletion of this group and of its namespace, until you set it to false.
+  deleteProtection: true
   auth:
     requireScope: true
   memberSets:
