@@ -117,14 +117,33 @@ jobs:
         path: target/package/*
         if-no-files-found: error
 
+  # The images have no package manager that a scanner could ask, so the list of their crates comes from Cargo.lock.
+  sbom:
+    needs: check
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    env:
+      VERSION: ${{ needs.check.outputs.version }}
+    steps:
+    - uses: actions/checkout@v4
+    - uses: anchore/sbom-action/download-syft@v0
+    - run: syft scan file:Cargo.lock --source-name orion --source-version "$VERSION" --output "spdx-json=orion-$VERSION.spdx.json"
+    - uses: actions/upload-artifact@v4
+      with:
+        name: sbom
+        path: orion-*.spdx.json
+        if-no-files-found: error
+
   # Only this job can write, and it compiles nothing.
   publish:
     if: github.event_name == 'push'
-    needs: [check, archive, images, chart]
+    needs: [check, archive, images, chart, sbom]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
       contents: write
+      # cosign signs with the identity of this workflow, so there is no key to keep.
+      id-token: write
     env:
       VERSION: ${{ needs.check.outputs.version }}
     steps:
@@ -133,17 +152,19 @@ jobs:
       with:
         path: release
         merge-multiple: true
-    - name: Write the checksums
+    - uses: sigstore/cosign-installer@v4.0.0
+    - name: Write and sign the checksums
       working-directory: release
       run: |
         sha256sum --check -- *.sha256
         cp ../install.sh .
-        sha256sum -- *.tar.gz *.tgz install.sh >SHA256SUMS
+        sha256sum -- *.tar.gz *.tgz *.spdx.json install.sh >SHA256SUMS
+        cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
     - name: Log in to the registry
       if: vars.REGISTRY != ''
       env: *registry
       run: *login
-    - name: Push the images
+    - name: Push and sign the images, and attach the SBOM
       if: vars.REGISTRY != ''
       env:
         REGISTRY: ${{ vars.REGISTRY }}
@@ -158,7 +179,19 @@ jobs:
         for name in orion orion-operator; do
           image=${REGISTRY%/}/$name:$VERSION
           docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          digest=$(docker buildx imagetools inspect "$image" --format '{{json .Manifest}}' | jq --exit-status --raw-output .digest)
+          cosign sign --yes --recursive "${REGISTRY%/}/$name@$digest"
+          cosign attest --yes --type spdxjson --predicate "release/orion-$VERSION.spdx.json" "${REGISTRY%/}/$name@$digest"
         done
+    # The chart has the name of the server's image, so it needs a path of its own.
+    - name: Push and sign the chart
+      if: vars.REGISTRY != ''
+      env:
+        REGISTRY: ${{ vars.REGISTRY }}
+      run: |
+        helm push "release/orion-$VERSION.tgz" "oci://${REGISTRY%/}/charts" --registry-config ~/.docker/config.json 2>&1 | tee pushed
+        digest=$(sed -n 's/^Digest: //p' pushed)
+        cosign sign --yes "${REGISTRY%/}/charts/orion@${digest:?}"
     - name: Create the release
       env:
         GH_TOKEN: ${{ github.token }}
