@@ -1,10 +1,6 @@
-# A part of the group's spec. Add it to the group's manifest, or merge it into the running group:
-#   kubectl apply --server-side --field-manager=backup -f config/samples/backup/token.yaml
-apiVersion: orion-db.dev/v1alpha1
-kind: ReplicationGroup
-metadata:
-  name: main
-  namespace: demo
+# A part of the group's spec. Copy the entry into the group's manifest. If the group declares no other token,
+# this command adds it too. It replaces the whole list:
+#   kubectl -n demo patch replicationgroup main --type=merge --patch-file config/samples/backup/token.yaml
 spec:
   tokens:
   - name: backup
