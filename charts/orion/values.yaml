@@ -39,16 +39,47 @@ resources:
   limits: {memory: 256Mi}
 
 serviceAccount:
+  # If false, the ServiceAccount must exist.
+  create: true
   # Defaults to a name derived from the release's name.
   name: ""
   annotations: {}
+
+# If false, you grant the operator's ServiceAccount the permissions of config/rbac yourself. The Job that
+# upgrades the CRDs has its own role; see `crds.upgrade`.
+rbac:
+  create: true
+
+# Labels for all objects of the chart and for their pods. The chart's own labels take precedence. For the
+# objects of a group, set its `spec.inheritedMetadata`.
+commonLabels: {}
+# Annotations for all objects of the chart.
+commonAnnotations: {}
 
 podLabels: {}
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []
 affinity: {}
+topologySpreadConstraints: []
 priorityClassName: ""
+dnsConfig: {}
+
+# These are merged over the chart's settings, which meet the restricted Pod Security Standard. They also apply
+# to the pods of hooks.
+podSecurityContext: {}
+securityContext: {}
+
+# Additions to the operator's container and pod, in the format of Kubernetes.
+extraArgs: []
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# With more than one replica, lets only one be evicted at a time.
+podDisruptionBudget:
+  enabled: true
 
 # The log level (RUST_LOG): error, warn, info, debug or trace.
 log: info

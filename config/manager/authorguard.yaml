@@ -7,8 +7,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: orion-operator-authors
   labels:
+    app.kubernetes.io/instance: orion
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   failurePolicy: Fail
@@ -37,14 +37,31 @@ spec:
     message: >-
       with a ClusterIssuer a group's pods get a certificate that other groups of that issuer trust, so it needs the right to create
       Certificates in this namespace
+  # The scope of an external issuer is unknown, so it counts as cluster-wide.
+  - expression: >-
+      (object.spec.?tls.?clientCertificate.?issuerRef.?kind.orValue('Issuer') == 'Issuer' &&
+      object.spec.?tls.?clientCertificate.?issuerRef.?group.orValue('cert-manager.io') == 'cert-manager.io') ||
+      authorizer.group('cert-manager.io').resource('certificates').namespace(request.namespace).check('create').allowed()
+    reason: Forbidden
+    message: >-
+      tls.clientCertificate with a ClusterIssuer or an external issuer gives a group's pods a certificate for any name, so it needs
+      the right to create Certificates in this namespace
+  - expression: >-
+      !object.spec.?services.?templates.hasValue() ||
+      dyn(object.spec.services.templates).all(name, !has(dyn(object.spec.services.templates)[name].spec)) ||
+      authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
+    reason: Forbidden
+    message: >-
+      the spec of a Service's template can claim node ports and external addresses, so it needs the right to create Services in this
+      namespace
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: orion-operator-authors
   labels:
+    app.kubernetes.io/instance: orion
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   policyName: orion-operator-authors

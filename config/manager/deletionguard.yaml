@@ -5,8 +5,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: orion-operator-deletion
   labels:
+    app.kubernetes.io/instance: orion
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   failurePolicy: Ignore
@@ -32,8 +32,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: orion-operator-deletion
   labels:
+    app.kubernetes.io/instance: orion
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   policyName: orion-operator-deletion

@@ -5,8 +5,8 @@ metadata:
   name: orion-operator
   namespace: "orion-system"
   labels:
+    app.kubernetes.io/instance: orion
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   replicas: 2
@@ -40,9 +40,10 @@ spec:
             memory: 64Mi
         securityContext:
           allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
           capabilities:
-            drop: [ALL]
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
         env:
         - name: ORION_IMAGE
           value: "orion:0.2.0"

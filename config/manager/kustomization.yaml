@@ -4,4 +4,5 @@ resources:
 - poddisruptionbudget.yaml
 - networkpolicy.yaml
 - deletionguard.yaml
+- protectionguard.yaml
 - authorguard.yaml

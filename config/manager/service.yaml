@@ -5,8 +5,8 @@ metadata:
   name: orion-operator
   namespace: "orion-system"
   labels:
+    app.kubernetes.io/instance: orion
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 spec:
   selector:
@@ -17,3 +17,4 @@ spec:
     port: 8080
     targetPort: http
     protocol: TCP
+    appProtocol: http

@@ -6,8 +6,8 @@ kind: ClusterRole
 metadata:
   name: orion-operator
   labels:
+    app.kubernetes.io/instance: orion
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 rules:
 - apiGroups: [orion-db.dev]
@@ -82,8 +82,8 @@ kind: ClusterRoleBinding
 metadata:
   name: orion-operator
   labels:
+    app.kubernetes.io/instance: orion
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -101,8 +101,8 @@ metadata:
   name: orion-operator
   namespace: "orion-system"
   labels:
+    app.kubernetes.io/instance: orion
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -115,8 +115,8 @@ metadata:
   name: orion-operator
   namespace: "orion-system"
   labels:
+    app.kubernetes.io/instance: orion
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion
 roleRef:
   apiGroup: rbac.authorization.k8s.io

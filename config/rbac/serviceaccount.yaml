@@ -5,6 +5,6 @@ metadata:
   name: orion-operator
   namespace: "orion-system"
   labels:
+    app.kubernetes.io/instance: orion
     app.kubernetes.io/name: orion-operator
-    app.kubernetes.io/instance: "orion"
     app.kubernetes.io/part-of: orion

@@ -15,14 +15,39 @@ app.kubernetes.io/name: orion-operator
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
-{{- define "orion.labels" -}}
-{{ include "orion.selector" . }}
-app.kubernetes.io/part-of: orion
+{{/* The chart's labels, then an object's, then commonLabels, in order of precedence. Takes a list of the root
+context and the object's labels. */}}
+{{- define "orion.labelsWith" -}}
+{{- $own := include "orion.selector" (first .) | fromYaml -}}
+{{- merge $own (dict "app.kubernetes.io/part-of" "orion") (last . | default dict) ((first .).Values.commonLabels | default dict) | toYaml -}}
 {{- end -}}
 
-{{/* The chart's labels and the user's. Takes a list of the root context and the user's labels. */}}
-{{- define "orion.labelsWith" -}}
-{{- merge (include "orion.labels" (first .) | fromYaml) (last . | default dict) | toYaml -}}
+{{/* The labels and annotations of an object. Takes a list of the root context, the object's labels and its
+annotations. */}}
+{{- define "orion.metadataWith" -}}
+labels:
+  {{- include "orion.labelsWith" (initial .) | nindent 2 }}
+{{- with merge (dict) (last . | default dict) ((first .).Values.commonAnnotations | default dict) }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{- define "orion.metadata" -}}
+{{- include "orion.metadataWith" (list . nil nil) -}}
+{{- end -}}
+
+{{/* Hooks lack the selector's labels, so that the operator's Service does not lead to their pods. */}}
+{{- define "orion.hookLabels" -}}
+{{- merge (dict "app.kubernetes.io/part-of" "orion") (.Values.commonLabels | default dict) | toYaml -}}
+{{- end -}}
+
+{{/* The labels and annotations of a hook. Takes a list of the root context and the hook's annotations. */}}
+{{- define "orion.hookMetadata" -}}
+labels:
+  {{- include "orion.hookLabels" (first .) | nindent 2 }}
+annotations:
+  {{- merge (dict) (last .) ((first .).Values.commonAnnotations | default dict) | toYaml | nindent 2 }}
 {{- end -}}
 
 {{/* The start of both image names. */}}
@@ -33,10 +58,9 @@ app.kubernetes.io/part-of: orion
 {{/* In the spec of each pod that runs the operator's image. It names no user: the image has one, and OpenShift assigns another. */}}
 {{- define "orion.pod" -}}
 securityContext:
-  runAsNonRoot: true
-  seccompProfile:
-    type: RuntimeDefault
-{{- range $key := list "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" }}
+  {{- $restricted := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+  {{- mergeOverwrite $restricted (.Values.podSecurityContext | default dict) | toYaml | nindent 2 }}
+{{- range $key := list "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" "dnsConfig" }}
 {{- with get $.Values $key }}
 {{ toYaml (dict $key .) }}
 {{- end }}
@@ -60,10 +84,8 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 resources:
   {{- toYaml .Values.resources | nindent 2 }}
 securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities:
-    drop: [ALL]
+  {{- $restricted := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+  {{- mergeOverwrite $restricted (.Values.securityContext | default dict) | toYaml | nindent 2 }}
 {{- end -}}
 
 {{/* Limits a policy binding to the namespaces that the operator watches. */}}

@@ -6,8 +6,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: {{ include "orion.name" . }}-authors
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
+  {{- include "orion.metadata" . | nindent 2 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -35,13 +34,29 @@ spec:
     message: >-
       with a ClusterIssuer a group's pods get a certificate that other groups of that issuer trust, so it needs the right to create
       Certificates in this namespace
+  # The scope of an external issuer is unknown, so it counts as cluster-wide.
+  - expression: >-
+      (object.spec.?tls.?clientCertificate.?issuerRef.?kind.orValue('Issuer') == 'Issuer' &&
+      object.spec.?tls.?clientCertificate.?issuerRef.?group.orValue('cert-manager.io') == 'cert-manager.io') ||
+      authorizer.group('cert-manager.io').resource('certificates').namespace(request.namespace).check('create').allowed()
+    reason: Forbidden
+    message: >-
+      tls.clientCertificate with a ClusterIssuer or an external issuer gives a group's pods a certificate for any name, so it needs
+      the right to create Certificates in this namespace
+  - expression: >-
+      !object.spec.?services.?templates.hasValue() ||
+      dyn(object.spec.services.templates).all(name, !has(dyn(object.spec.services.templates)[name].spec)) ||
+      authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
+    reason: Forbidden
+    message: >-
+      the spec of a Service's template can claim node ports and external addresses, so it needs the right to create Services in this
+      namespace
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: {{ include "orion.name" . }}-authors
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
+  {{- include "orion.metadata" . | nindent 2 }}
 spec:
   policyName: {{ include "orion.name" . }}-authors
   validationActions: [Deny]

@@ -12,15 +12,13 @@ kind: ServiceAccount
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
-  annotations:
-    {{- merge (dict "helm.sh/hook-weight" "-2") $hook | toYaml | nindent 4 }}
+  {{- include "orion.hookMetadata" (list . (merge (dict "helm.sh/hook-weight" "-2") $hook)) | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $name }}
-  annotations:
-    {{- merge (dict "helm.sh/hook-weight" "-2") $hook | toYaml | nindent 4 }}
+  {{- include "orion.hookMetadata" (list . (merge (dict "helm.sh/hook-weight" "-2") $hook)) | nindent 2 }}
 rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
@@ -32,8 +30,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: {{ $name }}
-  annotations:
-    {{- merge (dict "helm.sh/hook-weight" "-2") $hook | toYaml | nindent 4 }}
+  {{- include "orion.hookMetadata" (list . (merge (dict "helm.sh/hook-weight" "-2") $hook)) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -48,15 +45,14 @@ kind: Job
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
-  annotations:
-    {{- merge (dict "helm.sh/hook-weight" "-1") $hook | toYaml | nindent 4 }}
+  {{- include "orion.hookMetadata" (list . (merge (dict "helm.sh/hook-weight" "-1") $hook)) | nindent 2 }}
 spec:
   backoffLimit: 3
   activeDeadlineSeconds: 240
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: orion
+        {{- include "orion.hookLabels" . | nindent 8 }}
     spec:
       restartPolicy: OnFailure
       serviceAccountName: {{ $name }}

@@ -3,8 +3,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: {{ include "orion.name" . }}-deletion
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
+  {{- include "orion.metadata" . | nindent 2 }}
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -28,8 +27,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: {{ include "orion.name" . }}-deletion
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
+  {{- include "orion.metadata" . | nindent 2 }}
 spec:
   policyName: {{ include "orion.name" . }}-deletion
   validationActions: [Deny]

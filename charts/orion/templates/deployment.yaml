@@ -3,8 +3,7 @@ kind: Deployment
 metadata:
   name: {{ include "orion.name" . }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
+  {{- include "orion.metadata" . | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
   selector:
@@ -13,7 +12,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- merge (include "orion.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+        {{- include "orion.labelsWith" (list . .Values.podLabels) | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
@@ -24,7 +23,7 @@ spec:
       {{- include "orion.pod" . | nindent 6 }}
       containers:
       - name: operator
-        args: [run]
+        args: [run{{ range .Values.extraArgs }}, {{ quote . }}{{ end }}]
         {{- include "orion.container" . | nindent 8 }}
         env:
         - name: ORION_IMAGE
@@ -49,6 +48,17 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.namespace
+        {{- with .Values.extraEnv }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- with .Values.extraEnvFrom }}
+        envFrom:
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- with .Values.extraVolumeMounts }}
+        volumeMounts:
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         ports:
         - name: http
           containerPort: 8080
@@ -65,6 +75,14 @@ spec:
             port: http
           periodSeconds: 2
           failureThreshold: 3
+      {{- with .Values.extraVolumes }}
+      volumes:
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
       affinity:
         {{- if .Values.affinity }}
         {{- toYaml .Values.affinity | nindent 8 }}

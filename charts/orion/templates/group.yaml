@@ -7,12 +7,9 @@ kind: ReplicationGroup
 metadata:
   name: {{ .Values.group.name | quote }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
-  annotations:
-    # The group outlives the release, because it holds databases and cannot be deleted without the operator.
-    helm.sh/resource-policy: keep
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+  # The group outlives the release, because it holds databases and cannot be deleted without the operator.
+  {{- $keep := dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false" }}
+  {{- include "orion.metadataWith" (list . nil $keep) | nindent 2 }}
 spec:
   {{- toYaml .Values.group.spec | nindent 2 }}
 {{- end }}

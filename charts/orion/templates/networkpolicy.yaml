@@ -4,8 +4,7 @@ kind: NetworkPolicy
 metadata:
   name: {{ include "orion.name" . }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
+  {{- include "orion.metadata" . | nindent 2 }}
 spec:
   podSelector:
     matchLabels:

@@ -23,8 +23,7 @@ kind: PrometheusRule
 metadata:
   name: {{ include "orion.name" . }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "orion.labelsWith" (list . $values.labels) | nindent 4 }}
+  {{- include "orion.metadataWith" (list . $values.labels nil) | nindent 2 }}
 spec:
   {{- toYaml $file | nindent 2 }}
 {{- end }}

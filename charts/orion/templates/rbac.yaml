@@ -1,11 +1,11 @@
+{{- if ne (.Values.rbac | default dict).create false }}
 # The minimal permissions of the operator. The end-to-end tests run with them, and fail if a request is
 # denied.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ include "orion.name" . }}
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
+  {{- include "orion.metadata" . | nindent 2 }}
 rules:
 {{- if .Values.namespaces }}
 - apiGroups: [""]
@@ -37,8 +37,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: {{ include "orion.name" . }}
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
+  {{- include "orion.metadata" . | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -54,8 +53,7 @@ kind: Role
 metadata:
   name: {{ include "orion.name" . }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
+  {{- include "orion.metadata" . | nindent 2 }}
 rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -66,8 +64,7 @@ kind: RoleBinding
 metadata:
   name: {{ include "orion.name" . }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
+  {{- include "orion.metadata" . | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -83,8 +80,7 @@ kind: Role
 metadata:
   name: {{ include "orion.name" $ }}-groups
   namespace: {{ . | quote }}
-  labels:
-    {{- include "orion.labels" $ | nindent 4 }}
+  {{- include "orion.metadata" $ | nindent 2 }}
 rules:
 {{ include "orion.rules" $ }}
 ---
@@ -93,8 +89,7 @@ kind: RoleBinding
 metadata:
   name: {{ include "orion.name" $ }}-groups
   namespace: {{ . | quote }}
-  labels:
-    {{- include "orion.labels" $ | nindent 4 }}
+  {{- include "orion.metadata" $ | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -103,4 +98,5 @@ subjects:
 - kind: ServiceAccount
   name: {{ include "orion.account" $ }}
   namespace: {{ $.Release.Namespace | quote }}
+{{- end }}
 {{- end }}

@@ -3,8 +3,7 @@ kind: Service
 metadata:
   name: {{ include "orion.name" . }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
+  {{- include "orion.metadata" . | nindent 2 }}
 spec:
   selector:
     {{- include "orion.selector" . | nindent 4 }}
@@ -13,3 +12,4 @@ spec:
     port: 8080
     targetPort: http
     protocol: TCP
+    appProtocol: http

@@ -1,11 +1,8 @@
+{{- if ne .Values.serviceAccount.create false }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ include "orion.account" . }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "orion.labels" . | nindent 4 }}
-  {{- with .Values.serviceAccount.annotations }}
-  annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "orion.metadataWith" (list . nil .Values.serviceAccount.annotations) | nindent 2 }}
+{{- end }}

@@ -4,8 +4,7 @@ kind: ServiceMonitor
 metadata:
   name: {{ include "orion.name" . }}
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "orion.labelsWith" (list . .Values.serviceMonitor.labels) | nindent 4 }}
+  {{- include "orion.metadataWith" (list . .Values.serviceMonitor.labels nil) | nindent 2 }}
 spec:
   selector:
     matchLabels:

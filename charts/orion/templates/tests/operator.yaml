@@ -4,11 +4,8 @@ kind: Pod
 metadata:
   name: {{ include "orion.name" . }}-test
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    app.kubernetes.io/part-of: orion
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+  {{- include "orion.hookMetadata" (list . $hook) | nindent 2 }}
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
