@@ -24,6 +24,9 @@ pub(super) struct Options {
     /// configuration.
     #[arg(long)]
     listen: Option<String>,
+    /// Check the configuration and the keys and certificates that it names, and exit.
+    #[arg(long)]
+    check: bool,
 }
 
 /// Runs the server until it receives a signal or fails.
@@ -33,6 +36,11 @@ pub(super) fn run(options: Options) -> anyhow::Result<()> {
         listen: options.listen,
     };
     let config = Config::load(options.config.as_deref(), overrides)?;
+    if options.check {
+        log_filter(&config.log)?;
+        eprintln!("The configuration is valid.");
+        return Ok(());
+    }
     serve(config, move || Config::load_live(options.config.as_deref()))
 }
 
@@ -60,11 +68,14 @@ fn small_pages() {
     }
 }
 
+fn log_filter(log: &Log) -> anyhow::Result<EnvFilter> {
+    EnvFilter::try_new(&log.filter).with_context(|| format!("log.filter {:?}", log.filter))
+}
+
 /// Installs the global logger, which writes to standard error.
 pub(super) fn init_log(log: &Log) -> anyhow::Result<()> {
-    let filter = EnvFilter::try_new(&log.filter).with_context(|| format!("log.filter {:?}", log.filter))?;
     let lines = tracing_subscriber::fmt()
-        .with_env_filter(filter)
+        .with_env_filter(log_filter(log)?)
         .with_writer(std::io::stderr);
     match log.format {
         LogFormat::Text if std::io::stderr().is_terminal() => lines.init(),

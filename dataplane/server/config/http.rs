@@ -4,7 +4,7 @@ use super::raw::{at_least, http_url, time, written};
 use super::{Error, defaults};
 use orion_http::http::HttpSettings;
 use orion_listener::connections;
-use orion_listener::{Certificate, Pace};
+use orion_listener::{Certificate, CertificateError, Pace};
 use serde::Deserialize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -74,6 +74,30 @@ pub(super) struct RawHttp {
 struct RawTls {
     certificate: PathBuf,
     key: PathBuf,
+    #[serde(default)]
+    optional: bool,
+    public: Option<RawPublic>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RawPublic {
+    certificate: PathBuf,
+    key: PathBuf,
+}
+
+impl RawTls {
+    fn read(&self) -> Result<Certificate, CertificateError> {
+        let mut certificate = Certificate::read(&self.certificate, &self.key)?;
+        if let Some(public) = &self.public {
+            certificate = certificate.with_public(&public.certificate, &public.key)?;
+        }
+        Ok(if self.optional {
+            certificate.optional()
+        } else {
+            certificate
+        })
+    }
 }
 
 impl RawHttp {
@@ -85,7 +109,7 @@ impl RawHttp {
                  plain HTTP";
             return Err(Error::value("http.tls", message));
         }
-        let read = tls.map(|tls| Certificate::read(&tls.certificate, &tls.key));
+        let read = tls.map(RawTls::read);
         read.transpose()
             .map_err(|error| Error::value("http.tls", orion_core::error_chain::text(&error)))
     }

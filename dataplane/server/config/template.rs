@@ -183,9 +183,13 @@ limits:
 http:
   # Serve HTTPS instead of HTTP. Both files are PEM, and are reloaded while the node runs.
   # The certificate file also holds the intermediate certificates.
+  # `public` is a second certificate, for clients that ask for a name which only it covers.
+  # With `optional`, each port also accepts plain connections, while clients change over to TLS.
   # tls:
   #   certificate: /etc/orion/tls.crt
   #   key: /etc/orion/tls.key
+  #   public: {{certificate: /etc/orion/public.crt, key: /etc/orion/public.key}}
+  #   optional: false
 
   # The URL at which clients reach this particular node. Clients then send the requests of a stream
   # directly to it. Without this key, other nodes forward them.

@@ -227,11 +227,18 @@ impl Server {
         let fleet = fleet.map(|settings| Arc::new(Fleet::new(&node, settings, config.url_of(address))));
         let http = routes::shared_state(&node, &config, fleet.as_deref(), most, &tasks);
         let auth = http.auth.clone();
-        let clients = match config.certificate {
-            Some(_) => ClientTransport::Tls,
-            None => ClientTransport::Plain,
+        let clients = match &config.certificate {
+            Some(certificate) if !certificate.is_optional() => ClientTransport::Tls,
+            _ => ClientTransport::Plain,
         };
-        let placement = Placement::new(Arc::clone(&node), auth.clone(), clients, url.clone());
+        // Other groups forward to this URL, and the public one may lead back to them.
+        let own_url = config.fleet.as_ref().and_then(|fleet| fleet.url.clone());
+        let placement = Placement::new(
+            Arc::clone(&node),
+            auth.clone(),
+            clients,
+            own_url.unwrap_or_else(|| url.clone()),
+        );
         if let Some(fleet) = &fleet {
             placement.join(Arc::clone(fleet));
         }
@@ -388,8 +395,12 @@ impl Server {
                 "  auth          token required; create one with `orion token create --admin` and set ORION_AUTH_TOKEN"
             );
         }
+        let database = match self.config.default_database {
+            Some(_) => url.to_string(),
+            None => format!("{url}/<database>"),
+        };
         println!("Connect:");
-        println!("  orion cli {url}");
+        println!("  orion cli {database}");
         let (token, header) = match self.config.auth {
             Auth::Enabled(_) => (
                 ", authToken: \"…\"",
@@ -399,7 +410,7 @@ impl Server {
         };
         println!("  createClient({{ url: \"{url}/<database>/\"{token} }})   // @libsql/client");
         println!(
-            "  curl{header} {url}/v2/pipeline -d '{{\"requests\":[{{\"type\":\"execute\",\"stmt\":{{\"sql\":\"SELECT 1\"}}}},{{\"type\":\"close\"}}]}}'"
+            "  curl{header} {database}/v2/pipeline -d '{{\"requests\":[{{\"type\":\"execute\",\"stmt\":{{\"sql\":\"SELECT 1\"}}}},{{\"type\":\"close\"}}]}}'"
         );
     }
 

@@ -2,7 +2,7 @@
 //! `tests/mysql` runs the real clients, and compares the dialect with a real MySQL.
 
 #[path = "../support/mysql.rs"]
-mod client;
+pub mod client;
 
 use crate::port::free_port;
 use crate::running::{Running, config};

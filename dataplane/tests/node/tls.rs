@@ -154,3 +154,99 @@ async fn a_server_with_a_certificate_speaks_https_and_nothing_else() {
     );
     running.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn optional_tls_serves_both_kinds_of_clients_and_the_public_certificate_by_name() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (private, public) = (Authority::new(), Authority::new());
+    write(dir.path(), "peer", None, Some(&private.certify("main.svc", 3000)));
+    write(
+        dir.path(),
+        "web",
+        None,
+        Some(&public.certify("db.example.com", 3000)),
+    );
+    let files = |name: &str| {
+        let start = dir.path().join(name).display().to_string();
+        format!("certificate: {start}-certificate.pem, key: {start}-key.pem")
+    };
+    let [redis, postgres, mysql] = [(); 3].map(|()| crate::port::free_port([127, 0, 0, 1].into()));
+    let more = format!(
+        "http: {{tls: {{{}, optional: true, public: {{{}}}}}}}\nredis: {{listen: '127.0.0.1:{redis}'}}\n\
+         postgres: {{listen: '127.0.0.1:{postgres}'}}\nmysql: {{listen: '127.0.0.1:{mysql}'}}\n",
+        files("peer"),
+        files("web")
+    );
+    let mut config = config(dir.path(), &more);
+    config.default_database = "app".parse().ok();
+    let running = Running::start(config).await.expect("starts");
+    let plain = running.client.root().to_owned();
+    assert_eq!(
+        running
+            .client
+            .all_databases(false)
+            .await
+            .expect("in the clear")
+            .len(),
+        1
+    );
+    for (authority, name, works) in [
+        (&private, "main.svc", true),
+        (&public, "db.example.com", true),
+        (&public, "main.svc", false),
+    ] {
+        let mut roots = tokio_rustls::rustls::RootCertStore::empty();
+        roots.add(authority.der()).expect("a certificate");
+        let config = tokio_rustls::rustls::ClientConfig::builder_with_provider(Arc::new(
+            aws_lc_rs::default_provider(),
+        ));
+        let config = config
+            .with_safe_default_protocol_versions()
+            .expect("versions")
+            .with_root_certificates(roots);
+        let connector = tokio_rustls::TlsConnector::from(Arc::new(config.with_no_client_auth()));
+        for address in [plain.replace("http://", ""), format!("127.0.0.1:{redis}")] {
+            let stream = TcpStream::connect(&address).await.expect("connected");
+            let secured = connector.connect(name.try_into().expect("a name"), stream).await;
+            assert_eq!(secured.is_ok(), works, "{name} at {address}");
+        }
+    }
+    assert_eq!(
+        crate::redis::resp::Redis::connect(redis).await.run("PING").await,
+        "PONG"
+    );
+    crate::postgres::client::Postgres::connect(postgres, "app")
+        .await
+        .run("SELECT 1")
+        .await;
+    crate::mysql::client::Mysql::log_in(mysql, "app", "")
+        .await
+        .expect("in the clear");
+    running.stop().await;
+}
+
+#[tokio::test]
+async fn a_check_names_the_fault_of_a_configuration_and_starts_nothing() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (file, data) = (dir.path().join("orion.yaml"), dir.path().join("data"));
+    for (text, fault) in [
+        ("log: {filter: debug}", None),
+        ("lgo: {}", Some("lgo")),
+        ("log: {filter: 'a=b=c'}", Some("log.filter")),
+        (
+            "http: {tls: {certificate: /no/such.crt, key: /no/such.key}}",
+            Some("/no/such.crt"),
+        ),
+    ] {
+        std::fs::write(&file, format!("data_dir: {}\n{text}\n", data.display())).expect("written");
+        let mut command = Command::new(env!("CARGO_BIN_EXE_orion"));
+        command.args(["server", "--check", "--config"]).arg(&file);
+        let output = output_of(command).await;
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.success(), fault.is_none(), "{text}: {said}");
+        assert!(
+            said.contains(fault.unwrap_or("valid")) && !data.exists(),
+            "{text}: {said}"
+        );
+    }
+}

@@ -33,7 +33,7 @@ impl Drop for Running {
 }
 
 pub(crate) async fn serve(mut socket: Socket, route: Route) {
-    if socket.start_tls(Some(b"h2")).await.is_err() {
+    if socket.accept_tls(Some(b"h2")).await.is_err() {
         return;
     }
     let (io, presence) = socket.into_transport();

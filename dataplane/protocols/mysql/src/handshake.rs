@@ -105,9 +105,13 @@ impl Hello {
 }
 
 pub(crate) async fn greet(wire: &mut Wire, server: &Server) -> Result<(Handshake, Hello), Error> {
-    let (id, has_tls) = (server.registry.new_process_id(), wire.socket.needs_tls());
+    let id = server.registry.new_process_id();
     let nonce = [(); 20].map(|()| rand::random_range(b'a'..=b'z'));
-    let offered = if has_tls { CAPABILITIES | SSL } else { CAPABILITIES };
+    let offered = if wire.socket.offers_tls() {
+        CAPABILITIES | SSL
+    } else {
+        CAPABILITIES
+    };
     let mut greeting = [
         &[10],
         VERSION.as_bytes(),
@@ -134,12 +138,12 @@ pub(crate) async fn greet(wire: &mut Wire, server: &Server) -> Result<(Handshake
         .concat(),
     );
     let mut message = wire.receive().await?;
+    let has_tls = wire.socket.offers_tls() && message.clone().integer(4)? as u32 & SSL != 0;
+    if !has_tls && wire.socket.needs_tls() {
+        let advice = "this server requires TLS, because the password is a token; turn it on in the client";
+        return Err(Error::new(own::INSECURE_TRANSPORT, advice));
+    }
     if has_tls {
-        if message.integer(4)? as u32 & SSL == 0 {
-            let advice =
-                "this server requires TLS, because the password is a token; turn it on in the client";
-            return Err(Error::new(own::INSECURE_TRANSPORT, advice));
-        }
         wire.socket.start_tls(None).await?;
         message = wire.receive().await?;
     }

@@ -139,6 +139,7 @@ impl Wire {
 }
 
 /// The rest of a message that is being read.
+#[derive(Clone)]
 pub(crate) struct Fields(pub Bytes);
 
 impl Fields {

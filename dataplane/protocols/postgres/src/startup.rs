@@ -32,7 +32,7 @@ pub(crate) async fn negotiate(wire: &mut Wire, registry: &Registry) -> Result<Op
     // A client may ask for each of the two kinds of encryption.
     for _ in 0..2 {
         match wire.receive().await? {
-            Received::SslNegotiation(Encryption::PostgresSsl(_)) if wire.socket.needs_tls() => {
+            Received::SslNegotiation(Encryption::PostgresSsl(_)) if wire.socket.offers_tls() => {
                 wire.put(&SslResponse::Accept)?;
                 wire.flush().await?;
                 wire.socket.start_tls(ALPN).await?;

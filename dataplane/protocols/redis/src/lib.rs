@@ -74,7 +74,7 @@ impl Protocol for Server {
 
     fn serve(self: Arc<Self>, mut socket: Socket) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            if socket.start_tls(None).await.is_ok() {
+            if socket.accept_tls(None).await.is_ok() {
                 Connection::new(self, socket).serve().await;
             }
         })
@@ -82,7 +82,7 @@ impl Protocol for Server {
 
     fn refuse(self: Arc<Self>, mut socket: Socket, message: String) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            if socket.start_tls(None).await.is_ok() {
+            if socket.accept_tls(None).await.is_ok() {
                 let error = Error::new(format!("max number of clients reached: {message}"));
                 Connection::new(self, socket).close(error.into()).await;
             }

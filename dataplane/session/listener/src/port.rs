@@ -30,7 +30,7 @@ pub trait Protocol: Send + Sync + 'static {
 pub struct Port {
     /// The limits on what a client sends.
     pub messages: MessageLimits,
-    /// With a certificate, a protocol must start TLS before it reads a token.
+    /// With a certificate that is not optional, a protocol must start TLS before it reads a token.
     pub certificate: Option<Certificate>,
     /// The table of all client connections.
     pub connections: Arc<Connections>,

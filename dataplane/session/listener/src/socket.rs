@@ -115,8 +115,34 @@ impl Socket {
     }
 
     /// Whether the server has a certificate, and TLS has not started yet.
-    pub fn needs_tls(&self) -> bool {
+    pub fn offers_tls(&self) -> bool {
         self.certificate.is_some()
+    }
+
+    /// Whether the client must still start TLS.
+    pub fn needs_tls(&self) -> bool {
+        self.certificate
+            .as_ref()
+            .is_some_and(|certificate| !certificate.is_optional())
+    }
+
+    /// Like [`Socket::start_tls`], for a protocol whose clients begin with the handshake if they use TLS.
+    pub async fn accept_tls(&mut self, alpn: Option<&[u8]>) -> Result<(), Ended> {
+        if self.offers_tls() && !self.needs_tls() {
+            self.fill().await?;
+            if self.input.first() != Some(&crate::https::HANDSHAKE) {
+                self.certificate = None;
+                self.unread();
+            }
+        }
+        self.start_tls(alpn).await
+    }
+
+    /// Puts the input back, so that the next read returns it again.
+    fn unread(&mut self) {
+        let (input, output) = tokio::io::split(std::mem::replace(&mut self.io, Box::new(tokio::io::empty())));
+        let unread = std::io::Cursor::new(self.input.split());
+        self.io = Box::new(tokio::io::join(unread.chain(input), output));
     }
 
     /// Runs the TLS handshake if the server has a certificate. Unread input counts as the start of the
@@ -126,11 +152,9 @@ impl Socket {
             return Ok(());
         };
         self.presence.show(Activity::Opening);
-        let (input, output) = tokio::io::split(std::mem::replace(&mut self.io, Box::new(tokio::io::empty())));
-        let unread = std::io::Cursor::new(self.input.split());
-        let accepted = certificate
-            .acceptor(alpn)
-            .accept(tokio::io::join(unread.chain(input), output));
+        self.unread();
+        let plain = std::mem::replace(&mut self.io, Box::new(tokio::io::empty()));
+        let accepted = certificate.acceptor(alpn).accept(plain);
         self.io = Box::new(accepted.await.map_err(|_| Ended::Closed)?);
         Ok(())
     }

@@ -6,7 +6,7 @@ mod differential;
 mod input;
 mod messages;
 #[path = "../../support/resp.rs"]
-mod resp;
+pub mod resp;
 mod scripts;
 mod streams;
 mod tables;
