@@ -51,6 +51,29 @@ spec:
                 x-kubernetes-validations:
                 - message: "adopt: must be the id of a database (see orion db list), or Existing"
                   rule: "self == 'Existing' || self.matches('^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$')"
+              allowedNamespaces:
+                description: |-
+                  The namespaces whose Databases may start as a branch of this one, or use it as their template. They
+                  can read all of its data and its past. By default only its own namespace may.
+                properties:
+                  from:
+                    default: Same
+                    description: "Which namespaces are admitted: Same, Selector or All."
+                    enum:
+                    - Same
+                    - Selector
+                    - All
+                    type: string
+                  matchLabels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                    description: |-
+                      With `from: Selector`: the labels that a namespace must have. If empty, no other namespace is
+                      admitted.
+                    maxProperties: 64
+                    type: object
+                type: object
               block:
                 description: Blocks the database's clients until this field is removed.
                 properties:
@@ -170,6 +193,30 @@ spec:
                 required:
                 - name
                 type: object
+              inheritedMetadata:
+                description: Labels and annotations for the database's Secrets and Services.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Annotations.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: the prefix orion-db.dev/ is reserved for the operator
+                      rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                    description: Labels. The operator's own take precedence.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: the prefix orion-db.dev/ is reserved for the operator
+                      rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                type: object
               labels:
                 additionalProperties:
                   maxLength: 128
@@ -282,7 +329,7 @@ spec:
                     type: boolean
                   id:
                     description: |-
-                      Identifies the request. A new value triggers another restore. A request that the object has before it
+                      Identifies the request. A value that the object has never had triggers another restore. A request that the object has before it
                       has its database is not carried out.
                     maxLength: 36
                     minLength: 1
@@ -308,10 +355,15 @@ spec:
                 description: The initial contents. Omit it for an empty database.
                 properties:
                   branchOf:
-                    description: A branch of another Database of this namespace, in the same object-store root.
+                    description: A branch of another Database in the same object-store root.
                     properties:
                       database:
-                        description: The name of a Database object in this namespace.
+                        description: The name of a Database object.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      namespace:
+                        description: "The namespace of that Database, whose `allowedNamespaces` must admit this one. Defaults to this object's."
                         maxLength: 63
                         minLength: 1
                         type: string
@@ -406,10 +458,28 @@ spec:
                       rule: "[has(self.url), has(self.secret), has(self.configMap)].filter(x, x).size() == 1"
                     - message: "sqlDump: an http:// URL requires sha256; set it, or use https://"
                       rule: "!has(self.url) || self.url.startsWith('https:') || has(self.sha256)"
+                  template:
+                    description: |-
+                      A branch of another Database that has its limits, labels and quotas, and none of its change feed's
+                      events. It must be in the same group or fleet.
+                    properties:
+                      database:
+                        description: The name of a Database object.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      namespace:
+                        description: "The namespace of that Database, whose `allowedNamespaces` must admit this one. Defaults to this object's."
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                    required:
+                    - database
+                    type: object
                 type: object
                 x-kubernetes-validations:
-                - message: "source: set exactly one of sqlDump, branchOf and restore; omit source for an empty database"
-                  rule: "[has(self.sqlDump), has(self.branchOf), has(self.restore)].filter(x, x).size() == 1"
+                - message: "source: set exactly one of sqlDump, branchOf, restore and template; omit source for an empty database"
+                  rule: "[has(self.sqlDump), has(self.branchOf), has(self.restore), has(self.template)].filter(x, x).size() == 1"
               standbys:
                 description: |-
                   Standbys in other groups, in addition to the group's `standbyGroups`. A standby in another
@@ -497,6 +567,15 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
+              ttl:
+                description: |-
+                  The time to live: the group drops the database this long after this field was set or last changed,
+                  whatever `deletionPolicy` says. This object then reports Expired.
+                maxLength: 32
+                type: string
+                x-kubernetes-validations:
+                - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
+                  rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
             type: object
             x-kubernetes-validations:
             - message: set exactly one of groupRef and fleet
@@ -506,6 +585,8 @@ spec:
             - message: "source: cannot change; to start from another source, delete the Database and create it again"
               rule: "has(self.source) == has(oldSelf.source) && (!has(self.source) || self.source == oldSelf.source)"
           status:
+            default:
+              observedGeneration: -1
             description: The observed state of a database.
             properties:
               changeFeed:
@@ -551,7 +632,7 @@ spec:
                   - status
                   - type
                   type: object
-                maxItems: 16
+                maxItems: 24
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
@@ -572,6 +653,14 @@ spec:
                 description: The name of the database in its group. A move does not change it.
                 maxLength: 128
                 type: string
+              earlierRestores:
+                description: "The ids before `handledRestore`, oldest first. None of them is carried out again."
+                items:
+                  maxLength: 36
+                  type: string
+                maxItems: 512
+                type: array
+                x-kubernetes-list-type: atomic
               earliestRestorableTime:
                 description: |-
                   The earliest time that `source.restore` and `source.branchOf` of another Database can name. It is a
@@ -586,6 +675,10 @@ spec:
                 description: The ownership epoch, which increases with each move.
                 format: int64
                 type: integer
+              expiresAt:
+                description: When the group drops the database, if that has a time to live.
+                format: date-time
+                type: string
               group:
                 description: |-
                   The group that hosts the database now. It differs from `spec.groupRef` after a PlacementMove or a
@@ -622,6 +715,13 @@ spec:
                 description: "The last `spec.restoreInPlace.id` that was carried out or refused."
                 maxLength: 36
                 type: string
+              handledTtl:
+                description: "The value of `spec.ttl` that has been applied."
+                maxLength: 32
+                type: string
+                x-kubernetes-validations:
+                - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
+                  rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               limits:
                 description: |-
                   The limits last applied from the spec. A limit that is removed from the spec is lifted, and one that
@@ -695,6 +795,7 @@ spec:
                 - name
                 type: object
               observedGeneration:
+                default: -1
                 description: "The `metadata.generation` that this status is based on."
                 format: int64
                 type: integer

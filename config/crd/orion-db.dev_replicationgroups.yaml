@@ -158,6 +158,25 @@ spec:
                     x-kubernetes-validations:
                     - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
+                  keySecret:
+                    description: |-
+                      Your own key for the operator's tokens, as `orion token keys` writes it. It outlives the group. A new
+                      key in the Secret starts a rotation, and nothing else does.
+                    properties:
+                      key:
+                        description: The key in the object's data.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - key
+                    - name
+                    type: object
                   mode:
                     default: Token
                     description: Whether requests need a token.
@@ -183,6 +202,23 @@ spec:
                       Whether the nodes sign tokens for databases on request. The operator gives them a key for that, in the
                       Secret `<group>-signer`, or in one that the fleet shares. Deleting the Secret revokes those tokens.
                     type: boolean
+                  signingKeySecret:
+                    description: "With `signTokens`: your own key for the nodes, as `orion token keys server` writes it."
+                    properties:
+                      key:
+                        description: The key in the object's data.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - key
+                    - name
+                    type: object
                   tokenLifetime:
                     description: |-
                       The lifetime of the tokens that the operator issues, at least ten minutes. By default they do not
@@ -212,6 +248,8 @@ spec:
                     x-kubernetes-list-type: map
                 type: object
                 x-kubernetes-validations:
+                - message: "auth: signingKeySecret needs another Secret than keySecret, because the nodes must not be able to sign admin tokens"
+                  rule: "!has(self.keySecret) || !has(self.signingKeySecret) || self.keySecret.name != self.signingKeySecret.name"
                 - message: "auth: mode cannot change, because nodes, operator and applications would disagree about tokens during the change; create a new group"
                   rule: "!has(self.mode) || !has(oldSelf.mode) || self.mode == oldSelf.mode"
               bootstrap:
@@ -238,15 +276,19 @@ spec:
                     default: New
                     description: |-
                       What to do if the object store already holds a group with this name. New leaves it untouched and
-                      reports it. Recover restores it.
+                      reports it. Recover restores it. RecoverOrCreate restores it only if it has stopped, and starts an empty
+                      group if there is none.
                     enum:
                     - New
                     - Recover
+                    - RecoverOrCreate
                     type: string
                 type: object
                 x-kubernetes-validations:
                 - message: "bootstrap: dropLost needs policy Recover"
                   rule: "!has(self.dropLost) || self.dropLost.size() == 0 || self.policy == 'Recover'"
+                - message: "bootstrap: force needs policy Recover"
+                  rule: "!has(self.force) || !self.force || self.policy != 'RecoverOrCreate'"
               buckets:
                 description: Settings for the CRDT buckets in the group's databases.
                 properties:
@@ -301,6 +343,15 @@ spec:
                   rule: "!has(self.pageBytes) || !isQuantity(string(self.pageBytes)) || quantity(string(self.pageBytes)).compareTo(quantity('1Mi')) >= 0"
                 - message: "cache.wakingBytes: must be at most 2Gi"
                   rule: "!has(self.wakingBytes) || !isQuantity(string(self.wakingBytes)) || quantity(string(self.wakingBytes)).compareTo(quantity('2Gi')) <= 0"
+              config:
+                description: |-
+                  Further keys of the servers' configuration file. The group's image checks them before any pod restarts.
+                  Keys that the operator sets are refused.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              deleteProtection:
+                description: Whether the deletion of this object, and that of its namespace, is refused.
+                type: boolean
               deletionPolicy:
                 default: Retain
                 description: |-
@@ -349,6 +400,22 @@ spec:
                 required:
                 - keySecret
                 type: object
+              env:
+                description: Environment variables of the nodes, as in a container.
+                items:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
+              envFrom:
+                description: Secrets and ConfigMaps with environment variables of the nodes, as in a container.
+                items:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
               failover:
                 default: {}
                 description: Standby groups, and what happens when the whole group is lost.
@@ -377,17 +444,54 @@ spec:
                       rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
                   remoteStandby:
                     description: |-
-                      A group of this namespace in another object-store root that keeps a copy of every database. Removing
-                      this field deletes the copies.
+                      A group in another object-store root that keeps a copy of every database. It is in this namespace, or
+                      at `url`. Removing this field deletes the copies.
                     properties:
+                      caBundleSecret:
+                        description: "A Secret with `ca.crt`: CA certificates to trust for `url` in addition to the system's."
+                        properties:
+                          name:
+                            description: The name of the object.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
                       name:
-                        description: The name of the object.
+                        description: The name of the group.
                         maxLength: 253
                         minLength: 1
+                        type: string
+                      tokenSecret:
+                        description: The entry of a Secret with an admin token of that group, which may write.
+                        properties:
+                          key:
+                            description: The key in the object's data.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          name:
+                            description: Name of the object.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - key
+                        - name
+                        type: object
+                      url:
+                        description: "The client URL of a group in another cluster. That group reaches this one at `publicUrl`."
+                        maxLength: 512
                         type: string
                     required:
                     - name
                     type: object
+                    x-kubernetes-validations:
+                    - message: "remoteStandby: url and tokenSecret need each other, and caBundleSecret needs both"
+                      rule: "has(self.url) == has(self.tokenSecret) && (has(self.url) || !has(self.caBundleSecret))"
+                    - message: "remoteStandby.url: must be an http:// or https:// URL without a user or a query"
+                      rule: "!has(self.url) || self.url.matches('^https?://[^ ?#@]+$')"
                   standbyGroups:
                     description: |-
                       The groups that keep a standby of every database, and that a drain moves databases to, in order of
@@ -575,6 +679,40 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              inheritedMetadata:
+                description: |-
+                  Labels and annotations for all objects of the group, including its pods. A change restarts the pods one
+                  by one.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: Annotations.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: the prefix orion-db.dev/ is reserved for the operator
+                      rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                    description: Labels. The operator's own take precedence.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: the prefix orion-db.dev/ is reserved for the operator
+                      rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                type: object
+              initContainers:
+                description: Containers that run to their end before a node starts.
+                items:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
               insights:
                 description: Query insights, which are statistics about the statements of each database.
                 properties:
@@ -975,13 +1113,19 @@ spec:
               outbound:
                 description: Settings for the requests to identity providers and to the receivers of webhooks.
                 properties:
-                  caBundle:
-                    description: CA certificates in PEM format, which the nodes trust in addition to the system's.
-                    maxLength: 65536
-                    pattern: "-----BEGIN CERTIFICATE-----"
-                    type: string
+                  caBundleSecret:
+                    description: "A Secret with `ca.crt`: CA certificates to trust in addition to the system's."
+                    properties:
+                      name:
+                        description: The name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
                 required:
-                - caBundle
+                - caBundleSecret
                 type: object
               overlay:
                 default: {}
@@ -1057,6 +1201,15 @@ spec:
                     description: "Whether to serve the Redis protocol on port 6379, and add `REDIS_URL` to the Secrets of Databases."
                     type: boolean
                 type: object
+              publicUrl:
+                description: |-
+                  The URL at which clients outside the cluster reach the group. The Platform API gives tenants its host.
+                  Defaults to the fleet's Service, or else to the group's.
+                maxLength: 512
+                type: string
+                x-kubernetes-validations:
+                - message: "publicUrl: must be an http:// or https:// URL without a user or a query"
+                  rule: "self.matches('^https?://([-_.a-zA-Z0-9]+|\\\\[[0-9a-fA-F:]+\\\\])(:[0-9]{1,5})?(/[^ ?#]*)?$')"
               schedulable:
                 default: true
                 description: Whether Databases may be created here, and whether databases may move here.
@@ -1078,6 +1231,24 @@ spec:
                       `-ro`.
                     maxProperties: 64
                     type: object
+                  ipFamilies:
+                    description: "The `ipFamilies` of all Services. In a cluster whose first family is IPv6, name it here."
+                    items:
+                      description: A version of IP.
+                      enum:
+                      - IPv4
+                      - IPv6
+                      type: string
+                    maxItems: 2
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  ipFamilyPolicy:
+                    description: How many IP families a Service has.
+                    enum:
+                    - SingleStack
+                    - PreferDualStack
+                    - RequireDualStack
+                    type: string
                   readOnly:
                     description: "The Service `<group>-ro`, which reaches the followers. By default its type is ClusterIP."
                     properties:
@@ -1114,6 +1285,180 @@ spec:
                         - LoadBalancer
                         type: string
                     type: object
+                  templates:
+                    description: Further settings for each Service. They take precedence over the fields above.
+                    properties:
+                      fleet:
+                        description: "For the Service `<fleet>-fleet`. The oldest group that has this template decides."
+                        properties:
+                          metadata:
+                            description: Labels and annotations.
+                            properties:
+                              annotations:
+                                additionalProperties:
+                                  maxLength: 4096
+                                  type: string
+                                description: Annotations.
+                                maxProperties: 64
+                                type: object
+                                x-kubernetes-validations:
+                                - message: the prefix orion-db.dev/ is reserved for the operator
+                                  rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                              labels:
+                                additionalProperties:
+                                  maxLength: 63
+                                  type: string
+                                description: Labels. The operator's own take precedence.
+                                maxProperties: 64
+                                type: object
+                                x-kubernetes-validations:
+                                - message: the prefix orion-db.dev/ is reserved for the operator
+                                  rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                            type: object
+                          spec:
+                            description: |-
+                              Fields of the Service's spec, except for its selector. A port with the name of one of Orion's adds
+                              fields to that port, such as `nodePort`. Other ports are added.
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                        type: object
+                      group:
+                        description: "For the Service `<group>`."
+                        properties:
+                          metadata:
+                            description: Labels and annotations.
+                            properties:
+                              annotations:
+                                additionalProperties:
+                                  maxLength: 4096
+                                  type: string
+                                description: Annotations.
+                                maxProperties: 64
+                                type: object
+                                x-kubernetes-validations:
+                                - message: the prefix orion-db.dev/ is reserved for the operator
+                                  rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                              labels:
+                                additionalProperties:
+                                  maxLength: 63
+                                  type: string
+                                description: Labels. The operator's own take precedence.
+                                maxProperties: 64
+                                type: object
+                                x-kubernetes-validations:
+                                - message: the prefix orion-db.dev/ is reserved for the operator
+                                  rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                            type: object
+                          spec:
+                            description: |-
+                              Fields of the Service's spec, except for its selector. A port with the name of one of Orion's adds
+                              fields to that port, such as `nodePort`. Other ports are added.
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                        type: object
+                      peers:
+                        description: "For the headless Service `<group>-peers`."
+                        properties:
+                          metadata:
+                            description: Labels and annotations.
+                            properties:
+                              annotations:
+                                additionalProperties:
+                                  maxLength: 4096
+                                  type: string
+                                description: Annotations.
+                                maxProperties: 64
+                                type: object
+                                x-kubernetes-validations:
+                                - message: the prefix orion-db.dev/ is reserved for the operator
+                                  rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                              labels:
+                                additionalProperties:
+                                  maxLength: 63
+                                  type: string
+                                description: Labels. The operator's own take precedence.
+                                maxProperties: 64
+                                type: object
+                                x-kubernetes-validations:
+                                - message: the prefix orion-db.dev/ is reserved for the operator
+                                  rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                            type: object
+                          spec:
+                            description: |-
+                              Fields of the Service's spec, except for its selector. A port with the name of one of Orion's adds
+                              fields to that port, such as `nodePort`. Other ports are added.
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                        type: object
+                      readOnly:
+                        description: "For the Service `<group>-ro`."
+                        properties:
+                          metadata:
+                            description: Labels and annotations.
+                            properties:
+                              annotations:
+                                additionalProperties:
+                                  maxLength: 4096
+                                  type: string
+                                description: Annotations.
+                                maxProperties: 64
+                                type: object
+                                x-kubernetes-validations:
+                                - message: the prefix orion-db.dev/ is reserved for the operator
+                                  rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                              labels:
+                                additionalProperties:
+                                  maxLength: 63
+                                  type: string
+                                description: Labels. The operator's own take precedence.
+                                maxProperties: 64
+                                type: object
+                                x-kubernetes-validations:
+                                - message: the prefix orion-db.dev/ is reserved for the operator
+                                  rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                            type: object
+                          spec:
+                            description: |-
+                              Fields of the Service's spec, except for its selector. A port with the name of one of Orion's adds
+                              fields to that port, such as `nodePort`. Other ports are added.
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                        type: object
+                      readWrite:
+                        description: "For the Service `<group>-rw`."
+                        properties:
+                          metadata:
+                            description: Labels and annotations.
+                            properties:
+                              annotations:
+                                additionalProperties:
+                                  maxLength: 4096
+                                  type: string
+                                description: Annotations.
+                                maxProperties: 64
+                                type: object
+                                x-kubernetes-validations:
+                                - message: the prefix orion-db.dev/ is reserved for the operator
+                                  rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                              labels:
+                                additionalProperties:
+                                  maxLength: 63
+                                  type: string
+                                description: Labels. The operator's own take precedence.
+                                maxProperties: 64
+                                type: object
+                                x-kubernetes-validations:
+                                - message: the prefix orion-db.dev/ is reserved for the operator
+                                  rule: "self.all(key, !key.startsWith('orion-db.dev/'))"
+                            type: object
+                          spec:
+                            description: |-
+                              Fields of the Service's spec, except for its selector. A port with the name of one of Orion's adds
+                              fields to that port, such as `nodePort`. Other ports are added.
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                        type: object
+                    type: object
                   type:
                     default: ClusterIP
                     description: The type of the Service that has the group's name and reaches every node.
@@ -1122,6 +1467,14 @@ spec:
                     - LoadBalancer
                     type: string
                 type: object
+              sidecars:
+                description: Containers that start before a node, run beside it and stop after it.
+                items:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
               templates:
                 description: Rules by which missing databases are created from templates. The groups of a fleet need the same.
                 items:
@@ -1164,13 +1517,64 @@ spec:
                   issuer: Operator
                 description: TLS between the nodes and for clients.
                 properties:
+                  clientCertificate:
+                    description: A separate certificate for clients that connect by a name outside the cluster.
+                    properties:
+                      dnsNames:
+                        description: "With `issuerRef`: the names that the certificate covers."
+                        items:
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        maxItems: 32
+                        minItems: 1
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      issuerRef:
+                        description: "Any cert-manager issuer. It writes the Secret `<group>-clients`."
+                        properties:
+                          group:
+                            description: The API group of the issuer. Defaults to cert-manager.io.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          kind:
+                            description: The kind of the issuer. Defaults to Issuer.
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          name:
+                            description: The name of the issuer.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      secret:
+                        description: "A Secret with `tls.crt` and `tls.key`."
+                        properties:
+                          name:
+                            description: The name of the object.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "clientCertificate: set either secret, or issuerRef and dnsNames"
+                      rule: "has(self.secret) != has(self.issuerRef) && has(self.issuerRef) == has(self.dnsNames)"
                   clients:
                     default: Disabled
                     description: |-
                       Whether client connections use TLS. Nodes present the peer certificate, which then covers the names of
-                      the group's Services. With `issuer: Secret` your certificate must cover these names too.
+                      the group's Services. With `issuer: Secret` your certificate must cover these names too. A change
+                      between Disabled and Required goes by way of Optional.
                     enum:
                     - Required
+                    - Optional
                     - Disabled
                     type: string
                   issuer:
@@ -1227,8 +1631,56 @@ spec:
                   rule: "(!has(self.peers) || !has(oldSelf.peers) || self.peers == oldSelf.peers) && (!has(self.issuer) || !has(oldSelf.issuer) || self.issuer == oldSelf.issuer) && has(self.issuerRef) == has(oldSelf.issuerRef) && (!has(self.issuerRef) || self.issuerRef == oldSelf.issuerRef)"
                 - message: "tls: clients: Required needs peers: Required, because nodes present the peer certificate to clients too"
                   rule: "!has(self.clients) || self.clients == 'Disabled' || !has(self.peers) || self.peers == 'Required'"
-                - message: "tls: clients cannot change, because that would change the URL that applications use; create a new group"
-                  rule: "!has(self.clients) || !has(oldSelf.clients) || self.clients == oldSelf.clients"
+                - message: "tls: clientCertificate needs clients: Optional or Required"
+                  rule: "!has(self.clientCertificate) || (has(self.clients) && self.clients != 'Disabled')"
+              tokens:
+                description: Tokens for admins and provisioners, each in its own Secret.
+                items:
+                  description: A token that the operator keeps in a Secret, and renews like those of Databases.
+                  properties:
+                    access:
+                      default: ReadOnly
+                      description: The access that the token grants.
+                      enum:
+                      - ReadOnly
+                      - ReadWrite
+                      type: string
+                    name:
+                      description: The name of this entry, which the audit log shows as the token's subject.
+                      maxLength: 32
+                      minLength: 1
+                      type: string
+                    prefix:
+                      description: The start of the names of the databases that a provisioner manages.
+                      maxLength: 128
+                      pattern: "^[a-z0-9][-_.a-z0-9]*$"
+                      type: string
+                    role:
+                      description: "Admin for all databases and the admin API, or Provisioner for the databases under `prefix`."
+                      enum:
+                      - Admin
+                      - Provisioner
+                      type: string
+                    secretName:
+                      description: "The name of the Secret, which gets `ORION_URL` and `ORION_AUTH_TOKEN`."
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                  required:
+                  - name
+                  - role
+                  - secretName
+                  type: object
+                  x-kubernetes-validations:
+                  - message: set prefix if and only if role is Provisioner
+                    rule: "(self.role == 'Provisioner') == has(self.prefix)"
+                  - message: "secretName: must not end in -keys, -authority, -peers, -signer or -clients, like the group's own Secrets"
+                    rule: "!self.secretName.matches('-(keys|authority|peers|signer|clients)$')"
+                maxItems: 16
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               traces:
                 description: The export of OpenTelemetry traces.
                 properties:
@@ -1290,6 +1742,22 @@ spec:
                     - Manual
                     type: string
                 type: object
+              volumeMounts:
+                description: Where the nodes' container mounts those volumes.
+                items:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
+              volumes:
+                description: Further volumes of the pods.
+                items:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
               webhooks:
                 description: Settings for the webhooks of the group's databases.
                 properties:
@@ -1310,6 +1778,12 @@ spec:
             - objectStore
             type: object
             x-kubernetes-validations:
+            - message: "tls: clients cannot be Optional in a fleet, because its groups must agree on TLS"
+              rule: "!has(self.fleet) || self.tls.clients != 'Optional'"
+            - message: "failover.remoteStandby.url: needs publicUrl, at which the standby reaches this group"
+              rule: "!has(self.failover.remoteStandby) || !has(self.failover.remoteStandby.url) || has(self.publicUrl)"
+            - message: "tokens: each token needs its own secretName"
+              rule: "!has(self.tokens) || self.tokens.all(t, self.tokens.exists_one(o, o.secretName == t.secretName))"
             - message: "failover.witness: shares a bucket with objectStore, so both would be lost together; use a third place"
               rule: "!has(self.failover.witness) || self.objectStore.url.startsWith('file:') || self.failover.witness.url.find('^[a-z0-9]+://[^/]*') != self.objectStore.url.find('^[a-z0-9]+://[^/]*') || (has(self.failover.witness.endpoint) ? self.failover.witness.endpoint.find('.*[^/]') : '') != (has(self.objectStore.endpoint) ? self.objectStore.endpoint.find('.*[^/]') : '')"
             - message: "failover.witness.workloadIdentity: must name the ServiceAccount of objectStore, because a pod has only one"
@@ -1327,12 +1801,28 @@ spec:
             - message: "mode DualCloudQuorum: needs location.cloud in every member set"
               rule: "self.mode != 'DualCloudQuorum' || self.memberSets.all(m, has(m.location) && has(m.location.cloud))"
           status:
+            default:
+              observedGeneration: -1
             description: The observed state of a group.
             properties:
               certificateExpires:
                 description: The earliest expiry of the group's certificates.
                 format: date-time
                 type: string
+              checked:
+                description: "The last `spec.config` that has passed its check. The nodes' configuration files have this one."
+                properties:
+                  config:
+                    description: "The value of `spec.config`."
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  hash:
+                    description: The hash of the pod that has run the check.
+                    maxLength: 64
+                    type: string
+                required:
+                - hash
+                type: object
               conditions:
                 description: The detailed state.
                 items:
@@ -1373,7 +1863,7 @@ spec:
                   - status
                   - type
                   type: object
-                maxItems: 16
+                maxItems: 24
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
@@ -1402,6 +1892,54 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                 type: object
+              externalStandby:
+                description: How that group is reached, if it is in another cluster.
+                properties:
+                  caBundleSecret:
+                    description: "A Secret with `ca.crt`: CA certificates to trust for `url` in addition to the system's."
+                    properties:
+                      name:
+                        description: The name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  name:
+                    description: The name of the group.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  tokenSecret:
+                    description: The entry of a Secret with an admin token of that group, which may write.
+                    properties:
+                      key:
+                        description: The key in the object's data.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - key
+                    - name
+                    type: object
+                  url:
+                    description: "The client URL of a group in another cluster. That group reaches this one at `publicUrl`."
+                    maxLength: 512
+                    type: string
+                required:
+                - name
+                type: object
+                x-kubernetes-validations:
+                - message: "remoteStandby: url and tokenSecret need each other, and caBundleSecret needs both"
+                  rule: "has(self.url) == has(self.tokenSecret) && (has(self.url) || !has(self.caBundleSecret))"
+                - message: "remoteStandby.url: must be an http:// or https:// URL without a user or a query"
+                  rule: "!has(self.url) || self.url.matches('^https?://[^ ?#@]+$')"
               fleet:
                 description: The fleet that the group has joined.
                 maxLength: 30
@@ -1515,6 +2053,7 @@ spec:
                 minimum: 0
                 type: integer
               observedGeneration:
+                default: -1
                 description: "The `metadata.generation` that this status is based on."
                 format: int64
                 type: integer
@@ -1541,6 +2080,9 @@ spec:
                 description: "The group that `failover.remoteStandby` has paired this one with, until that pairing is removed."
                 maxLength: 253
                 type: string
+              servesTls:
+                description: Whether every node accepts TLS from clients.
+                type: boolean
               stopsAfter:
                 description: When a hibernated or deleted group stops its pods, after it has turned automatic failover off.
                 format: date-time
@@ -1601,8 +2143,10 @@ spec:
           rule: "has(self.status) || self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')"
         - message: "name: must have at most 30 characters and not end in -rw, -ro or -peers, because Pod and Service names are derived from it"
           rule: "self.metadata.name.size() <= 30 && !self.metadata.name.matches('-(rw|ro|peers)$')"
-        - message: "bootstrap: cannot change once the group exists; create a new group"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.groupId) || self.spec.bootstrap == oldSelf.spec.bootstrap"
+        - message: "bootstrap: cannot change once the group exists, except to RecoverOrCreate and from there to New; create a new group"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.groupId) || self.spec.bootstrap == oldSelf.spec.bootstrap || 'RecoverOrCreate' in [self.spec.bootstrap.policy, oldSelf.spec.bootstrap.policy] && self.spec.bootstrap.policy != 'Recover'"
+        - message: "tls: clients cannot change in one step, because applications would lose their URL; set Optional first, and wait until the group is Ready"
+          rule: "self.spec.tls.clients == oldSelf.spec.tls.clients || self.spec.tls.clients == 'Optional' || (oldSelf.spec.tls.clients == 'Optional' && (self.spec.tls.clients == 'Disabled' || (has(oldSelf.status) && has(oldSelf.status.servesTls))))"
         - message: "fleet: a group cannot leave its fleet, because other groups send it their requests; drain and delete it"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.fleet) || (has(self.spec.fleet) && self.spec.fleet.name == oldSelf.status.fleet)"
     served: true

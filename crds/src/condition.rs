@@ -3,6 +3,12 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// The object is on its way to its spec. Present only while it is true.
+pub const RECONCILING: &str = "Reconciling";
+
+/// The object cannot reach its spec without a person. Present only while it is true.
+pub const STALLED: &str = "Stalled";
+
 /// One aspect of an object's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

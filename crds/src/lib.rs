@@ -16,6 +16,7 @@ pub mod condition;
 pub mod database;
 pub mod duration;
 pub mod group;
+pub mod metadata;
 pub mod placement_move;
 pub mod quantity;
 pub mod reference;
@@ -30,3 +31,6 @@ pub use quantity::Quantity;
 
 /// API group of the kinds, and prefix of labels and annotations.
 pub const API_GROUP: &str = "orion-db.dev";
+
+/// The `status.observedGeneration` of an object that the operator has not seen yet.
+pub const NOT_OBSERVED: i64 = -1;

@@ -60,8 +60,8 @@ struct Run {
     /// The default node image, for groups that do not set spec.image.
     #[arg(long, env = "ORION_IMAGE")]
     image: String,
-    /// The address that serves /livez, /readyz and /metrics.
-    #[arg(long, env = "ORION_OPERATOR_LISTEN", default_value = "0.0.0.0:8080")]
+    /// The address that serves /livez, /readyz and /metrics. The default also accepts IPv4.
+    #[arg(long, env = "ORION_OPERATOR_LISTEN", default_value = "[::]:8080")]
     listen: SocketAddr,
     /// Comma-separated namespaces to watch. Default: all.
     #[arg(long, env = "ORION_NAMESPACES", value_delimiter = ',')]

@@ -38,7 +38,11 @@ pub const LEADER: &str = "orion-db.dev/leader";
 pub const DATABASE: &str = "orion-db.dev/database";
 /// Label of the one Service that chooses all of a group's nodes for clients.
 pub const SERVICE: &str = "orion-db.dev/service";
+/// Label of the Secrets of the tokens that a group declares.
+pub const TOKEN: &str = "orion-db.dev/token";
 
+/// Annotation of a recovery's pod that succeeds also if it leaves the group alone.
+pub const CONDITIONAL: &str = "orion-db.dev/conditional";
 /// Annotation of a StatefulSet and its pod: hash of what needs a restart.
 pub const TEMPLATE: &str = "orion-db.dev/template";
 /// Annotation of a StatefulSet: `voter` or `read_replica`, what its node asks to be when it comes first.
@@ -90,6 +94,11 @@ pub fn owner_id(controller: Option<&str>, fleet: Option<&str>) -> Option<String>
 /// The pod that recovers a group from its object store.
 pub fn recovery_pod(group: &str) -> String {
     format!("{group}-recovery")
+}
+
+/// The pod that checks a group's settings before a member restarts with them.
+pub fn check_pod(group: &str) -> String {
+    format!("{group}-check")
 }
 
 /// A member: its set and its number, which no other member of the group ever has.

@@ -15,7 +15,7 @@ use crate::probes::{Readiness, router};
 use crate::schema;
 use anyhow::{Context, Result};
 use kube::{Api, Client};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -69,9 +69,14 @@ pub struct ElectionOptions {
 /// Runs until `stop`. An error where it cannot go on, such as when the Lease is lost: then the process must
 /// end.
 pub async fn operate(client: Client, options: Options, stop: CancellationToken) -> Result<()> {
-    let listener = TcpListener::bind(options.listen)
-        .await
-        .with_context(|| format!("cannot listen on {}", options.listen))?;
+    let listener = match TcpListener::bind(options.listen).await {
+        // The kernel may have no IPv6.
+        Err(_) if options.listen.ip() == Ipv6Addr::UNSPECIFIED => {
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, options.listen.port())).await
+        }
+        bound => bound,
+    };
+    let listener = listener.with_context(|| format!("cannot listen on {}", options.listen))?;
     let address = listener.local_addr()?;
     tracing::info!(%address, version = env!("CARGO_PKG_VERSION"), "the operator has started");
     let metrics = Arc::new(Metrics::default());

@@ -143,8 +143,9 @@ spec:
                 - message: must be a duration such as 500ms, 30s, 5m or 1h30m; write a day as 24h
                   rule: "self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')"
               ttlAfterFinished:
-                default: "168h"
-                description: How long this object is kept after the move has finished.
+                description: |-
+                  Deletes this object this long after the move has finished. Do not set it in a manifest that is applied
+                  again, because the move would run again. `168h`, which earlier releases filled in, counts as unset.
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
@@ -189,6 +190,8 @@ spec:
             - message: "force and maxStaleness: allowed only with type Promote"
               rule: "self.type == 'Promote' || (!self.force && !has(self.maxStaleness))"
           status:
+            default:
+              observedGeneration: -1
             description: The progress of a move.
             properties:
               attempts:
@@ -200,7 +203,7 @@ spec:
                 format: date-time
                 type: string
               conditions:
-                description: The conditions Accepted, Fenced and Complete.
+                description: The conditions Accepted, Fenced and Complete, and Reconciling or Stalled.
                 items:
                   description: One aspect of an object's state.
                   properties:
@@ -309,6 +312,7 @@ spec:
                 format: int64
                 type: integer
               observedGeneration:
+                default: -1
                 description: "The `metadata.generation` that this status is based on."
                 format: int64
                 type: integer

@@ -16,8 +16,6 @@ spec:
   groupRef:
     name: main
     namespace: demo
-  # All previews share the group, so each needs its own name there.
-  name: appdb-pr-123
   source:
     branchOf:
       database: appdb

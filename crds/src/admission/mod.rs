@@ -81,7 +81,11 @@ impl Kind {
             .as_array()
             .into_iter()
             .flatten();
-        let schema = version["schema"]["openAPIV3Schema"].clone();
+        let mut schema = version["schema"]["openAPIV3Schema"].clone();
+        // The API server validates a new object without the default of its status.
+        if let Some(status) = schema["properties"]["status"].as_object_mut() {
+            status.remove("default");
+        }
         let mut aliases: Vec<String> = list(&names["shortNames"]);
         aliases.push(text(&names["singular"]));
         Kind {

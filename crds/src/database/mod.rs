@@ -7,12 +7,13 @@ mod status;
 
 pub use controls::{Block, BlockScope, Quotas};
 pub use migrations::{MigrationSource, MigrationSummary};
-pub use source::{BranchOf, Restore, RestoreInPlace, Source, SqlDump};
+pub use source::{BranchOf, Restore, RestoreInPlace, Source, SqlDump, Template};
 pub use status::{
     DatabaseStatus, Phase, PlacementStatus, StandbyState, StandbyStatus, reason, type_ as condition,
 };
 
-use crate::group::{DeletionPolicy, Durability};
+use crate::group::{AllowedNamespaces, DeletionPolicy, Durability};
+use crate::metadata::Metadata;
 use crate::reference::{FleetRef, GroupRef};
 use crate::schema::{Rule, rule};
 use crate::{Duration, Quantity};
@@ -128,6 +129,10 @@ pub struct DatabaseSpec {
     /// Whether the data is retained or dropped when this object is deleted.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
+    /// The time to live: the group drops the database this long after this field was set or last changed,
+    /// whatever `deletionPolicy` says. This object then reports Expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<Duration>,
     /// How long a dropped database's objects stay in the object store. Until then, `source.restore` of a
     /// new Database can bring it back.
     #[serde(default = "week")]
@@ -168,6 +173,10 @@ pub struct DatabaseSpec {
     /// The initial contents. Omit it for an empty database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
+    /// The namespaces whose Databases may start as a branch of this one, or use it as their template. They
+    /// can read all of its data and its past. By default only its own namespace may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allowed_namespaces: Option<AllowedNamespaces>,
     /// Restores the database to an earlier state, or resets it to its parent, once for each `id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_in_place: Option<RestoreInPlace>,
@@ -186,6 +195,9 @@ pub struct DatabaseSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub tokens: Vec<Token>,
+    /// Labels and annotations for the database's Secrets and Services.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited_metadata: Option<Metadata>,
 }
 
 fn week() -> Duration {

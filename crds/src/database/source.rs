@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 const RULES: [Rule; 1] = [rule(
-    "[has(self.sqlDump), has(self.branchOf), has(self.restore)].filter(x, x).size() == 1",
-    "source: set exactly one of sqlDump, branchOf and restore; omit source for an empty database",
+    "[has(self.sqlDump), has(self.branchOf), has(self.restore), has(self.template)].filter(x, x).size() == 1",
+    "source: set exactly one of sqlDump, branchOf, restore and template; omit source for an empty database",
 )];
 
 const URL_RULES: [Rule; 1] = [rule(
@@ -34,15 +34,47 @@ pub struct Source {
     /// A SQL script that initializes the database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql_dump: Option<SqlDump>,
-    /// A branch of another Database of this namespace, in the same object-store root.
+    /// A branch of another Database in the same object-store root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch_of: Option<BranchOf>,
     /// A branch of a live or dropped database in the same object-store root, by its id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Restore>,
+    /// A branch of another Database that has its limits, labels and quotas, and none of its change feed's
+    /// events. It must be in the same group or fleet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<Template>,
     /// With `branchOf` or `restore`: copies all pages, so that the database shares no object with its source.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub copy: bool,
+}
+
+impl Source {
+    /// The name and the namespace of the Database object that this source copies.
+    pub fn parent(&self) -> Option<(&str, Option<&str>)> {
+        let of_branch = self
+            .branch_of
+            .as_ref()
+            .map(|branch| (&branch.database, &branch.namespace));
+        let of_template = self
+            .template
+            .as_ref()
+            .map(|template| (&template.database, &template.namespace));
+        let (name, namespace) = of_branch.or(of_template)?;
+        Some((name, namespace.as_deref()))
+    }
+}
+
+/// The Database that a new tenant starts as.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Template {
+    /// The name of a Database object.
+    #[schemars(length(min = 1, max = 63))]
+    pub database: String,
+    /// The namespace of that Database, whose `allowedNamespaces` must admit this one. Defaults to this object's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub namespace: Option<String>,
 }
 
 const IN_PLACE_RULES: [Rule; 2] = [
@@ -61,7 +93,7 @@ const IN_PLACE_RULES: [Rule; 2] = [
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = IN_PLACE_RULES))]
 pub struct RestoreInPlace {
-    /// Identifies the request. A new value triggers another restore. A request that the object has before it
+    /// Identifies the request. A value that the object has never had triggers another restore. A request that the object has before it
     /// has its database is not carried out.
     #[schemars(length(min = 1, max = 36))]
     pub id: String,
@@ -103,9 +135,13 @@ pub struct SqlDump {
 /// A point in another database's history. Without a version or time it is the current state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BranchOf {
-    /// The name of a Database object in this namespace.
+    /// The name of a Database object.
     #[schemars(length(min = 1, max = 63))]
     pub database: String,
+    /// The namespace of that Database, whose `allowedNamespaces` must admit this one. Defaults to this object's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub namespace: Option<String>,
     /// The version to branch from. Do not set it together with `time`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<i64>,

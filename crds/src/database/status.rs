@@ -22,7 +22,7 @@ pub struct DatabaseStatus {
     pub message: Option<String>,
     /// The detailed state.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
+    #[schemars(length(max = 24), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
     /// The id of the database. It never changes and is never reused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -65,6 +65,17 @@ pub struct DatabaseStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
     pub handled_restore: Option<String>,
+    /// The ids before `handledRestore`, oldest first. None of them is carried out again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 512), inner(length(max = 36)))]
+    pub earlier_restores: Vec<String>,
+    /// The value of `spec.ttl` that has been applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handled_ttl: Option<crate::Duration>,
+    /// When the group drops the database, if that has a time to live.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub expires_at: Option<String>,
     /// The version that the last restore in place has replaced. A restore of this version undoes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_version: Option<i64>,
@@ -261,6 +272,8 @@ pub mod reason {
     pub const ROTATING_KEYS: &str = "RotatingKeys";
     /// The group's format level does not support the requested feature yet.
     pub const FORMAT_PENDING: &str = "FormatPending";
+    /// The group has dropped the database at the end of its time to live.
+    pub const EXPIRED: &str = "Expired";
     /// The database is being deleted.
     pub const DELETING: &str = "Deleting";
 }

@@ -1,6 +1,6 @@
 //! Optional features of a group's nodes. Each is off by default, and a change restarts the pods one by one.
 
-use crate::reference::KeyRef;
+use crate::reference::{KeyRef, LocalRef};
 use crate::schema::{Rule, rule, text_schema};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
@@ -48,7 +48,7 @@ pub struct Mcp {
     pub allow_writes: bool,
 }
 
-const IS_HTTP_URL: &str =
+pub(super) const IS_HTTP_URL: &str =
     r"self.matches('^https?://([-_.a-zA-Z0-9]+|\\[[0-9a-fA-F:]+\\])(:[0-9]{1,5})?(/[^ ?#]*)?$')";
 
 const ENDPOINT_RULES: [Rule; 1] = [rule(
@@ -174,9 +174,8 @@ pub struct Webhooks {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Outbound {
-    /// CA certificates in PEM format, which the nodes trust in addition to the system's.
-    #[schemars(length(max = 65536), regex(pattern = "-----BEGIN CERTIFICATE-----"))]
-    pub ca_bundle: String,
+    /// A Secret with `ca.crt`: CA certificates to trust in addition to the system's.
+    pub ca_bundle_secret: LocalRef,
 }
 
 fn peer_urls(_: &mut SchemaGenerator) -> Schema {

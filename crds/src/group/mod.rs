@@ -4,9 +4,12 @@ mod distance;
 mod features;
 mod fleet;
 mod members;
+mod services;
 mod settings;
 mod status;
 mod store;
+mod tls;
+mod tokens;
 
 pub use distance::{Durability, Timings};
 pub use features::{
@@ -15,25 +18,31 @@ pub use features::{
 };
 pub use fleet::{Fleet, Rebalance};
 pub use members::{AntiAffinity, Location, MemberSet, OnScaleDown, Pod, Resources, Role, Storage};
+pub use services::{
+    IpFamily, IpFamilyPolicy, ServiceSettings, ServiceTemplate, ServiceTemplates, ServiceType, Services,
+};
 pub use settings::{
     AllowedNamespaces, Auth, AuthMode, Automation, Bootstrap, BootstrapPolicy, Cache, Failover, From,
-    GroupLimits, Issuer, IssuerKind, IssuerRef, Log, Overlay, Peers, ServiceSettings, ServiceType, Services,
-    StandbyGroup, Tls, TlsPolicy, Update,
+    GroupLimits, Log, Overlay, Peers, RemoteStandby, StandbyGroup, Update,
 };
 pub use status::{
-    Databases, Lag, Leader, Member, MemberState, Phase, ReplicationGroupStatus, Takeover, reason,
-    type_ as condition,
+    CheckedConfig, Databases, Lag, Leader, Member, MemberState, Phase, ReplicationGroupStatus, Takeover,
+    reason, type_ as condition,
 };
 pub use store::{ObjectStore, Sse, WorkloadIdentity};
+pub use tls::{AnyIssuerRef, ClientCertificate, ClientTls, Issuer, IssuerKind, IssuerRef, Tls, TlsPolicy};
+pub use tokens::{GroupToken, TokenRole};
 
+use crate::metadata::Metadata;
 use crate::reference::LocalRef;
-use crate::schema::{Rule, rule};
+use crate::schema::{self, Rule, rule};
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// Rules over the whole object.
-pub(crate) const ROOT_RULES: [Rule; 4] = [
+pub(crate) const ROOT_RULES: [Rule; 5] = [
     // Of new objects only: one that is older than the rule could not be let go.
     rule(
         "has(self.status) || self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
@@ -44,8 +53,12 @@ pub(crate) const ROOT_RULES: [Rule; 4] = [
         "name: must have at most 30 characters and not end in -rw, -ro or -peers, because Pod and Service names are derived from it",
     ),
     rule(
-        "!has(oldSelf.status) || !has(oldSelf.status.groupId) || self.spec.bootstrap == oldSelf.spec.bootstrap",
-        "bootstrap: cannot change once the group exists; create a new group",
+        "!has(oldSelf.status) || !has(oldSelf.status.groupId) || self.spec.bootstrap == oldSelf.spec.bootstrap || 'RecoverOrCreate' in [self.spec.bootstrap.policy, oldSelf.spec.bootstrap.policy] && self.spec.bootstrap.policy != 'Recover'",
+        "bootstrap: cannot change once the group exists, except to RecoverOrCreate and from there to New; create a new group",
+    ),
+    rule(
+        "self.spec.tls.clients == oldSelf.spec.tls.clients || self.spec.tls.clients == 'Optional' || (oldSelf.spec.tls.clients == 'Optional' && (self.spec.tls.clients == 'Disabled' || (has(oldSelf.status) && has(oldSelf.status.servesTls))))",
+        "tls: clients cannot change in one step, because applications would lose their URL; set Optional first, and wait until the group is Ready",
     ),
     rule(
         "!has(oldSelf.status) || !has(oldSelf.status.fleet) || (has(self.spec.fleet) && self.spec.fleet.name == oldSelf.status.fleet)",
@@ -53,7 +66,19 @@ pub(crate) const ROOT_RULES: [Rule; 4] = [
     ),
 ];
 
-const RULES: [Rule; 8] = [
+const RULES: [Rule; 11] = [
+    rule(
+        "!has(self.fleet) || self.tls.clients != 'Optional'",
+        "tls: clients cannot be Optional in a fleet, because its groups must agree on TLS",
+    ),
+    rule(
+        "!has(self.failover.remoteStandby) || !has(self.failover.remoteStandby.url) || has(self.publicUrl)",
+        "failover.remoteStandby.url: needs publicUrl, at which the standby reaches this group",
+    ),
+    rule(
+        "!has(self.tokens) || self.tokens.all(t, self.tokens.exists_one(o, o.secretName == t.secretName))",
+        "tokens: each token needs its own secretName",
+    ),
     rule(
         "!has(self.failover.witness) || self.objectStore.url.startsWith('file:') || self.failover.witness.url.find('^[a-z0-9]+://[^/]*') != self.objectStore.url.find('^[a-z0-9]+://[^/]*') || (has(self.failover.witness.endpoint) ? self.failover.witness.endpoint.find('.*[^/]') : '') != (has(self.objectStore.endpoint) ? self.objectStore.endpoint.find('.*[^/]') : '')",
         "failover.witness: shares a bucket with objectStore, so both would be lost together; use a third place",
@@ -87,6 +112,11 @@ const RULES: [Rule; 8] = [
         "mode DualCloudQuorum: needs location.cloud in every member set",
     ),
 ];
+
+const URL_RULES: [Rule; 1] = [rule(
+    features::IS_HTTP_URL,
+    "publicUrl: must be an http:// or https:// URL without a user or a query",
+)];
 
 /// The desired state of a group.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -149,6 +179,15 @@ pub struct ReplicationGroupSpec {
     /// Token authentication and key rotation.
     #[serde(default)]
     pub auth: Auth,
+    /// Tokens for admins and provisioners, each in its own Secret.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub tokens: Vec<GroupToken>,
+    /// The URL at which clients outside the cluster reach the group. The Platform API gives tenants its host.
+    /// Defaults to the fleet's Service, or else to the group's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512), extend("x-kubernetes-validations" = URL_RULES))]
+    pub public_url: Option<String>,
     /// Standby groups, and what happens when the whole group is lost.
     #[serde(default)]
     pub failover: Failover,
@@ -216,6 +255,39 @@ pub struct ReplicationGroupSpec {
     /// Settings for the requests to identity providers and to the receivers of webhooks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outbound: Option<Outbound>,
+    /// Further keys of the servers' configuration file. The group's image checks them before any pod restarts.
+    /// Keys that the operator sets are refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::any_object")]
+    pub config: Option<Value>,
+    /// Environment variables of the nodes, as in a container.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "schema::any_objects")]
+    pub env: Vec<Value>,
+    /// Secrets and ConfigMaps with environment variables of the nodes, as in a container.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "schema::any_objects")]
+    pub env_from: Vec<Value>,
+    /// Further volumes of the pods.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "schema::any_objects")]
+    pub volumes: Vec<Value>,
+    /// Where the nodes' container mounts those volumes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "schema::any_objects")]
+    pub volume_mounts: Vec<Value>,
+    /// Containers that run to their end before a node starts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "schema::any_objects")]
+    pub init_containers: Vec<Value>,
+    /// Containers that start before a node, run beside it and stop after it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "schema::any_objects")]
+    pub sidecars: Vec<Value>,
+    /// Labels and annotations for all objects of the group, including its pods. A change restarts the pods one
+    /// by one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited_metadata: Option<Metadata>,
     /// How updates are rolled out.
     #[serde(default)]
     pub update: Update,
@@ -236,6 +308,9 @@ pub struct ReplicationGroupSpec {
     /// store, regardless of `tombstoneRetention`, and its members' volumes.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
+    /// Whether the deletion of this object, and that of its namespace, is refused.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delete_protection: bool,
 }
 
 fn yes() -> bool {
@@ -277,6 +352,15 @@ impl ReplicationGroup {
     pub fn has_begun(&self) -> bool {
         let status = self.status.as_ref();
         status.is_some_and(|status| status.group_id.is_some())
+    }
+
+    /// Whether every node accepts TLS from clients, so that their URLs can name it.
+    pub fn serves_tls(&self) -> bool {
+        match self.spec.tls.clients {
+            ClientTls::Required => true,
+            ClientTls::Optional => self.status.as_ref().is_some_and(|status| status.serves_tls),
+            ClientTls::Disabled => false,
+        }
     }
 
     /// The fleet that the group has joined.

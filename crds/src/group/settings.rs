@@ -1,6 +1,6 @@
 //! The smaller sections of a ReplicationGroup's spec. All of them are optional.
 
-use crate::reference::LocalRef;
+use crate::reference::{KeyRef, LocalRef};
 use crate::schema::{self, Rule, rule};
 use crate::{Duration, Quantity};
 use schemars::JsonSchema;
@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 #[schemars(extend("x-kubernetes-validations" = BOOTSTRAP_RULES))]
 pub struct Bootstrap {
     /// What to do if the object store already holds a group with this name. New leaves it untouched and
-    /// reports it. Recover restores it.
+    /// reports it. Recover restores it. RecoverOrCreate restores it only if it has stopped, and starts an empty
+    /// group if there is none.
     #[serde(default)]
     pub policy: BootstrapPolicy,
     /// With `policy: Recover`: the databases to drop if their pages are missing from the object store. Any
@@ -36,12 +37,20 @@ pub enum BootstrapPolicy {
     /// Restore the group from the object store. Its old disks are not used, so data that only they hold is
     /// lost.
     Recover,
+    /// Restore the group if its heartbeats in the object store have stopped. Otherwise act as New does.
+    RecoverOrCreate,
 }
 
-const BOOTSTRAP_RULES: [Rule; 1] = [rule(
-    "!has(self.dropLost) || self.dropLost.size() == 0 || self.policy == 'Recover'",
-    "bootstrap: dropLost needs policy Recover",
-)];
+const BOOTSTRAP_RULES: [Rule; 2] = [
+    rule(
+        "!has(self.dropLost) || self.dropLost.size() == 0 || self.policy == 'Recover'",
+        "bootstrap: dropLost needs policy Recover",
+    ),
+    rule(
+        "!has(self.force) || !self.force || self.policy != 'RecoverOrCreate'",
+        "bootstrap: force needs policy Recover",
+    ),
+];
 
 /// The namespaces whose Databases may use a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -69,119 +78,18 @@ pub enum From {
     All,
 }
 
-/// The second rule exists because nodes learn of a new CA one after the other, and would not trust each other
-/// meanwhile.
-const TLS_RULES: [Rule; 4] = [
-    rule(
-        "(self.issuer == 'CertManager') == has(self.issuerRef) && (self.issuer == 'Secret') == has(self.secret)",
-        "tls: set issuerRef if and only if issuer is CertManager, and secret if and only if issuer is Secret",
-    ),
-    rule(
-        "(!has(self.peers) || !has(oldSelf.peers) || self.peers == oldSelf.peers) && (!has(self.issuer) || !has(oldSelf.issuer) || self.issuer == oldSelf.issuer) && has(self.issuerRef) == has(oldSelf.issuerRef) && (!has(self.issuerRef) || self.issuerRef == oldSelf.issuerRef)",
-        "tls: peers, issuer and issuerRef cannot change, because nodes would not trust each other during the change; create a new group",
-    ),
-    rule(
-        "!has(self.clients) || self.clients == 'Disabled' || !has(self.peers) || self.peers == 'Required'",
-        "tls: clients: Required needs peers: Required, because nodes present the peer certificate to clients too",
-    ),
-    rule(
-        "!has(self.clients) || !has(oldSelf.clients) || self.clients == oldSelf.clients",
-        "tls: clients cannot change, because that would change the URL that applications use; create a new group",
-    ),
-];
-
-/// TLS settings.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = TLS_RULES))]
-pub struct Tls {
-    /// Whether connections between nodes use mutual TLS.
-    #[serde(default = "required")]
-    pub peers: TlsPolicy,
-    /// Whether client connections use TLS. Nodes present the peer certificate, which then covers the names of
-    /// the group's Services. With `issuer: Secret` your certificate must cover these names too.
-    #[serde(default = "disabled")]
-    pub clients: TlsPolicy,
-    /// The issuer of the certificates: Operator, CertManager or Secret.
-    #[serde(default)]
-    pub issuer: Issuer,
-    /// With `issuer: CertManager`: the cert-manager issuer. Use one with a private CA (`ca`, `vault`, ...),
-    /// because any holder of its certificate for the name `orion-peer` is trusted as a node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub issuer_ref: Option<IssuerRef>,
-    /// With `issuer: Secret`: a Secret with `ca.crt`, `tls.crt` and `tls.key`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub secret: Option<LocalRef>,
-}
-
-impl Default for Tls {
-    fn default() -> Tls {
-        Tls {
-            peers: required(),
-            clients: disabled(),
-            issuer: Issuer::default(),
-            issuer_ref: None,
-            secret: None,
-        }
-    }
-}
-
-fn required() -> TlsPolicy {
-    TlsPolicy::Required
-}
-
-fn disabled() -> TlsPolicy {
-    TlsPolicy::Disabled
-}
-
-/// Whether connections are encrypted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum TlsPolicy {
-    /// TLS is required.
-    Required,
-    /// TLS is not used.
-    Disabled,
-}
-
-/// The issuer of a group's certificates.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum Issuer {
-    /// The operator, with a separate CA for each group.
-    #[default]
-    Operator,
-    /// cert-manager.
-    CertManager,
-    /// The user, who provides a Secret.
-    Secret,
-}
-
-/// A cert-manager issuer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct IssuerRef {
-    /// The name of the issuer.
-    #[schemars(length(min = 1, max = 253))]
-    pub name: String,
-    /// The kind of the issuer.
-    #[serde(default)]
-    pub kind: IssuerKind,
-}
-
-/// The kinds of cert-manager issuers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum IssuerKind {
-    /// An issuer in the group's namespace.
-    #[default]
-    Issuer,
-    /// A cluster-wide issuer.
-    ClusterIssuer,
-}
-
 /// Nodes learn of a new mode only by a restart, and until then the operator could not query them for the
 /// rolling restart.
-const AUTH_RULES: [Rule; 1] = [rule(
-    "!has(self.mode) || !has(oldSelf.mode) || self.mode == oldSelf.mode",
-    "auth: mode cannot change, because nodes, operator and applications would disagree about tokens during the change; create a new group",
-)];
+const AUTH_RULES: [Rule; 2] = [
+    rule(
+        "!has(self.keySecret) || !has(self.signingKeySecret) || self.keySecret.name != self.signingKeySecret.name",
+        "auth: signingKeySecret needs another Secret than keySecret, because the nodes must not be able to sign admin tokens",
+    ),
+    rule(
+        "!has(self.mode) || !has(oldSelf.mode) || self.mode == oldSelf.mode",
+        "auth: mode cannot change, because nodes, operator and applications would disagree about tokens during the change; create a new group",
+    ),
+];
 
 /// Token authentication.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -191,6 +99,13 @@ pub struct Auth {
     /// Whether requests need a token.
     #[serde(default)]
     pub mode: AuthMode,
+    /// Your own key for the operator's tokens, as `orion token keys` writes it. It outlives the group. A new
+    /// key in the Secret starts a rotation, and nothing else does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_secret: Option<KeyRef>,
+    /// With `signTokens`: your own key for the nodes, as `orion token keys server` writes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signing_key_secret: Option<KeyRef>,
     /// Secrets with a `token.pub` entry: additional public keys whose tokens are trusted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
@@ -229,6 +144,8 @@ impl Default for Auth {
     fn default() -> Auth {
         Auth {
             mode: AuthMode::default(),
+            key_secret: None,
+            signing_key_secret: None,
             trusted_keys: Vec::new(),
             audience: Vec::new(),
             require_scope: None,
@@ -274,10 +191,10 @@ pub struct Failover {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 4))]
     pub standby_groups: Vec<StandbyGroup>,
-    /// A group of this namespace in another object-store root that keeps a copy of every database. Removing
-    /// this field deletes the copies.
+    /// A group in another object-store root that keeps a copy of every database. It is in this namespace, or
+    /// at `url`. Removing this field deletes the copies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub remote_standby: Option<LocalRef>,
+    pub remote_standby: Option<RemoteStandby>,
     /// A third object store, which decides an automatic failover between roots. Give the source and its
     /// standby the same one. A change restarts the pods one by one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -303,6 +220,37 @@ fn promote_after() -> Duration {
 
 fn staleness() -> Duration {
     "10s".into()
+}
+
+const REMOTE_RULES: [Rule; 2] = [
+    rule(
+        "has(self.url) == has(self.tokenSecret) && (has(self.url) || !has(self.caBundleSecret))",
+        "remoteStandby: url and tokenSecret need each other, and caBundleSecret needs both",
+    ),
+    rule(
+        "!has(self.url) || self.url.matches('^https?://[^ ?#@]+$')",
+        "remoteStandby.url: must be an http:// or https:// URL without a user or a query",
+    ),
+];
+
+/// The standby of a whole group in another object-store root.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = REMOTE_RULES))]
+pub struct RemoteStandby {
+    /// The name of the group.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+    /// The client URL of a group in another cluster. That group reaches this one at `publicUrl`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub url: Option<String>,
+    /// The entry of a Secret with an admin token of that group, which may write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token_secret: Option<KeyRef>,
+    /// A Secret with `ca.crt`: CA certificates to trust for `url` in addition to the system's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_bundle_secret: Option<LocalRef>,
 }
 
 /// A group that may take over.
@@ -512,48 +460,6 @@ pub enum Automation {
     Manual,
 }
 
-/// The Services for clients.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct Services {
-    /// The type of the Service that has the group's name and reaches every node.
-    #[serde(default, rename = "type")]
-    pub type_: ServiceType,
-    /// The annotations of that Service. With the type ClusterIP they are also the default for `-rw` and
-    /// `-ro`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::annotations")]
-    pub annotations: BTreeMap<String, String>,
-    /// The Service `<group>-rw`, which reaches the leader. By default its type is ClusterIP.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub read_write: Option<ServiceSettings>,
-    /// The Service `<group>-ro`, which reaches the followers. By default its type is ClusterIP.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub read_only: Option<ServiceSettings>,
-}
-
-/// The settings of one Service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct ServiceSettings {
-    /// The type of the Service.
-    #[serde(default, rename = "type")]
-    pub type_: ServiceType,
-    /// The annotations of the Service.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::annotations")]
-    pub annotations: BTreeMap<String, String>,
-}
-
-/// The type of a Service.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum ServiceType {
-    /// Reachable only inside the cluster.
-    #[default]
-    ClusterIP,
-    /// Also reachable from outside the cluster.
-    LoadBalancer,
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -568,14 +474,14 @@ mod tests {
         }
         same::<Bootstrap>();
         same::<AllowedNamespaces>();
-        same::<Tls>();
+        same::<crate::group::Tls>();
         same::<Auth>();
         same::<Failover>();
         same::<GroupLimits>();
         same::<Log>();
         same::<Overlay>();
         same::<Update>();
-        same::<Services>();
+        same::<crate::group::Services>();
         same::<crate::group::Pod>();
     }
 }

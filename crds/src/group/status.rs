@@ -22,7 +22,7 @@ pub struct ReplicationGroupStatus {
     pub message: Option<String>,
     /// The detailed state.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
+    #[schemars(length(max = 24), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
     /// The id of the group. It is set once, when the group has bootstrapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -89,6 +89,27 @@ pub struct ReplicationGroupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub remote_standby: Option<String>,
+    /// How that group is reached, if it is in another cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_standby: Option<super::RemoteStandby>,
+    /// Whether every node accepts TLS from clients.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub serves_tls: bool,
+    /// The last `spec.config` that has passed its check. The nodes' configuration files have this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checked: Option<CheckedConfig>,
+}
+
+/// What has passed the check that precedes a rolling restart.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CheckedConfig {
+    /// The hash of the pod that has run the check.
+    #[schemars(length(max = 64))]
+    pub hash: String,
+    /// The value of `spec.config`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "crate::schema::any_object")]
+    pub config: Option<serde_json::Value>,
 }
 
 /// The takeover of all databases of a group by one of its standby groups.
@@ -267,6 +288,10 @@ pub mod type_ {
     pub const DELETION_BLOCKED: &str = "DeletionBlocked";
     /// The whole spec is supported. Present only if a setting is not, and the group serves without it.
     pub const SPEC_SUPPORTED: &str = "SpecSupported";
+    /// The pods' own settings have passed their check. Present only if the spec has such settings.
+    pub const CONFIG_VALID: &str = "ConfigValid";
+    /// The group has room for more databases. Present only if `limits.databases` needs attention.
+    pub const LIMITS_SUFFICIENT: &str = "LimitsSufficient";
 }
 
 /// Reasons of a group's conditions. Each has a chapter in docs/operate/runbook.md, and a test says so.
@@ -295,6 +320,16 @@ pub mod reason {
     pub const ROLLING: &str = "Rolling";
     /// A restarted pod does not become ready, so no other pod is restarted.
     pub const ROLL_HALTED: &str = "RollHalted";
+    /// A pod checks the new settings before any member restarts.
+    pub const CHECKING_CONFIG: &str = "CheckingConfig";
+    /// The new settings have failed their check, so no member restarts.
+    pub const CONFIG_REFUSED: &str = "ConfigRefused";
+    /// The group has the default limit of databases of an earlier release.
+    pub const EARLIER_LIMIT: &str = "EarlierLimit";
+    /// The group has nearly as many databases as its limit allows.
+    pub const NEAR_LIMIT: &str = "NearLimit";
+    /// `spec.deleteProtection` keeps the group.
+    pub const DELETE_PROTECTED: &str = "DeleteProtected";
     /// A token key rotation is in progress.
     pub const ROTATING_KEYS: &str = "RotatingKeys";
     /// All members support a newer format level than the group writes. A downgrade is possible until the

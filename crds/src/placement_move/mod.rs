@@ -93,9 +93,17 @@ pub struct PlacementMoveSpec {
     /// Makes a running move retry its present step at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<Repair>,
-    /// How long this object is kept after the move has finished.
-    #[serde(default = "week")]
-    pub ttl_after_finished: Duration,
+    /// Deletes this object this long after the move has finished. Do not set it in a manifest that is applied
+    /// again, because the move would run again. `168h`, which earlier releases filled in, counts as unset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl_after_finished: Option<Duration>,
+}
+
+impl PlacementMoveSpec {
+    /// The time after which the finished object is deleted, if its author has asked for that.
+    pub fn lifetime(&self) -> Option<&Duration> {
+        self.ttl_after_finished.as_ref().filter(|ttl| ttl.0 != "168h")
+    }
 }
 
 fn drain() -> Duration {
@@ -104,10 +112,6 @@ fn drain() -> Duration {
 
 fn hour() -> Duration {
     "1h".into()
-}
-
-fn week() -> Duration {
-    "168h".into()
 }
 
 /// A database that has no Database object.

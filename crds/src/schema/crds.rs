@@ -2,7 +2,7 @@
 
 use super::tidy::tidy;
 use super::{Rule, yaml};
-use crate::{API_GROUP, Database, PlacementMove, ReplicationGroup, database, group};
+use crate::{API_GROUP, Database, NOT_OBSERVED, PlacementMove, ReplicationGroup, database, group};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 use serde_json::{Value, json};
@@ -36,6 +36,10 @@ fn finished(crd: CustomResourceDefinition, rules: &[Rule]) -> Result<Value, serd
     if let Some(default) = schema.pointer_mut("/properties/spec/properties/tls/default") {
         *default = json!({ "issuer": "Operator" });
     }
+    // kstatus takes an object without a status for ready, so Flux would not wait for the operator.
+    let status = &mut schema["properties"]["status"];
+    status["default"] = json!({ "observedGeneration": NOT_OBSERVED });
+    status["properties"]["observedGeneration"]["default"] = json!(NOT_OBSERVED);
     if !rules.is_empty() {
         schema["x-kubernetes-validations"] = json!(rules);
     }

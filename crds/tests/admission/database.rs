@@ -4,7 +4,7 @@ use super::{Case, Kind};
 use serde_json::{Value, json};
 
 const SOURCE: &str =
-    "source: set exactly one of sqlDump, branchOf and restore; omit source for an empty database";
+    "source: set exactly one of sqlDump, branchOf, restore and template; omit source for an empty database";
 const PLACE: &str = "set exactly one of groupRef and fleet";
 const DUMP: &str = "sqlDump: set exactly one of url, secret and configMap";
 const PLAIN: &str = "sqlDump: an http:// URL requires sha256; set it, or use https://";

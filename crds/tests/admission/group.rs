@@ -1,6 +1,7 @@
 //! Admission cases for ReplicationGroup.
 
 use super::{Case, Kind};
+use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
 const SETS: &str = "memberSets: replicas of all Voter sets together must be 1, 3, 5 or 7";
@@ -411,7 +412,6 @@ async fn immutable_fields_cannot_change() {
 
 #[tokio::test]
 async fn bootstrap_cannot_change_once_the_group_exists() {
-    use kube::api::{Patch, PatchParams};
     let kind = kind().await;
     kind.create(&json!({})).await;
     let status = json!({"status": {"groupId": "67e55044-10b1-426f-9247-bb680e5fe0c8"}});
@@ -420,10 +420,78 @@ async fn bootstrap_cannot_change_once_the_group_exists() {
         .patch_status("one", &PatchParams::default(), &Patch::Merge(&status))
         .await;
     written.expect("the status is taken");
-    let refusal = "bootstrap: cannot change once the group exists; create a new group";
+    let refusal = "bootstrap: cannot change once the group exists, except to RecoverOrCreate and from there to New; create a new group";
     let cases: Vec<Case> = vec![
         (spec(json!({"bootstrap": {"policy": "Recover"}})), Some(refusal)),
+        (spec(json!({"bootstrap": {"policy": "RecoverOrCreate"}})), None),
         (spec(json!({"schedulable": false})), None),
     ];
     kind.check_change("one", &cases).await;
+}
+
+#[tokio::test]
+async fn client_tls_is_turned_on_by_way_of_optional() {
+    let kind = kind().await;
+    let clients = |clients: &str| spec(json!({"tls": {"clients": clients}}));
+    kind.create(&json!({})).await;
+    kind.check_change("one", &[(clients("Optional"), None)]).await;
+    let parameters = PatchParams::default();
+    kind.api
+        .patch("one", &parameters, &Patch::Merge(clients("Optional")))
+        .await
+        .expect("it is taken");
+    let early = [
+        (clients("Required"), Some("wait until the group is Ready")),
+        (clients("Disabled"), None),
+    ];
+    kind.check_change("one", &early).await;
+    let status = Patch::Merge(json!({"status": {"servesTls": true}}));
+    kind.api
+        .patch_status("one", &parameters, &status)
+        .await
+        .expect("the status is taken");
+    kind.check_change("one", &[(clients("Required"), None)]).await;
+}
+
+#[tokio::test]
+async fn the_fields_for_outside_access_are_checked() {
+    let standby =
+        json!({"name": "dr", "url": "https://dr.example.com", "tokenSecret": {"name": "dr", "key": "token"}});
+    let token = |role: &str, secret: &str| {
+        spec(json!({"tokens": [{"name": "t", "role": role, "secretName": secret}]}))
+    };
+    let cases: Vec<Case> = vec![
+        (
+            spec(json!({"publicUrl": "db.example.com"})),
+            Some("publicUrl: must be"),
+        ),
+        (
+            spec(json!({"failover": {"remoteStandby": standby}})),
+            Some("needs publicUrl"),
+        ),
+        (
+            spec(json!({"failover": {"remoteStandby": standby}, "publicUrl": "https://db.example.com"})),
+            None,
+        ),
+        (token("Admin", "backup"), None),
+        (token("Admin", "main-keys"), Some("like the group's own Secrets")),
+        (token("Provisioner", "sign-up"), Some("set prefix if and only if")),
+        (
+            spec(json!({"tls": {"clientCertificate": {"secret": {"name": "web"}}}})),
+            Some("needs clients: Optional or Required"),
+        ),
+        (
+            spec(json!({"inheritedMetadata": {"labels": {"orion-db.dev/group": "x"}}})),
+            Some("reserved for the operator"),
+        ),
+        (
+            spec(json!({"bootstrap": {"policy": "RecoverOrCreate", "force": true}})),
+            Some("force needs policy Recover"),
+        ),
+        (
+            spec(json!({"config": {"log": {"filter": "debug"}}, "env": [{"name": "A", "value": "b"}]})),
+            None,
+        ),
+    ];
+    kind().await.check_creation(&cases).await;
 }

@@ -90,6 +90,10 @@ pub(super) struct Options {
     /// nothing if the group has been recovered since the first run, even if the group is serving again.
     #[arg(long, value_name = "UUID", requires = "group_is_lost")]
     operation: Option<Uuid>,
+    /// Recover only a group that has archived heartbeats, and has archived nothing for this many seconds. If
+    /// there is no such group, or it may be alive, change nothing and succeed.
+    #[arg(long, value_name = "SECONDS", requires = "group_is_lost", conflicts_with = "force", value_parser = clap::value_parser!(u64).range(10..))]
+    if_silent_for: Option<u64>,
     /// Also read every page of every database and show its checksum, as `orion db checksum` does.
     #[arg(long)]
     checksums: bool,
@@ -159,7 +163,12 @@ pub(super) fn run(options: Options, out: &mut impl Write) -> anyhow::Result<()> 
     }
     super::server::init_log(&config.log)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let report = runtime.block_on(recover(&config, &options))?;
+    let report = match runtime.block_on(recover(&config, &options)) {
+        Err(error) if options.if_silent_for.is_some() && is_left_alone(&error) => {
+            return Ok(writeln!(std::io::stderr(), "Nothing was recovered: {error}")?);
+        }
+        report => report?,
+    };
     options.output.print(&report, rows, out)?;
     if report.incarnation.is_none() {
         let mut notes = std::io::stderr();
@@ -170,6 +179,41 @@ pub(super) fn run(options: Options, out: &mut impl Write) -> anyhow::Result<()> 
         )?;
     }
     Ok(())
+}
+
+/// Why `--if-silent-for` does not take a group for lost.
+#[derive(Debug, thiserror::Error)]
+enum NotSilent {
+    #[error("the group is running, because its log archive is growing")]
+    Alive,
+    #[error("the group has archived no heartbeats, so it may be running and idle")]
+    NoHeartbeats,
+}
+
+fn is_left_alone(error: &anyhow::Error) -> bool {
+    error.is::<NotSilent>() || matches!(error.downcast_ref(), Some(archive::Error::NeverBegun(_)))
+}
+
+/// Watches the archive of the newest incarnation that has started, and returns that if it stays silent.
+///
+/// INVARIANT: silence counts only from a group that would break it while it is idle. Tested by
+/// `a_conditional_recovery_ends_only_a_group_whose_heartbeats_have_stopped`.
+async fn await_silence(recovery: &Recovery, length: Duration) -> anyhow::Result<Incarnation> {
+    let watched = recovery.last_begun().await?;
+    // A recovery or a takeover has already ended it.
+    if recovery.history().await?.incarnation() != watched {
+        return Ok(watched);
+    }
+    anyhow::ensure!(
+        !recovery.is_written_within(watched, length).await?,
+        NotSilent::Alive
+    );
+    let profile = recovery.inspect(watched).await?.state.catalog().profile();
+    anyhow::ensure!(
+        profile.is_some_and(|profile| profile.heartbeats),
+        NotSilent::NoHeartbeats
+    );
+    Ok(watched)
 }
 
 async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
@@ -198,12 +242,18 @@ async fn recover(config: &Config, options: &Options) -> anyhow::Result<Report> {
         may_drop: options.drop_lost.iter().cloned().collect(),
         lost: None,
     };
+    let watched = match options.if_silent_for {
+        Some(seconds) => Some(await_silence(&recovery, Duration::from_secs(seconds)).await?),
+        None => None,
+    };
     // Decide which incarnation is lost before the checks below. While they run, another attempt may finish
     // and the next incarnation may start to serve. That one must not be treated as lost.
     recovery.lost = Some(match options.operation {
         Some(operation) => recovery.record_request(operation).await?,
         None => recovery.last_begun().await?,
     });
+    // Another recovery has started the next incarnation during the watch.
+    anyhow::ensure!(watched.is_none() || recovery.lost <= watched, NotSilent::Alive);
     let life = recovery.history().await?;
     let newest = match &life {
         // An earlier attempt was interrupted. The data still belongs to the incarnation that it was

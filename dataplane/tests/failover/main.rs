@@ -26,6 +26,7 @@ mod postgres;
 mod promotion;
 mod provisioning;
 mod rebuild;
+mod recovery;
 mod replicas;
 #[path = "../support/resp.rs"]
 #[allow(dead_code, reason = "shared with the tests of the protocol")]

@@ -63,3 +63,37 @@ async fn a_database_is_branched_and_restored_and_a_refused_one_is_not_created() 
     }
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_comes_from_a_template_and_goes_at_the_end_of_its_time_to_live() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let server = with_app(dir.path(), json!({})).await;
+    server
+        .run("app", "INSERT INTO t VALUES (1)")
+        .await
+        .expect("it serves");
+    let preview = |ttl: Option<&str>| {
+        database(
+            "preview",
+            json!({"source": {"template": {"database": "app"}}, "ttl": ttl}),
+        )
+    };
+    let expires = |object: &serde_json::Value| object["status"]["expiresAt"].is_string();
+    server.apply(&preview(Some("1h"))).await;
+    server.until(DATABASES, "preview", "it has an end", expires).await;
+    let rows = server.run("preview", "SELECT count(*) FROM t").await;
+    assert_eq!(rows.expect("it serves"), [[Sql::Integer(1)]]);
+    server.apply(&preview(None)).await;
+    server
+        .until(DATABASES, "preview", "it has no end", |object| !expires(object))
+        .await;
+
+    server.apply(&preview(Some("2s"))).await;
+    server
+        .until_reason((DATABASES, "preview"), "Stalled", "Expired")
+        .await;
+    // The same manifest does not bring it back.
+    server.apply(&preview(Some("2s"))).await;
+    server.run("preview", "SELECT 1").await.expect_err("it is gone");
+    server.run("app", "SELECT 1").await.expect("the template stays");
+}

@@ -1,6 +1,6 @@
 //! Decides which Database object manages a database when several of them claim it.
 
-use crate::place::tenant_of;
+use crate::place::{present_group, tenant_of};
 use crate::{Origin, Seen, name_in_group};
 use orion_api::DatabaseId;
 use orion_api::admin::{Database as DatabaseInfo, DatabaseState};
@@ -78,14 +78,26 @@ pub(crate) fn may_adopt(database: &Database, id: DatabaseId) -> bool {
 /// Whether the object may copy this database.
 ///
 /// INVARIANT: an object outside its group's namespace copies only what it could adopt under that name. Tested
-/// by `a_tenant_restores_only_what_was_made_for_its_namespace`.
+/// by `a_tenant_restores_only_what_was_made_for_its_namespace`. A Database of another namespace, which the
+/// reconciler has found to admit this one, passes on only what it could copy itself.
 pub(crate) fn may_restore(database: &Database, origin: &Origin) -> bool {
+    let Some(tenant) = tenant_of(database) else {
+        return true;
+    };
+    let granting = database
+        .spec
+        .source
+        .as_ref()
+        .and_then(|source| source.parent()?.1);
+    if granting.is_some() && granting == present_group(database).namespace.as_deref() {
+        return true;
+    }
     let prefix = origin
         .name
         .as_ref()
         .and_then(|name| name.as_str().split_once('.'));
     let made_for = prefix.map(|(namespace, _)| namespace);
-    may_adopt(database, origin.id) && tenant_of(database).is_none_or(|tenant| made_for == Some(tenant))
+    origin.id.is_for_tenant() && made_for == Some(granting.unwrap_or(tenant))
 }
 
 /// Whether `spec.adopt` names this database.

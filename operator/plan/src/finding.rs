@@ -2,7 +2,7 @@
 //! times.
 
 use orion_crds::Condition;
-use orion_crds::condition::{Status, find};
+use orion_crds::condition::{RECONCILING, STALLED, Status, find};
 
 /// One condition before it gets its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +31,16 @@ impl Finding {
             reason,
             message: message.into(),
         }
+    }
+
+    /// The condition Reconciling, for this cause. kstatus then reports the object as in progress.
+    pub fn as_reconciling(&self) -> Finding {
+        Finding::new(RECONCILING, Status::True, self.reason, self.message.clone())
+    }
+
+    /// The condition Stalled, for this cause. kstatus then reports the object as failed.
+    pub fn as_stalled(&self) -> Finding {
+        Finding::new(STALLED, Status::True, self.reason, self.message.clone())
     }
 
     /// Keeps the previous message if the new one differs from it only in numbers. A message may quote a

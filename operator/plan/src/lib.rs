@@ -18,6 +18,7 @@ mod attempt;
 mod controls;
 mod drain;
 mod dump;
+mod expiry;
 mod failover;
 mod finding;
 mod limits;
@@ -29,6 +30,7 @@ mod place;
 mod placement;
 mod planner;
 mod policies;
+mod progress;
 mod restore;
 mod rotation;
 mod script;
@@ -60,6 +62,7 @@ pub use moves::{
 pub use obstacle::{Obstacle, TargetSeen};
 pub use place::{group_of, name_in_group, possible_names, present_group, qualified, relocated, wants_move};
 pub use placement::{FleetSeen, PlacementSeen};
+pub use progress::group_progress;
 pub use restore::{
     HISTORY_AGE_MAX, Origin, OriginSeen, RemoteVersion, RestoreAttempts, RestoreOutcome, RestoreSeen,
     names_point, needed_parent, needs_origin, origin_id, restore_delay,
@@ -110,7 +113,7 @@ pub struct DatabaseObserved {
     pub rotation: Rotation,
     /// Where applications reach it, once it is there.
     pub endpoint: String,
-    /// Whether its namespace is being deleted.
+    /// Whether its namespace is being deleted, and its group with it. The data then stays.
     pub namespace_goes: bool,
     /// What the group refused at the last attempt, or why it cannot be asked.
     pub refused: Option<String>,
@@ -236,7 +239,7 @@ pub struct DatabasePlan {
 
 /// Plans one step of a database.
 pub fn plan_database(observed: &DatabaseObserved, now: &str) -> DatabasePlan {
-    let mut planner = Planner::new(observed);
+    let mut planner = Planner::new(observed, now);
     let actual = match observed.database.metadata.deletion_timestamp.is_some() {
         true => planner.delete(),
         false => planner.reconcile(now),

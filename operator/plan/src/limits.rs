@@ -43,9 +43,12 @@ pub(super) fn limits_change(database: &Database, now: &ApiLimits) -> LimitsChang
     }
 }
 
-/// Records in the status that the spec's limits are in force after a successful change. The group's answer
+/// Records in the status that the spec's limits or its time to live are in force after a successful change. The group's answer
 /// cannot show this, because a removed limit is indistinguishable from the node's default.
 pub fn note_limits(database: &mut Database, change: &ChangeDatabase) {
+    if change.ttl_ms.is_some() {
+        database.status.get_or_insert_default().handled_ttl = database.spec.ttl.clone();
+    }
     if change.limits == LimitsChange::default() {
         return;
     }

@@ -3,6 +3,7 @@
 
 use crate::adoption::{asks_for, claims, creation_key, is_made_for, may_adopt, recorded_id};
 use crate::controls::controls_change;
+use crate::expiry::{expired_at, expiry_change};
 use crate::finding::Finding;
 use crate::limits::{limits_change, spec_limits};
 use crate::place::name_in_group;
@@ -21,6 +22,7 @@ use orion_crds::reference::GroupRef;
 /// A plan in the making.
 pub(super) struct Planner<'a> {
     pub(super) observed: &'a DatabaseObserved,
+    now: &'a str,
     pub(super) actions: Vec<DatabaseAction>,
     pub(super) findings: Vec<Finding>,
     pub(super) phase: Phase,
@@ -33,14 +35,16 @@ pub(super) struct Planner<'a> {
     /// The next value of `status.changeFeed`.
     pub(super) change_feed: Option<bool>,
     pub(super) handled_restore: Option<String>,
+    pub(super) earlier_restores: Vec<String>,
     pub(super) replaced_version: Option<i64>,
 }
 
 impl<'a> Planner<'a> {
-    pub(super) fn new(observed: &'a DatabaseObserved) -> Planner<'a> {
+    pub(super) fn new(observed: &'a DatabaseObserved, now: &'a str) -> Planner<'a> {
         let status = observed.database.status.as_ref();
         Planner {
             observed,
+            now,
             actions: Vec::new(),
             findings: Vec::new(),
             phase: Phase::Ready,
@@ -48,6 +52,9 @@ impl<'a> Planner<'a> {
             migrations: status.and_then(|status| status.migrations.clone()),
             change_feed: status.and_then(|status| status.change_feed),
             handled_restore: status.and_then(|status| status.handled_restore.clone()),
+            earlier_restores: status
+                .map(|status| status.earlier_restores.clone())
+                .unwrap_or_default(),
             replaced_version: status.and_then(|status| status.replaced_version),
             standbys: status.map(|status| status.standbys.clone()).unwrap_or_default(),
         }
@@ -226,6 +233,7 @@ impl<'a> Planner<'a> {
             limits,
             policy_change(&self.observed.database, actual),
             controls,
+            expiry_change(&self.observed.database),
         ] {
             if change != ChangeDatabase::default() {
                 self.actions
@@ -395,6 +403,11 @@ impl<'a> Planner<'a> {
 
     fn create(&mut self) {
         let database = &self.observed.database;
+        if let Some(time) = expired_at(database, self.now) {
+            let message =
+                format!("the time to live ended at {time}, and the database was dropped; delete this object");
+            return self.stop(Phase::Failed, condition::NAME_ACCEPTED, reason::EXPIRED, message);
+        }
         if let Some(id) = self.known_id() {
             // INVARIANT: a database that has disappeared is not recreated, because an empty one would hide
             // the loss.
@@ -418,15 +431,19 @@ impl<'a> Planner<'a> {
             self.stop(Phase::Failed, condition::NAME_ACCEPTED, reason::REFUSED, message);
             return;
         };
-        let mut request = CreateDatabase::named(name.clone());
+        let mut request = CreateDatabase::named(name);
         request.limits = spec_limits(database);
         // The same object never makes two, however often this is sent; another object never gets this one's.
         request.idempotency_key = creation_key(database);
         if is_copy(database) {
             return self.restore(request);
         }
+        self.request_create(request);
+    }
+
+    pub(super) fn request_create(&mut self, request: CreateDatabase) {
         if let Some(why) = &self.observed.refused {
-            let message = format!("the group refuses {name}: {why}");
+            let message = format!("the group refuses {}: {why}", request.name);
             self.stop(Phase::Failed, condition::NAME_ACCEPTED, reason::REFUSED, message);
         } else {
             self.phase = Phase::Creating;

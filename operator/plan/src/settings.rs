@@ -90,7 +90,10 @@ pub fn plan_settings(
         let durability = spec.durability.filter(|_| has_distance_format(group));
         let durability = durability.and_then(|level| changed(wire_durability(level), &settings.durability));
         let region = spec.home.as_ref().map(|home| home.region.clone());
-        let (standby_for, heartbeats) = (around.standby_for.clone(), around.heartbeats);
+        let standby_for = around.standby_for.clone();
+        // A later recovery by the same manifest needs them to tell a lost group from an idle one.
+        let may_recover = spec.bootstrap.policy == group::BootstrapPolicy::RecoverOrCreate;
+        let heartbeats = around.heartbeats.map(|wanted| wanted || may_recover);
         ChangePlacement {
             accepts_moves: changed(spec.schedulable, &settings.accepts_moves),
             drain: changed(spec.drain, &settings.drain).filter(|_| !is_manual),

@@ -1,10 +1,12 @@
 //! Builds the status of a Database from the findings of its [`Planner`].
 
 use crate::controls::controls_change;
+use crate::expiry::shown_expiry;
 use crate::finding::{Finding, shortened, timed};
 use crate::limits::{limits_named, shown_size};
 use crate::place::{group_of, present_group};
 use crate::planner::Planner;
+use crate::progress::database_progress;
 use crate::restore::shown_earliest;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use orion_api::admin::Database as DatabaseInfo;
@@ -73,7 +75,8 @@ impl Planner<'_> {
             ),
         };
         let message = (ready.status != Status::True).then(|| shortened(&ready.message, 256));
-        let findings = std::iter::once(ready).chain(self.findings.drain(..)).collect();
+        let mut findings = Vec::from_iter(std::iter::once(ready).chain(self.findings.drain(..)));
+        findings.extend(database_progress(&findings));
         let group = present_group(database);
         let (version, version_time) = match actual.filter(|actual| is_version_due(&before, actual, now)) {
             Some(actual) => (i64::try_from(actual.version.0).ok(), Some(now.to_owned())),
@@ -108,6 +111,9 @@ impl Planner<'_> {
                 None => before.handled_group_ref,
             },
             handled_restore: self.handled_restore.take(),
+            earlier_restores: std::mem::take(&mut self.earlier_restores),
+            expires_at: actual.map_or(before.expires_at, shown_expiry),
+            handled_ttl: before.handled_ttl,
             replaced_version: self.replaced_version,
             moving_to: self.moving_to.take(),
             group: Some(group).filter(|group| !group.name.is_empty()),

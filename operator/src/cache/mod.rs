@@ -216,7 +216,7 @@ impl Caches {
 
     /// A group as the server answered to a write of it.
     pub(crate) fn wrote_group(&self, mut group: ReplicationGroup) {
-        watches::strip(&mut group);
+        watches::strip_group(&mut group);
         self.groups.put(
             ObjectKey::of(&group.metadata),
             Entry::new(&group.metadata.clone(), group),
@@ -225,7 +225,7 @@ impl Caches {
 
     /// A Database as the server answered to a write of it.
     pub(crate) fn wrote_database(&self, mut database: Database) {
-        watches::strip(&mut database);
+        watches::strip_database(&mut database);
         let metadata = database.metadata.clone();
         self.databases
             .put(ObjectKey::of(&metadata), Entry::new(&metadata, database));
@@ -233,7 +233,7 @@ impl Caches {
 
     /// A PlacementMove as the server answered to a write of it.
     pub(crate) fn wrote_move(&self, mut object: PlacementMove) {
-        watches::strip(&mut object);
+        watches::strip_move(&mut object);
         let metadata = object.metadata.clone();
         self.moves
             .put(ObjectKey::of(&metadata), Entry::new(&metadata, object));

@@ -17,7 +17,10 @@ use kube::core::{NamespaceResourceScope, PartialObjectMeta};
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Client, Resource};
-use orion_crds::{Database, PlacementMove, ReplicationGroup};
+use orion_crds::{
+    Database, DatabaseStatus, NOT_OBSERVED, PlacementMove, PlacementMoveStatus, ReplicationGroup,
+    ReplicationGroupStatus,
+};
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -53,9 +56,9 @@ pub(super) async fn run(caches: Arc<Caches>, client: Client, wake: Wake, synced:
     let ours = format!("app.kubernetes.io/managed-by={}", names::MANAGER);
     let ours = watcher::Config::default().labels(&ours).page_size(PAGE);
     let all = watcher::Config::default().page_size(PAGE);
-    watches.full(&all, |caches| &caches.groups, strip::<ReplicationGroup>);
-    watches.full(&all, |caches| &caches.databases, strip::<Database>);
-    watches.full(&all, |caches| &caches.moves, strip::<PlacementMove>);
+    watches.full(&all, |caches| &caches.groups, strip_group);
+    watches.full(&all, |caches| &caches.databases, strip_database);
+    watches.full(&all, |caches| &caches.moves, strip_move);
     watches.full(&members, |caches| &caches.sets, strip_set);
     watches.full(&members, |caches| &caches.pods, strip_pod);
     watches.full(&members, |caches| &caches.claims, strip::<PersistentVolumeClaim>);
@@ -256,6 +259,34 @@ pub(super) fn strip<K: Resource<DynamicType = ()>>(object: &mut K) {
     if let Some(annotations) = &mut metadata.annotations {
         annotations.remove(LAST_APPLIED);
     }
+}
+
+/// Removes a status that has only the default of the schema, as the functions below do too.
+pub(super) fn strip_group(group: &mut ReplicationGroup) {
+    strip(group);
+    let unseen = ReplicationGroupStatus {
+        observed_generation: Some(NOT_OBSERVED),
+        ..Default::default()
+    };
+    group.status.take_if(|status| *status == unseen);
+}
+
+pub(super) fn strip_database(database: &mut Database) {
+    strip(database);
+    let unseen = DatabaseStatus {
+        observed_generation: Some(NOT_OBSERVED),
+        ..Default::default()
+    };
+    database.status.take_if(|status| *status == unseen);
+}
+
+pub(super) fn strip_move(object: &mut PlacementMove) {
+    strip(object);
+    let unseen = PlacementMoveStatus {
+        observed_generation: Some(NOT_OBSERVED),
+        ..Default::default()
+    };
+    object.status.take_if(|status| *status == unseen);
 }
 
 pub(super) fn strip_set(set: &mut StatefulSet) {

@@ -219,7 +219,7 @@ impl Controller {
 #[derive(Default)]
 struct Terms(Mutex<BTreeMap<ObjectKey, GroupTerms>>);
 
-type GroupTerms = (AllowedNamespaces, Auth, Option<Protocols>, Option<String>);
+type GroupTerms = (AllowedNamespaces, Auth, Option<Protocols>, Option<String>, bool);
 
 impl Terms {
     /// Notes them; true if they are not what they were, or the group is gone.
@@ -234,6 +234,7 @@ impl Terms {
             group.spec.auth.clone(),
             group.spec.protocols,
             group.fleet().map(str::to_owned),
+            group.serves_tls(),
         );
         known.insert(key.clone(), now.clone()) != Some(now)
     }

@@ -10,7 +10,7 @@ use crate::cache::ObjectKey;
 use crate::metrics;
 use crate::names::{self, MemberName};
 use crate::plan::{Action, MemberSeen, Refusal, Restart, action_notice, is_to_run};
-use crate::render::{MemberTemplate, claim_growth, recovery_pod, statefulset};
+use crate::render::{MemberTemplate, check_pod, claim_growth, recovery_pod, statefulset};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, PropagationPolicy};
@@ -108,8 +108,16 @@ impl Reconciler<'_> {
             Action::BindClaim { member } => self.bind_claim(member).await,
             Action::EndGroup => self.end_group().await,
             Action::GrowClaim { member, size } => self.patch_claim(member, claim_growth(size)).await,
-            Action::StartRecovery => self.start_recovery().await,
-            Action::StopRecovery { uid } => self.stop_recovery(uid).await,
+            Action::StartRecovery => self.start_pod(&recovery_pod(&self.context())).await,
+            Action::StopRecovery { uid } => {
+                self.stop_pod(&names::recovery_pod(&self.group.name_any()), uid)
+                    .await
+            }
+            Action::StartCheck => self.start_pod(&check_pod(&self.context())).await,
+            Action::StopCheck { uid } => {
+                self.stop_pod(&names::check_pod(&self.group.name_any()), uid)
+                    .await
+            }
             Action::RestartPod { member, uid, how } => self.restart(member, uid, *how).await,
             Action::LabelPod { member, role, leads } => {
                 let labels = json!({
@@ -284,19 +292,17 @@ impl Reconciler<'_> {
         )
     }
 
-    async fn start_recovery(&self) -> Result<Outcome, Error> {
-        let pod = recovery_pod(&self.context());
+    async fn start_pod(&self, pod: &Value) -> Result<Outcome, Error> {
         // If the pod already exists, the next reconcile sees it.
-        Ok(match self.objects().create(&pod).await? {
+        Ok(match self.objects().create(pod).await? {
             None => Outcome::Done,
             Some(_) => Outcome::Nothing,
         })
     }
 
-    async fn stop_recovery(&self, uid: &str) -> Result<Outcome, Error> {
-        let name = names::recovery_pod(&self.group.name_any());
+    async fn stop_pod(&self, name: &str, uid: &str) -> Result<Outcome, Error> {
         self.shared.writes.next()?;
-        ignore_if_gone(self.api::<Pod>().delete(&name, &only(uid)).await)
+        ignore_if_gone(self.api::<Pod>().delete(name, &only(uid)).await)
     }
 
     /// Only the pod that was seen. A refused eviction is a reason to wait, not an error.

@@ -7,9 +7,8 @@ use super::database_keys::OwnKeys;
 use super::home::{namespace_of, node_of, see_group};
 use super::keys::Key;
 use super::objects::{Ensured, Objects, title};
-use super::{
-    Error, Shared, database_fleet, database_standbys, locate, now, secrets, source, status, unix_now,
-};
+use super::tokens::{access_claim, token_expiry, token_lifetime};
+use super::{Error, Shared, database_fleet, database_standbys, locate, now, secrets, source, status};
 use crate::cache::{ObjectKey, Owned, home_of};
 use crate::metrics;
 use crate::plan::{
@@ -275,7 +274,8 @@ impl<'a> Reconciler<'a> {
                 token_keys: None,
                 rotation: Rotation::Done,
                 endpoint: String::new(),
-                namespace_goes: own_namespace.is_none_or(|namespace| namespace.is_terminating),
+                namespace_goes: database.metadata.namespace.as_ref() == Some(&group_key.namespace)
+                    && own_namespace.is_none_or(|namespace| namespace.is_terminating),
                 refused,
                 is_adopted: false,
                 placement: PlacementSeen::default(),
@@ -665,22 +665,13 @@ impl<'a> Reconciler<'a> {
         let Some(key) = self.signer() else {
             return String::new();
         };
-        let lifetime = token_lifetime(group);
-        // The expiry is constant for half a lifetime, so that the Secret is not rewritten in each reconcile.
-        let expires = lifetime.map(|lifetime| {
-            let half = i64::try_from(lifetime.as_secs() / 2).unwrap_or(i64::MAX / 4);
-            (unix_now() / half + 2).saturating_mul(half)
-        });
-        let access = if access == Access::ReadWrite { "rw" } else { "ro" };
-        key.database_token(&actual.id.to_string(), access, permissions, expires)
+        key.database_token(
+            &actual.id.to_string(),
+            access_claim(access),
+            permissions,
+            token_expiry(group),
+        )
     }
-}
-
-/// LIMIT: at least ten minutes. Each Secret is rewritten every half lifetime, and a kubelet takes a minute or
-/// two to deliver it to a pod.
-fn token_lifetime(group: &ReplicationGroup) -> Option<Duration> {
-    let desired = group.spec.auth.token_lifetime.as_ref()?.std()?;
-    Some(desired.max(Duration::from_secs(600)))
 }
 
 /// What a node says about the database with this name.
@@ -702,18 +693,6 @@ pub(super) async fn found(node: &Client, name: &str) -> Seen<Option<DatabaseInfo
 mod tests {
     use super::*;
     use serde_json::json;
-
-    #[test]
-    fn tokens_live_ten_minutes_at_least() {
-        let seconds = |auth: serde_json::Value| {
-            let spec = json!({"auth": auth, "memberSets": [], "objectStore": {"url": "s3://bucket"}});
-            let group = ReplicationGroup::new("group", serde_json::from_value(spec).expect("a spec"));
-            token_lifetime(&group).map(|lifetime| lifetime.as_secs())
-        };
-        assert_eq!(seconds(json!({})), None);
-        assert_eq!(seconds(json!({"tokenLifetime": "0s"})), Some(600));
-        assert_eq!(seconds(json!({"tokenLifetime": "1h"})), Some(3600));
-    }
 
     #[test]
     fn a_long_wait_makes_reconciles_less_frequent() {

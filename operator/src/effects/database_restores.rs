@@ -2,6 +2,7 @@
 //! time.
 
 use super::database::{Reconciler, found};
+use super::home::allows_other;
 use super::locate::shares_store;
 use super::moves::serving;
 use super::nodes::{ANSWER, LIST_BYTES_MAX};
@@ -26,19 +27,27 @@ impl Reconciler<'_> {
         let (shared, database) = (self.shared, self.database);
         if recorded_id(database).is_some() {
             if let Some(parent) = needed_parent(&self.observed) {
-                self.observed.restore.origin = find_origin(shared, database, parent).await?;
+                // The other namespace may have withdrawn its consent since the branch was made.
+                let source = database.spec.source.as_ref().and_then(|source| source.parent());
+                let is_foreign = source.is_some_and(|(_, namespace)| {
+                    namespace.is_some_and(|it| Some(it) != database.metadata.namespace.as_deref())
+                });
+                let named = parent_object(shared, database).await?;
+                self.observed.restore.origin =
+                    match is_foreign && named.as_ref().and_then(recorded_id) != Some(parent) {
+                        true => OriginSeen::Invalid(
+                            "the parent's Database no longer admits this namespace".to_owned(),
+                        ),
+                        false => find_origin(shared, database, parent).await?,
+                    };
             }
             return Ok(());
         }
         if let Some(recalled) = shared.kept.restores.recall(database, Instant::now()) {
             self.observed.restore = recalled;
         } else if needs_origin(&self.observed) {
-            let namespace = database.namespace().unwrap_or_default();
-            let object_named = |name: &str| {
-                let object = shared.caches.databases.get(&ObjectKey::new(&namespace, name));
-                object.as_deref().cloned()
-            };
-            self.observed.restore.origin = match origin_id(database, object_named) {
+            let parent = parent_object(shared, database).await?;
+            self.observed.restore.origin = match origin_id(database, |_| parent) {
                 Ok(id) => find_origin(shared, database, id).await?,
                 Err(seen) => seen,
             };
@@ -108,6 +117,24 @@ impl Reconciler<'_> {
         }
         self.observed.earliest_ms = earliest_ms;
     }
+}
+
+/// The Database that `spec.source` names, if it exists and admits this one's namespace.
+///
+/// INVARIANT: no namespace copies a Database of another without its consent. Tested by
+/// `a_branch_from_another_namespace_needs_the_consent_of_its_source`.
+async fn parent_object(shared: &Shared, database: &Database) -> Result<Option<Database>, Error> {
+    let own = database.namespace().unwrap_or_default();
+    let Some((name, namespace)) = database.spec.source.as_ref().and_then(|source| source.parent()) else {
+        return Ok(None);
+    };
+    let key = ObjectKey::new(namespace.unwrap_or(&own), name);
+    let Some(parent) = shared.caches.databases.get(&key) else {
+        return Ok(None);
+    };
+    let allowed = parent.spec.allowed_namespaces.clone().unwrap_or_default();
+    let is_admitted = key.namespace == own || allows_other(shared, &allowed, &own).await?;
+    Ok(is_admitted.then(|| Database::clone(&parent)))
 }
 
 fn outcome_of(answer: Result<Job, orion_api::client::Error>) -> RestoreOutcome {

@@ -15,7 +15,7 @@ use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 use orion_api::admin::{Fleet, PlannedMove};
 use orion_api::client::Client;
-use orion_crds::group::{Rebalance, TlsPolicy};
+use orion_crds::group::{ClientTls, Rebalance};
 use orion_crds::{PlacementMove, ReplicationGroup};
 use serde_json::json;
 use std::collections::HashMap;
@@ -150,7 +150,7 @@ impl Reconciler<'_> {
         let Some(fleet) = shared.kept.fleets.get(&key, leader).await else {
             return Ok(());
         };
-        let authority = (self.group.spec.tls.clients == TlsPolicy::Required).then_some("");
+        let authority = (self.group.spec.tls.clients == ClientTls::Required).then_some("");
         for report in &fleet.groups {
             let name = report.name.as_str();
             let is_deleted = shared

@@ -10,7 +10,7 @@ use super::group::Reconciler;
 use super::key_ring::KeyRing;
 use super::objects::Objects;
 use super::rotation::rotation_request;
-use super::secrets::{SecretSeen, ask, named, read};
+use super::secrets::{SecretSeen, ask, key_of_user, named, read};
 use super::{Error, Shared, unix_now};
 use crate::cache::ObjectKey;
 use crate::names;
@@ -109,6 +109,11 @@ pub(super) async fn keys(shared: &Shared, group: &ReplicationGroup) -> Result<Op
             let mut ring = KeyRing::first(rotation_request(group), unix_now())?;
             if let Some(own) = own(shared, group, "keys").await? {
                 ring.key = KeyRing::of_data(&own.data)?.key;
+            } else if group.spec.auth.key_secret.is_some() {
+                let Some(key) = key_of_user(shared, group).await? else {
+                    return Ok(None);
+                };
+                ring.key = key;
             }
             let created = secret.create(&ring.to_data()).await?;
             created.ok_or_else(|| Error::Keys(format!("the Secret {} is being created", secret.key.name)))?
@@ -154,8 +159,21 @@ impl Reconciler<'_> {
         };
         let (current, signer, request) = (fleet.key.public(), own.key.public(), rotation_request(self.group));
         let is_requested = request.is_some() && request != own.asked && request != fleet.asked;
-        if begins && (signer == current || is_requested) {
+        // Only the oldest group's key counts, or groups with different keys would replace it in turn.
+        let oldest = self
+            .shared
+            .caches
+            .groups_in(&secret.fleet)
+            .first()
+            .map(|group| group.uid());
+        let of_user = match oldest == Some(self.group.uid()) {
+            true => key_of_user(self.shared, self.group).await?,
+            false => None,
+        };
+        let of_user = of_user.filter(|key| key.public() != current);
+        if of_user.is_some() || (begins && (signer == current || is_requested)) {
             fleet.take(KeyStep::Replace, request, unix_now())?;
+            fleet.key = of_user.unwrap_or_else(|| fleet.key.clone());
             fleet.old = Some((current, OldKey::default()));
         } else if !fleet.public().contains(&signer) && !fleet.inherited.contains(&signer) {
             fleet.inherited.push(signer);

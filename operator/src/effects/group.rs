@@ -97,8 +97,9 @@ pub async fn reconcile_group(shared: &Shared, group: &ReplicationGroup) -> Resul
     reconciler.rebalance().await?;
     let ready = plan.status.conditions.first();
     let is_ready = ready.is_some_and(|ready| ready.status == Status::True);
-    let is_only_refused =
-        ready.is_some_and(|ready| [reason::REFUSED, reason::NAME_TAKEN].contains(&ready.reason.as_str()));
+    let is_only_refused = ready.is_some_and(|ready| {
+        [reason::REFUSED, reason::NAME_TAKEN, reason::CONFIG_REFUSED].contains(&ready.reason.as_str())
+    });
     let again = match (plan.actions.is_empty(), is_ready) {
         (false, _) if reconciler.has_only_refused(&plan) => AGAIN_REFUSED,
         (false, _) if shared.kept.refusals.waits(&key) => AGAIN_BUDGET,
@@ -150,7 +151,7 @@ pub(super) struct Reconciler<'a> {
     /// Its nodes, and how they were.
     snapshot: Option<(Nodes, HealthSnapshot)>,
     /// How its nodes are spoken with.
-    transport: Transport,
+    pub(super) transport: Transport,
 }
 
 impl<'a> Reconciler<'a> {
@@ -230,6 +231,7 @@ impl<'a> Reconciler<'a> {
             credentials,
             certificates: secrets::certificates(shared, group).await,
             recovery: found.recovery,
+            check: found.check,
             databases: databases.map_or(Seen::Unknown, Seen::Known),
             drain,
             failover: failover::observe(shared, group, reported.of_leader.as_ref()).await?,
@@ -367,6 +369,8 @@ impl<'a> Reconciler<'a> {
                 &fleet::members_with(self.shared, &key, self.group),
             ));
         }
+        objects.wanted.extend(self.token_secrets());
+        objects.unwanted.extend(self.undeclared_token_secrets().await?);
         for object in &objects.wanted {
             match self.objects().ensure(object).await {
                 Ok(Ensured::Right) => {}
@@ -393,6 +397,10 @@ impl<'a> Reconciler<'a> {
                     .map(drop),
             };
             removed.or_else(|error| self.note_refusal(object, error))?;
+        }
+        if let Err(error) = self.pass_metadata_on().await {
+            let why = error.into_reason("a Secret or a disk")?;
+            self.observed.refused = Some(format!("the API server refuses spec.inheritedMetadata: {why}"));
         }
         Ok(())
     }

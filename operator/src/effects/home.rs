@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{Namespace, Pod};
 use kube::{Api, ResourceExt};
 use orion_api::client::Client;
 use orion_crds::condition::Status;
-use orion_crds::group::From;
+use orion_crds::group::{AllowedNamespaces, From};
 use orion_crds::{Database, ReplicationGroup};
 use std::sync::Arc;
 
@@ -34,7 +34,10 @@ pub(super) fn see_group(
 /// Whether the group's `allowedNamespaces` admits the namespace with this name.
 fn admits(group: &ReplicationGroup, name: &str, namespace: Option<&NamespaceSeen>) -> bool {
     let is_same = group.metadata.namespace.as_deref() == Some(name);
-    let allowed = &group.spec.allowed_namespaces;
+    allows(&group.spec.allowed_namespaces, is_same, namespace)
+}
+
+fn allows(allowed: &AllowedNamespaces, is_same: bool, namespace: Option<&NamespaceSeen>) -> bool {
     match allowed.from {
         From::Same => is_same,
         From::All => true,
@@ -59,7 +62,17 @@ pub(super) async fn admits_namespace(
     group: &ReplicationGroup,
     name: &str,
 ) -> Result<bool, Error> {
-    let seen = match (group.spec.allowed_namespaces.from, &shared.caches.scope) {
+    let is_same = group.metadata.namespace.as_deref() == Some(name);
+    Ok(is_same || allows_other(shared, &group.spec.allowed_namespaces, name).await?)
+}
+
+/// Whether the `allowedNamespaces` of an object admits a namespace other than its own.
+pub(super) async fn allows_other(
+    shared: &Shared,
+    allowed: &AllowedNamespaces,
+    name: &str,
+) -> Result<bool, Error> {
+    let seen = match (allowed.from, &shared.caches.scope) {
         (From::Same | From::All, _) => None,
         (From::Selector, Scope::Namespaces(_)) => namespace(shared, name).await?,
         (From::Selector, Scope::Cluster) => {
@@ -67,7 +80,7 @@ pub(super) async fn admits_namespace(
             seen.as_deref().cloned()
         }
     };
-    Ok(admits(group, name, seen.as_ref()))
+    Ok(allows(allowed, false, seen.as_ref()))
 }
 
 /// Whether the group's status says that it serves.
@@ -80,7 +93,7 @@ pub(super) fn has_quorum(group: &ReplicationGroup) -> bool {
 /// The Database's namespace. If only some namespaces are watched, it is fetched only when needed.
 ///
 /// INVARIANT: for an object that is being deleted, the namespace is always fetched. The data is retained if
-/// the namespace is being deleted, and the watch may not have reported that yet.
+/// the namespace takes the group along, and the watch may not have reported that yet.
 pub(super) async fn namespace_of(
     shared: &Shared,
     database: &Database,

@@ -17,6 +17,7 @@ mod database_standbys;
 mod drain;
 mod error;
 mod events;
+mod external;
 mod failover;
 mod fleet;
 mod fleet_secrets;
@@ -25,6 +26,7 @@ mod forwarding;
 mod group;
 mod health_poll;
 mod home;
+mod inherited;
 mod key_ring;
 mod keys;
 mod locate;
@@ -48,6 +50,7 @@ mod source;
 mod status;
 #[cfg(test)]
 mod successors;
+mod tokens;
 mod unwanted;
 mod validity;
 

@@ -9,6 +9,7 @@
 use super::{Error, Shared, Writes};
 use crate::cache::{Caches, Content, Identity, ObjectKey, Owned};
 use crate::names::{FLEET, MANAGER, owner_id};
+use crate::render::TEMPLATE_FIELDS;
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Api, Client, ResourceExt};
@@ -316,11 +317,20 @@ pub(super) fn holds(found: &Value, wanted: &Value) -> bool {
 }
 
 /// The merge patch that removes the labels, annotations and Secret entries which the operator wrote earlier
-/// and no longer wants. Those of other field managers stay.
+/// and no longer wants, and the same fields of a Service's template. Those of other field managers stay.
 fn left_behind(found: &Value, wanted: &Value) -> Option<Value> {
     let managers = found["metadata"]["managedFields"].as_array()?;
     let data = (wanted["kind"] == "Secret").then_some("/data");
     let mut patch = Value::Null;
+    let fields = found["metadata"]["annotations"][TEMPLATE_FIELDS]
+        .as_str()
+        .unwrap_or_default();
+    for field in fields
+        .split_terminator(',')
+        .filter(|field| wanted["spec"].get(field).is_none())
+    {
+        patch["spec"][field] = Value::Null;
+    }
     for ours in managers.iter().filter(|entry| entry["manager"] == MANAGER) {
         for map in ["/metadata/labels", "/metadata/annotations"]
             .into_iter()

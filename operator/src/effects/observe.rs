@@ -3,7 +3,7 @@
 use super::{Shared, problem};
 use crate::cache::ObjectKey;
 use crate::names::{self, MemberName};
-use crate::plan::{ClaimSeen, MemberSeen, PodSeen, RecoverySeen};
+use crate::plan::{ClaimSeen, HelperSeen, MemberSeen, PodProblemKind, PodSeen};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -21,7 +21,9 @@ pub(super) struct Found {
     pub(super) members: BTreeMap<MemberName, MemberSeen>,
     pub(super) pods: BTreeMap<MemberName, Arc<Pod>>,
     /// The pod that recovers the group.
-    pub(super) recovery: Option<RecoverySeen>,
+    pub(super) recovery: Option<HelperSeen>,
+    /// The pod that checks its settings.
+    pub(super) check: Option<HelperSeen>,
     /// StatefulSets that have a member's name and another owner, and a pod that has the recovery's.
     pub(super) foreign: Vec<String>,
 }
@@ -41,6 +43,7 @@ pub(super) fn members(shared: &Shared, group: &ReplicationGroup) -> Found {
         members: BTreeMap::new(),
         pods: BTreeMap::new(),
         recovery: None,
+        check: None,
         foreign: Vec::new(),
     };
     let own_sets = sets.iter().filter(|(_, set)| is_ours(&set.metadata, group));
@@ -55,9 +58,14 @@ pub(super) fn members(shared: &Shared, group: &ReplicationGroup) -> Found {
         }
     }
     for (_, pod) in pods {
-        if pod.name_any() == names::recovery_pod(&name) {
+        let helper = match pod.name_any() {
+            own if own == names::recovery_pod(&name) => Some(&mut found.recovery),
+            own if own == names::check_pod(&name) => Some(&mut found.check),
+            _ => None,
+        };
+        if let Some(helper) = helper {
             match is_ours(&pod.metadata, group) {
-                true => found.recovery = Some(recovery_seen(&pod)),
+                true => *helper = Some(helper_seen(&pod)),
                 false => found.foreign.push(format!("Pod {}", pod.name_any())),
             }
             continue;
@@ -92,18 +100,28 @@ fn is_ours(metadata: &ObjectMeta, group: &ReplicationGroup) -> bool {
     owners.any(|owner| Some(&owner.uid) == group.metadata.uid.as_ref())
 }
 
-fn recovery_seen(pod: &Pod) -> RecoverySeen {
+/// The command's own container decides, because a sidecar that a webhook has injected may never exit. Tested by
+/// `a_sidecar_that_never_exits_does_not_hang_a_recovery`.
+fn helper_seen(pod: &Pod) -> HelperSeen {
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-    let is_done = phase == Some("Succeeded");
+    let state = problem::container_of(pod).and_then(|container| container.state.as_ref());
+    let exit_code = state.and_then(|state| Some(state.terminated.as_ref()?.exit_code));
+    let is_done = phase == Some("Succeeded") || exit_code == Some(0);
     let now = Timestamp::now();
     let problem = problem::of(pod, now).or_else(|| problem::last_end(pod, now));
     let problem = problem.filter(|_| !is_done);
-    RecoverySeen {
+    HelperSeen {
         uid: pod.uid().unwrap_or_default(),
         is_done,
+        lingers: is_done && phase == Some("Running"),
+        is_conditional: pod.annotations().contains_key(names::CONDITIONAL),
         is_over: phase == Some("Failed"),
         is_terminating: pod.metadata.deletion_timestamp.is_some(),
         template: pod.annotations().get(names::TEMPLATE).cloned(),
+        failure: problem
+            .clone()
+            .filter(|problem| problem.kind == PodProblemKind::Crash)
+            .map(|problem| problem.message),
         problem: problem.map(|problem| problem.message),
     }
 }

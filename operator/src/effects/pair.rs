@@ -1,9 +1,10 @@
 //! Observes a group's standby in another root, and sends the requests of its [`PairPlan`].
 
+use super::external::{self, External};
 use super::failover::check_admitted;
 use super::group::Reconciler;
 use super::moves::{check_protocols, copy_options, serving};
-use super::{Error, Shared};
+use super::{Error, Shared, secrets};
 use crate::cache::{ObjectKey, Target, group_ref, key_of_group};
 use crate::metrics::Kind;
 use crate::plan::{Obstacle, PairPlan, PairSeen, PairStep, plan_pair, remote_standby_of};
@@ -49,10 +50,11 @@ impl Attempts {
     }
 }
 
-/// The group's standby in another root, if the operator looks after one.
+/// The group's standby in another root, if the operator looks after one in this cluster.
 pub(super) fn remote_standby(group: &ReplicationGroup) -> Option<GroupRef> {
+    let name = remote_standby_of(group).filter(|_| external::standby_of(group).is_none())?;
     Some(GroupRef {
-        name: remote_standby_of(group)?.to_owned(),
+        name: name.to_owned(),
         namespace: group.namespace(),
     })
 }
@@ -73,6 +75,18 @@ pub(super) async fn observe(
         obstacle: None,
         refusal: shared.kept.pairs.of(&key).refusal,
     };
+    if let Some(standby) = external::standby_of(group) {
+        let answer = match External::connect(shared, group, standby).await? {
+            Ok(external) => external.ask(&standby.name).await,
+            Err(obstacle) => Err(obstacle),
+        };
+        // The standby has no object here, so the source's object carries the consent to discard.
+        seen.standby = answer
+            .as_ref()
+            .map(|answer| (group, answer))
+            .map_err(Obstacle::clone);
+        return Ok(plan_pair(group, &seen));
+    }
     let Some(standby) = remote_standby(group) else {
         return Ok(plan_pair(group, &seen));
     };
@@ -141,19 +155,35 @@ impl Reconciler<'_> {
         attempt: &mut Attempt,
     ) -> Result<Option<Result<(), NodeError>>, Error> {
         let (shared, own) = (self.shared, group_ref(&ObjectKey::of(&self.group.metadata)));
-        let Some((step, group)) = self.observed.failover.pair.step.zip(remote_standby(self.group)) else {
+        let Some((step, standby_name)) = self
+            .observed
+            .failover
+            .pair
+            .step
+            .zip(remote_standby_of(self.group))
+        else {
             return Ok(None);
         };
-        let addresses = [
-            copy_options(shared, &own).await?,
-            copy_options(shared, &group).await?,
-        ];
+        let mut from = copy_options(shared, &own).await?;
+        let local = remote_standby(self.group);
+        let (standby, to) = match (&local, external::standby_of(self.group)) {
+            (Some(group), _) => (serving(shared, group).await?, copy_options(shared, group).await?),
+            (None, Some(standby))
+                if let Ok(external) = External::connect(shared, self.group, standby).await? =>
+            {
+                from.source_url.clone_from(&self.group.spec.public_url);
+                from.source_ca = secrets::public_authority(shared, self.group).await?;
+                (Some(external.client), external.address)
+            }
+            (None, _) => return Ok(None),
+        };
+        let addresses = [from, to];
         if step == PairStep::Refresh && attempt.addresses.as_ref() == Some(&addresses) {
             return Ok(None);
         }
         shared.metrics.acts(Kind::Group, "ChangePair");
         shared.writes.next()?;
-        let outcome = match (step, serving(shared, &group).await?.zip(group.name.parse().ok())) {
+        let outcome = match (step, standby.zip(standby_name.parse().ok())) {
             (PairStep::RemoveStandby, _) => source.remove_remote_standby(name, false).await.map(drop),
             (_, None) => Ok(()),
             (PairStep::RemoveSource, Some((standby, target))) => {
@@ -181,7 +211,9 @@ impl Reconciler<'_> {
                 paired.await.map(|_| attempt.addresses = Some(addresses))
             }
         };
-        (shared.wake)(Target::Group(key_of_group(&group)));
+        if let Some(group) = &local {
+            (shared.wake)(Target::Group(key_of_group(group)));
+        }
         Ok(Some(outcome))
     }
 

@@ -16,7 +16,23 @@ const RECENT: SignedDuration = SignedDuration::from_mins(5);
 pub(super) fn of(pod: &Pod, now: Timestamp) -> Option<PodProblem> {
     container_of(pod)
         .and_then(|container| of_container(container, now))
+        .or_else(|| of_init_container(pod, now))
         .or_else(|| unscheduled(pod))
+}
+
+/// An init container or a sidecar that keeps the node from starting.
+fn of_init_container(pod: &Pod, now: Timestamp) -> Option<PodProblem> {
+    let containers = pod.status.as_ref()?.init_container_statuses.as_ref()?;
+    let container = containers.iter().find(|container| !container.ready)?;
+    let problem = of_container(container, now)?;
+    Some(PodProblem {
+        kind: match problem.kind {
+            PodProblemKind::Image | PodProblemKind::Other => problem.kind,
+            // Its exit codes are not those of a node.
+            _ => PodProblemKind::Crash,
+        },
+        message: format!("{}: {}", container.name, problem.message),
+    })
 }
 
 /// How a container ended last, if that was recently; also of one that runs again.

@@ -7,13 +7,13 @@ use super::fleet_secrets::{FOUNDER, FleetSecret};
 use super::objects::Objects;
 use super::secrets::{named, read};
 use super::{Error, Shared};
+use crate::cache::ObjectKey;
 use crate::metrics::Kind;
 use crate::names;
 use crate::plan::{Step, plan_certificates};
 use crate::render::{Context, authority_secret, certificate_names, peers_secret};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use orion_crds::ReplicationGroup;
 use orion_crds::group::{Issuer, TlsPolicy};
 
 /// The maximum number of steps per reconcile. A new group takes two, and so does the start of a CA change.
@@ -30,11 +30,21 @@ pub(super) async fn certificates(
     all_ready: bool,
 ) -> Result<Vec<String>, Error> {
     let (group, tls) = (context.group, &context.group.spec.tls);
+    if tls
+        .client_certificate
+        .as_ref()
+        .is_some_and(|wanted| wanted.issuer_ref.is_some())
+    {
+        let foreign = foreign_to_cert_manager(shared, named(group, "clients")).await?;
+        if !foreign.is_empty() {
+            return Ok(foreign);
+        }
+    }
     if tls.peers != TlsPolicy::Required || tls.issuer == Issuer::Secret {
         return Ok(Vec::new());
     }
     if tls.issuer == Issuer::CertManager {
-        return foreign_to_cert_manager(shared, group).await;
+        return foreign_to_cert_manager(shared, named(group, "peers")).await;
     }
     let is_paused = group
         .annotations()
@@ -109,8 +119,7 @@ pub(super) async fn certificates(
 ///
 /// INVARIANT: no Certificate is created for a Secret with another owner. Tested by
 /// `cert_manager_makes_the_certificate_and_the_operator_leaves_it_alone`.
-async fn foreign_to_cert_manager(shared: &Shared, group: &ReplicationGroup) -> Result<Vec<String>, Error> {
-    let key = named(group, "peers");
+async fn foreign_to_cert_manager(shared: &Shared, key: ObjectKey) -> Result<Vec<String>, Error> {
     let seen = read(shared, &key).await?;
     let is_foreign = seen.is_some_and(|seen| seen.certificate.as_ref() != Some(&key.name));
     Ok(is_foreign
@@ -125,6 +134,7 @@ mod tests {
     use crate::render::TEMPLATE_REVISION;
     use http::{Method, Request, Response};
     use kube::client::Body;
+    use orion_crds::ReplicationGroup;
     use serde_json::{Value, json};
     use std::sync::{Arc, Mutex};
 

@@ -4,7 +4,7 @@
 use super::group::Reconciler;
 use super::key_ring::KeyRing;
 use super::nodes::NodeReports;
-use super::{Error, Shared, unix_now};
+use super::{Error, Shared, secrets, unix_now};
 use crate::cache::{ObjectKey, Target};
 use crate::metrics::Kind;
 use crate::names::{MemberName, ROTATE_TOKEN};
@@ -54,7 +54,7 @@ pub(super) fn observe(
         next,
         old,
         databases,
-        is_asked: asked.is_some() && asked != ring.asked,
+        is_asked: asked.is_some() && asked != ring.asked && group.spec.auth.key_secret.is_none(),
         is_lost: false,
     })
 }
@@ -145,21 +145,27 @@ impl Reconciler<'_> {
             return Ok(false);
         };
         let (shared, now) = (self.shared, unix_now());
-        let begins = plan_keys(&seen, &times(self.group), now) == Some(KeyStep::Announce);
+        let mut times = times(self.group);
+        if self.group.spec.auth.key_secret.is_some() {
+            // Only a new key in the user's Secret starts a rotation.
+            times.lifetime = None;
+        }
+        let begins = plan_keys(&seen, &times, now) == Some(KeyStep::Announce);
         if self.update_fleet_keys(begins).await? {
             return Ok(true);
         }
         let of_fleet = self.fleet_ring.as_ref().map(|(ring, _)| ring.key.clone());
-        if let Some((wanted, (ring, _))) = of_fleet.as_ref().zip(self.ring.as_ref()) {
+        let wanted = of_fleet.or(secrets::key_of_user(shared, self.group).await?);
+        if let Some((wanted, (ring, _))) = wanted.as_ref().zip(self.ring.as_ref()) {
             seen.is_asked |= wanted.public() != ring.key.public();
         }
-        if let Some(step) = plan_keys(&seen, &times(self.group), now)
+        if let Some(step) = plan_keys(&seen, &times, now)
             && let Some((mut ring, version)) = self.ring.take()
         {
             tracing::info!(group = self.group.name_any(), ?step, "rotating token keys");
             shared.metrics.acts(Kind::Group, step.name());
             ring.take(step, rotation_request(self.group), now)?;
-            if let Some(key) = of_fleet.filter(|_| step == KeyStep::Announce) {
+            if let Some(key) = wanted.filter(|_| step == KeyStep::Announce) {
                 ring.next = Some((key, now));
             }
             let wanted = keys_secret(&self.context(), &ring.to_data());

@@ -15,6 +15,7 @@ use kube::{Api, ResourceExt};
 use orion_api::PublicKey;
 use orion_crds::ReplicationGroup;
 use orion_crds::group::{AuthMode, Issuer, TlsPolicy};
+use orion_crds::metadata::Metadata;
 use orion_crds::reference::LocalRef;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
@@ -30,6 +31,8 @@ pub(super) struct SecretSeen {
     pub(super) owners: Vec<String>,
     /// The Certificate of cert-manager that it was made for.
     pub(super) certificate: Option<String>,
+    /// Its labels and annotations.
+    pub(super) metadata: Metadata,
     /// Its data, decoded.
     pub(super) data: BTreeMap<String, Vec<u8>>,
 }
@@ -81,6 +84,10 @@ pub(super) async fn ask(shared: &Shared, key: &ObjectKey) -> Result<Option<Arc<S
         owner: owner_of(&found.metadata),
         owners: Vec::from_iter(found.owner_references().iter().map(|owner| owner.uid.clone())),
         certificate: found.annotations().get(names::CERTIFICATE).cloned(),
+        metadata: Metadata {
+            labels: found.labels().clone(),
+            annotations: found.annotations().clone(),
+        },
         data: found
             .data
             .unwrap_or_default()
@@ -138,6 +145,23 @@ pub(super) async fn key_of(shared: &Shared, group: &ReplicationGroup) -> Result<
     Ok(ring.map(|ring| ring.key))
 }
 
+/// The key in `auth.keySecret`. None without that field, and while its Secret has no usable key, which
+/// [`credentials`] reports.
+pub(super) async fn key_of_user(
+    shared: &Shared,
+    group: &ReplicationGroup,
+) -> Result<Option<keys::Key>, Error> {
+    let Some(entry) = &group.spec.auth.key_secret else {
+        return Ok(None);
+    };
+    let seen = read(
+        shared,
+        &ObjectKey::new(&group.namespace().unwrap_or_default(), &entry.name),
+    )
+    .await?;
+    Ok(seen.and_then(|seen| keys::Key::of_data(&seen.data, &entry.key).ok()))
+}
+
 /// A Secret of the group's own.
 pub(super) fn named(group: &ReplicationGroup, what: &str) -> ObjectKey {
     let name = format!("{}-{what}", group.name_any());
@@ -174,10 +198,19 @@ pub(super) async fn of_group(
     };
     let mut foreign = Vec::new();
     let fleet_ring = fleet_secrets::keys(shared, group).await?;
+    let of_user = key_of_user(shared, group).await?;
+    let awaits_key = group.spec.auth.key_secret.is_some() && of_user.is_none();
+    if awaits_key && read(shared, &named(group, "keys")).await?.is_none() {
+        return Ok(Own::default());
+    }
     let make_key = || {
         let mut ring = KeyRing::first(rotation_request(group), unix_now())?;
-        if let Some((fleet, _)) = &fleet_ring {
-            ring.key = fleet.key.clone();
+        if let Some(key) = fleet_ring
+            .as_ref()
+            .map(|(fleet, _)| fleet.key.clone())
+            .or(of_user)
+        {
+            ring.key = key;
         }
         Ok(keys_secret(&context, &ring.to_data()))
     };
@@ -190,6 +223,7 @@ pub(super) async fn of_group(
         }
     };
     if let Some(name) = context.signer_secret()
+        && group.spec.auth.signing_key_secret.is_none()
         && !fleet_secrets::ensure_signer(shared, group).await?
     {
         let make = || Ok(signer_secret(&context, &name, &keys::Key::generate()?.to_pem()));
@@ -231,7 +265,8 @@ pub(super) async fn credentials(shared: &Shared, group: &ReplicationGroup) -> Cr
     let stores = [&group.spec.object_store]
         .into_iter()
         .chain(&group.spec.failover.witness);
-    let root_key = group.spec.encryption.as_ref().map(|it| &it.key_secret);
+    let spec = &group.spec;
+    let root_key = spec.encryption.as_ref().map(|it| &it.key_secret);
     let entry = Vec::from_iter(root_key.map(|it| it.key.as_str()));
     let mut needed = Vec::new();
     for store in stores {
@@ -245,13 +280,34 @@ pub(super) async fn credentials(shared: &Shared, group: &ReplicationGroup) -> Cr
         ));
     }
     needed.push((root_key.map(|it| &it.name), &entry[..]));
+    needed.push((
+        spec.outbound.as_ref().map(|it| &it.ca_bundle_secret.name),
+        &["ca.crt"],
+    ));
+    let certificate = spec.tls.client_certificate.as_ref();
+    let issued = named(group, "clients").name;
+    let certificate = certificate.map(|it| it.secret.as_ref().map_or(&issued, |secret| &secret.name));
+    needed.push((certificate, &["tls.crt", "tls.key"]));
     for (name, keys) in needed {
         let Some(name) = name else { continue };
-        match holding(shared, &ObjectKey::new(&namespace, name), keys).await {
+        if let Err(error) = holding(shared, &ObjectKey::new(&namespace, name), keys).await {
+            return error.of_secret(name);
+        }
+    }
+    for entry in [&spec.auth.key_secret, &spec.auth.signing_key_secret]
+        .into_iter()
+        .flatten()
+    {
+        match holding(shared, &ObjectKey::new(&namespace, &entry.name), &[&entry.key]).await {
+            Err(error) => return error.of_secret(&entry.name),
+            Ok(seen) if keys::Key::of_data(&seen.data, &entry.key).is_err() => {
+                let why = format!(
+                    "{} of the Secret {} is not a private key of `orion token keys`",
+                    entry.key, entry.name
+                );
+                return Credentials::Invalid(why);
+            }
             Ok(_) => {}
-            Err(SecretError::Secret) => return Credentials::Missing(name.clone()),
-            Err(SecretError::Key(why)) => return Credentials::Invalid(why),
-            Err(SecretError::Answer) => return Credentials::Unknown,
         }
     }
     Credentials::Valid
@@ -298,7 +354,7 @@ fn of_nodes(group: &ReplicationGroup) -> Option<ObjectKey> {
 
 /// How the nodes of a group are spoken with.
 pub(super) async fn transport(shared: &Shared, group: &ReplicationGroup) -> Result<Transport, Error> {
-    if group.spec.tls.clients == TlsPolicy::Disabled {
+    if !group.serves_tls() {
         return Ok(Transport::Http);
     }
     let seen = match of_nodes(group) {
@@ -307,6 +363,32 @@ pub(super) async fn transport(shared: &Shared, group: &ReplicationGroup) -> Resu
     };
     let pem = seen.as_ref().and_then(|seen| seen.data.get("ca.crt"));
     Ok(pem.map_or(Transport::Unknown, |pem| Transport::https(pem)))
+}
+
+/// The private CAs that may have signed the certificate at `publicUrl`.
+pub(super) async fn public_authority(
+    shared: &Shared,
+    group: &ReplicationGroup,
+) -> Result<Option<String>, Error> {
+    let mut all = Vec::from_iter(transport(shared, group).await?.authority().map(str::to_owned));
+    let namespace = group.namespace().unwrap_or_default();
+    let clients = group.spec.tls.client_certificate.as_ref().map(|certificate| {
+        certificate
+            .secret
+            .as_ref()
+            .map_or_else(|| named(group, "clients").name, |secret| secret.name.clone())
+    });
+    let outbound = group
+        .spec
+        .outbound
+        .as_ref()
+        .map(|outbound| outbound.ca_bundle_secret.name.clone());
+    for name in clients.into_iter().chain(outbound) {
+        let seen = read(shared, &ObjectKey::new(&namespace, &name)).await?;
+        all.extend(seen.and_then(|seen| String::from_utf8(seen.data.get("ca.crt")?.clone()).ok()));
+    }
+    all.retain(|pem| !pem.trim().is_empty());
+    Ok((!all.is_empty()).then(|| all.join("\n")))
 }
 
 /// The nodes' certificates.
@@ -343,6 +425,16 @@ enum SecretError {
     Key(String),
     /// The Secret could not be read.
     Answer,
+}
+
+impl SecretError {
+    fn of_secret(self, name: &str) -> Credentials {
+        match self {
+            SecretError::Secret => Credentials::Missing(name.to_owned()),
+            SecretError::Key(why) => Credentials::Invalid(why),
+            SecretError::Answer => Credentials::Unknown,
+        }
+    }
 }
 
 /// A Secret in which none of these keys is missing or empty.

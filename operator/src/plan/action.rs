@@ -65,6 +65,13 @@ pub enum Action {
         /// That pod only, not its successor.
         uid: String,
     },
+    /// Start the pod that checks new settings.
+    StartCheck,
+    /// Delete the pod of a check that is over or outdated.
+    StopCheck {
+        /// That pod only, not its successor.
+        uid: String,
+    },
     /// Restart a member's pod.
     RestartPod {
         /// Whose.
@@ -115,6 +122,8 @@ impl Action {
             Action::GrowClaim { .. } => "GrowClaim",
             Action::StartRecovery => "StartRecovery",
             Action::StopRecovery { .. } => "StopRecovery",
+            Action::StartCheck => "StartCheck",
+            Action::StopCheck { .. } => "StopCheck",
             Action::RestartPod { .. } => "RestartPod",
             Action::ChangeRoles { .. } => "ChangeRoles",
             Action::RemoveNode { .. } => "RemoveNode",

@@ -7,7 +7,7 @@ use crate::names;
 use kube::ResourceExt;
 use orion_api::admin::FLEET_FORMAT;
 use orion_crds::ReplicationGroup;
-use orion_crds::group::{Issuer, TlsPolicy};
+use orion_crds::group::{ClientTls, Issuer};
 use std::sync::Arc;
 
 /// Whether a group joins its fleet now.
@@ -23,7 +23,7 @@ pub enum Joining {
 
 /// Whether the operator signs the group's certificate with its fleet's CA. Only clients need a common one.
 pub fn shares_authority(group: &ReplicationGroup) -> bool {
-    group.spec.tls.clients == TlsPolicy::Required && group.spec.tls.issuer == Issuer::Operator
+    group.spec.tls.clients == ClientTls::Required && group.spec.tls.issuer == Issuer::Operator
 }
 
 fn has_format(group: &ReplicationGroup) -> bool {
@@ -60,7 +60,7 @@ pub fn plan_joining(group: &ReplicationGroup, naming: &[Arc<ReplicationGroup>]) 
         ("tls.clients", own.tls.clients != other.tls.clients),
         (
             "tls.issuer",
-            own.tls.clients == TlsPolicy::Required && issuers[0] != issuers[1],
+            own.tls.clients == ClientTls::Required && issuers[0] != issuers[1],
         ),
     ];
     match needs(first, &differences) {

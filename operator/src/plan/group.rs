@@ -3,7 +3,8 @@
 //!
 //! Objects that do not depend on the members, such as Services, are rendered and applied outside the plan.
 
-use super::action::Action;
+use super::action::{Action, Restart};
+use super::check::Check;
 use super::disks;
 use super::drain::{DrainPlan, plan_drain};
 use super::failover::Stop;
@@ -50,6 +51,8 @@ pub fn plan_group(observed: &Observed, context: &Context<'_>, now: &str) -> Plan
         is_settled: membership.is_some_and(|known| membership::is_settled(&entries, known)),
         templates_change: false,
         choice_is_new: false,
+        check: Check::of(observed, context),
+        awaits_person: false,
     };
     let is_deleting = observed.group.metadata.deletion_timestamp.is_some();
     let is_paused = annotation(observed, names::PAUSED) == Some("true");
@@ -73,6 +76,8 @@ pub fn plan_group(observed: &Observed, context: &Context<'_>, now: &str) -> Plan
         observed,
         entries: &entries,
         roll: &planner.roll,
+        awaits_person: planner.awaits_person,
+        check: &planner.check,
         is_settled: planner.is_settled && !entries.iter().any(Entry::awaits_take_down),
         is_paused,
         recovers: planner.must_recover(),
@@ -149,11 +154,20 @@ pub(super) struct Planner<'a> {
     templates_change: bool,
     /// Whether a member is to leave whose StatefulSet does not say so yet, or is remade first.
     choice_is_new: bool,
+    check: Check,
+    /// Whether outdated pods wait for the annotation that requests their restart.
+    awaits_person: bool,
 }
 
 impl Planner<'_> {
     fn reconcile(&mut self, entries: &[Entry<'_>]) {
         if store::is_refused(&self.observed.group) {
+            return;
+        }
+        self.actions.extend(self.check.action.clone());
+        // The first members start with the configuration that they are to keep.
+        let has_members = entries.iter().any(|entry| entry.seen.has_statefulset);
+        if self.check.obstacle().is_some() && !self.has_begun() && !has_members {
             return;
         }
         if self.must_recover() {
@@ -298,7 +312,10 @@ impl Planner<'_> {
             // out of Raft.
             let leads = self.observed.membership.known().and_then(|known| known.leader);
             let is_leaving = entry.fate != Fate::Stays || (entry.seen.is_leaving && leads.is_none());
-            let wanted = self.wanted_template(entry);
+            // A pod that is evicted meanwhile must come back with a template that works.
+            let wanted = self
+                .wanted_template(entry)
+                .filter(|_| self.check.obstacle().is_none());
             let is_template_right = wanted.is_none() || wanted == entry.seen.template;
             self.templates_change |= !is_template_right && !is_leaving;
             // Of a set that is gone nothing can be rendered, so nothing is put right.
@@ -422,7 +439,15 @@ impl Planner<'_> {
         let asked = annotation(self.observed, names::RESTART);
         let pods = || entries.iter().filter_map(|entry| entry.seen.pod.as_ref());
         let is_asked = asked.is_some() && pods().any(|pod| pod.restart.as_deref() != asked);
-        if is_manual && !is_asked {
+        self.awaits_person = is_manual && !is_asked;
+        let is_broken = matches!(
+            self.roll,
+            Roll::Next(Action::RestartPod {
+                how: Restart::Delete,
+                ..
+            })
+        );
+        if self.awaits_person || (self.check.obstacle().is_some() && !is_broken) {
             return;
         }
         // Only when nothing else moves; labels do not count.
@@ -441,7 +466,7 @@ impl Planner<'_> {
         if is_abandoned {
             return End::Now;
         }
-        if forwarding != Forwarding::Over {
+        if forwarding != Forwarding::Over || is_protected(self.observed) {
             return End::Blocked;
         }
         let is_empty = match &self.observed.databases {
@@ -487,6 +512,11 @@ impl Planner<'_> {
             false => End::Later,
         }
     }
+}
+
+/// Whether `spec.deleteProtection` keeps the group. Without its namespace it has no pods left to protect.
+pub(super) fn is_protected(observed: &Observed) -> bool {
+    observed.group.spec.delete_protection && !observed.namespace_goes
 }
 
 /// INVARIANT: a group with databases is not deleted while a node reports an object store outage. Its newest

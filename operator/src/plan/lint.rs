@@ -72,6 +72,8 @@ fn one(observed: &Observed, action: &Action) -> Option<String> {
         Action::StartRecovery => recover(observed),
         Action::RestartPod { member, how, .. } => restart(observed, member, *how),
         Action::StopRecovery { .. }
+        | Action::StartCheck
+        | Action::StopCheck { .. }
         | Action::UpdateMember { .. }
         | Action::OrphanMember { .. }
         | Action::GrowClaim { .. }

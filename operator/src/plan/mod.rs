@@ -17,6 +17,7 @@
 
 mod action;
 mod certificates;
+mod check;
 mod disks;
 mod drain;
 mod failover;
@@ -25,6 +26,7 @@ mod forwarding;
 mod group;
 mod health;
 mod keys;
+mod limits;
 mod lint;
 mod membership;
 mod move_notices;
@@ -47,6 +49,7 @@ pub use failover::FailoverSeen;
 pub use fleet::{Joining, fleet_problem, plan_joining, shares_authority};
 pub use group::{Plan, configured, is_to_run, plan_group, voters_now};
 pub use keys::{Behind, KeyStep, KeyTimes, KeysSeen, NextKey, OldKey, plan_keys};
+pub(crate) use limits::EARLIER_DATABASES;
 pub use lint::lint;
 pub use move_notices::{move_notices, moved_key_notice, started_notice};
 pub use notices::{
@@ -54,8 +57,8 @@ pub use notices::{
     retained_notice,
 };
 pub use observed::{
-    Certificates, ClaimSeen, Credentials, DatabasesSeen, MemberSeen, Membership, Observed, PodProblem,
-    PodProblemKind, PodSeen, RaftMember, Refusal,
+    Certificates, ClaimSeen, Credentials, DatabasesSeen, HelperSeen, MemberSeen, Membership, Observed,
+    PodProblem, PodProblemKind, PodSeen, RaftMember, Refusal,
 };
 pub use orion_plan::{
     AfterCancel, DatabaseAction, DatabaseObserved, DatabasePlan, Follower, GroupSeen, HISTORY_AGE_MAX,
@@ -68,6 +71,4 @@ pub use orion_plan::{
     seeding, shared_secret, shown_size, standby_groups, target_of, text_of, wants_move,
 };
 pub use pair::{PairPlan, PairSeen, PairStep, plan_pair, remote_standby_of};
-pub use recovery::RecoverySeen;
-pub(crate) use status::EARLIER_DATABASES;
 pub use trust::authoritative_answer;

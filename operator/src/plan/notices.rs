@@ -49,7 +49,9 @@ pub(super) fn warning(reason: impl Into<String>, action: &'static str, note: imp
 /// Conditions of a group that are told of when they turn, with what they are when all is well, and what is
 /// said when they are well again. Ready has rules of its own; Progressing and UpdateFinalized are told of as
 /// rolls.
-const REPORTED_CONDITIONS: [(&str, Status, &str); 9] = [
+const REPORTED_CONDITIONS: [(&str, Status, &str); 11] = [
+    (condition::CONFIG_VALID, Status::True, "ConfigValid"),
+    (condition::LIMITS_SUFFICIENT, Status::True, "LimitsSufficient"),
     (condition::QUORUM_HEALTHY, Status::True, "QuorumHealthy"),
     (
         condition::OBJECT_STORE_REACHABLE,
@@ -249,6 +251,8 @@ pub fn action_notice(observed: &Observed, action: &Action) -> Option<Notice> {
             "the group is being recovered from its object store".into(),
         ),
         Action::StopRecovery { .. }
+        | Action::StartCheck
+        | Action::StopCheck { .. }
         | Action::UpdateMember { .. }
         | Action::BindClaim { .. }
         | Action::EndGroup

@@ -5,7 +5,6 @@ use super::action::Action;
 use super::drain::DrainSeen;
 use super::failover::FailoverSeen;
 use super::keys::KeysSeen;
-use super::recovery::RecoverySeen;
 use crate::names::MemberName;
 use orion_api::NodeId;
 use orion_api::admin::{Problem, Topology};
@@ -32,7 +31,9 @@ pub struct Observed {
     /// The token keys. None if the group requires no tokens, or has no keys yet.
     pub keys: Option<KeysSeen>,
     /// The pod that recovers the group, where the spec asks for that.
-    pub recovery: Option<RecoverySeen>,
+    pub recovery: Option<HelperSeen>,
+    /// The pod that checks new settings.
+    pub check: Option<HelperSeen>,
     /// Databases of the group.
     pub databases: Seen<DatabasesSeen>,
     /// Its placement settings, and during a drain its databases and their possible targets.
@@ -137,6 +138,29 @@ pub struct PodSeen {
     pub machine: Option<String>,
     /// What it runs.
     pub version: Option<String>,
+}
+
+/// A pod that runs one command: the recovery, or the check of the settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HelperSeen {
+    /// Identity: another pod of the same name has another one.
+    pub uid: String,
+    /// Whether it did its work.
+    pub is_done: bool,
+    /// Whether a sidecar keeps it running afterwards.
+    pub lingers: bool,
+    /// Whether it is a recovery that also succeeds if it leaves the group alone.
+    pub is_conditional: bool,
+    /// Whether it never will: it was evicted.
+    pub is_over: bool,
+    /// Whether it is being deleted.
+    pub is_terminating: bool,
+    /// Hash of what it was made from.
+    pub template: Option<String>,
+    /// Why it is not done yet, where something is wrong.
+    pub problem: Option<String>,
+    /// The same, if one of its containers has failed.
+    pub failure: Option<String>,
 }
 
 /// Why a pod does not run.

@@ -5,43 +5,30 @@
 
 use super::action::Action;
 use super::group::Planner;
+use super::observed::HelperSeen;
 use super::view::Entry;
 use crate::render::recovery_hash;
 use orion_crds::group::BootstrapPolicy;
-
-/// The pod that recovers a group.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RecoverySeen {
-    /// Identity: another pod of the same name has another one.
-    pub uid: String,
-    /// Whether it did its work.
-    pub is_done: bool,
-    /// Whether it never will: it was evicted.
-    pub is_over: bool,
-    /// Whether it is being deleted.
-    pub is_terminating: bool,
-    /// Hash of what it was made from.
-    pub template: Option<String>,
-    /// Why it is not done yet, where something is wrong.
-    pub problem: Option<String>,
-}
 
 impl Planner<'_> {
     /// Whether members have to wait for a recovery.
     pub(super) fn must_recover(&self) -> bool {
         let spec = &self.observed.group.spec;
-        let is_done = |recovery: &RecoverySeen| recovery.is_done;
-        spec.bootstrap.policy == BootstrapPolicy::Recover
+        let is_unconditional = spec.bootstrap.policy == BootstrapPolicy::Recover;
+        let is_done =
+            |recovery: &HelperSeen| recovery.is_done && !(is_unconditional && recovery.is_conditional);
+        spec.bootstrap.policy != BootstrapPolicy::New
             && !spec.hibernated
             && !self.has_begun()
             && !self.observed.recovery.as_ref().is_some_and(is_done)
     }
 
     /// Stops a recovery that the spec no longer requests, so that it cannot end the old group while members
-    /// start without it. Returns whether the members must wait.
+    /// start without it, and one that a sidecar keeps running when it is no longer needed. Returns whether the members must wait.
     pub(super) fn gives_up_recovery(&mut self) -> bool {
         let pod = self.observed.recovery.as_ref();
-        let Some(pod) = pod.filter(|pod| !pod.is_done) else {
+        let Some(pod) = pod.filter(|pod| !pod.is_done || (pod.lingers && self.observed.group.has_begun()))
+        else {
             return false;
         };
         if !pod.is_terminating {

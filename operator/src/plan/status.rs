@@ -2,12 +2,14 @@
 //! the two always agree.
 
 use super::action::Action;
+use super::check::Check;
 use super::drain::DrainPlan;
 use super::failover::{self, Stop};
 use super::forwarding::Forwarding;
-use super::group::annotation;
+use super::group::{annotation, is_protected};
 use super::health;
 use super::keys::KeysSeen;
+use super::limits::{self, EARLIER_DATABASES};
 use super::observed::{Certificates, Observed};
 use super::roll::{self, Roll};
 use super::roster::{is_arriving, is_young, leader, members, quorum, version};
@@ -19,20 +21,22 @@ use crate::render::Context;
 use kube::ResourceExt;
 use orion_api::admin::{MOVE_FORMAT, POLICY_FORMAT};
 use orion_crds::condition::{Status, find};
-use orion_crds::group::{Databases, GroupLimits, Mode, Phase, ReplicationGroupStatus, condition, reason};
-use orion_plan::{Finding, shortened, timed};
+use orion_crds::group::{
+    ClientTls, Databases, GroupLimits, Mode, Phase, ReplicationGroupStatus, condition, reason,
+};
+use orion_plan::{Finding, group_progress, shortened, timed};
 
 /// Most names of unmanaged databases that a status holds.
 const SAMPLE_MAX: usize = 100;
-
-/// The default of `limits.databases` before format level 6.
-pub(crate) const EARLIER_DATABASES: u32 = 10_000;
 
 /// What a status is made from.
 pub(super) struct Report<'a> {
     pub(super) observed: &'a Observed,
     pub(super) entries: &'a [Entry<'a>],
     pub(super) roll: &'a Roll,
+    /// Whether outdated pods wait for the annotation that requests their restart.
+    pub(super) awaits_person: bool,
+    pub(super) check: &'a Check,
     /// Whether no member is joining or leaving, in Raft or through a remaining StatefulSet.
     pub(super) is_settled: bool,
     pub(super) is_paused: bool,
@@ -57,16 +61,22 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
     let has_begun = membership.is_some_and(|membership| membership.leader.is_some());
     let findings = findings(report, before.group_id.is_some() || has_begun);
     let ready = &findings[0];
+    let outage = Some(health::object_store(report)).filter(|store| store.status == Status::False);
     let message = match ready.status {
         // It serves, but not for ever.
-        Status::True => Some(health::object_store(report))
-            .filter(|store| store.status == Status::False)
+        Status::True => outage
             .or_else(|| report.drain.unfinished().cloned())
+            .or_else(|| limits::finding(report.observed))
             .map(|finding| shortened(&finding.message, 256)),
+        // The roll may be waiting for the store.
+        _ if let Some(outage) = outage.filter(|_| ready.reason == reason::ROLLING) => {
+            Some(shortened(&outage.message, 256))
+        }
         _ => Some(shortened(&ready.message, 256)),
     };
     let is_new = is_young(report) && quorum(report).status != Status::True;
     let phase = phase(report, is_new, ready);
+    let ready_is_true = ready.status == Status::True;
     let conditions = timed(
         findings,
         &before.conditions,
@@ -77,6 +87,20 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
     // The status has the image that a spec without one falls back to, so none that has not run yet.
     let is_proven = (group.spec.image.is_none() && has_begun)
         || (phase == Phase::Ready && !report.is_busy && !report.is_paused);
+    let is_rolled_out = ready_is_true && report.roll == &Roll::Done && !report.is_paused;
+    let serves_tls = match group.spec.tls.clients {
+        ClientTls::Optional => before.serves_tls || is_rolled_out,
+        clients => clients == ClientTls::Required,
+    };
+    let recorded = &report.observed.failover.pair.recorded;
+    let remote = [
+        group.spec.failover.remote_standby.clone(),
+        before.external_standby,
+    ];
+    let remote = remote
+        .into_iter()
+        .flatten()
+        .find(|standby| Some(&standby.name) == recorded.as_ref());
     ReplicationGroupStatus {
         phase: Some(phase),
         observed_generation: group.metadata.generation,
@@ -112,7 +136,13 @@ pub(super) fn of(report: &Report<'_>, context: &Context<'_>) -> ReplicationGroup
         stops_after: report.stop.after.map(health::date),
         incarnation: takeover::incarnation(report.observed),
         takeover: takeover::last(report.observed).cloned(),
-        remote_standby: report.observed.failover.pair.recorded.clone(),
+        remote_standby: recorded.clone(),
+        external_standby: remote.filter(|standby| standby.url.is_some()),
+        serves_tls,
+        checked: match report.is_paused {
+            true => before.checked,
+            false => report.check.checked.clone(),
+        },
     }
 }
 
@@ -153,6 +183,9 @@ fn findings(report: &Report<'_>, has_begun: bool) -> Vec<Finding> {
     findings.extend(failover::finding(report));
     findings.extend(takeover::finding(report));
     findings.extend(unsupported(report));
+    findings.extend(report.check.finding.clone());
+    findings.extend(limits::finding(report.observed));
+    findings.extend(group_progress(&findings));
     findings
 }
 
@@ -252,6 +285,9 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
             ..quorum
         };
     }
+    if let Some(obstacle) = report.check.obstacle() {
+        return no(obstacle.reason, obstacle.message.clone());
+    }
     if let Some(why) = report.refused {
         return no(
             reason::REFUSED,
@@ -266,6 +302,11 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
     }
     if !report.is_settled {
         return no(reason::SCALING, "members are being added or removed".into());
+    }
+    // INVARIANT: a client that waits for Ready waits for the whole roll. Tested by
+    // `a_group_is_not_ready_from_the_start_of_a_roll_to_its_end`.
+    if report.roll != &Roll::Done && !report.awaits_person {
+        return no(reason::ROLLING, "restarting pods one at a time".into());
     }
     // What members can do without.
     conflict.unwrap_or_else(|| {
@@ -356,6 +397,14 @@ fn progressing(report: &Report<'_>) -> Finding {
             reason::ROLL_HALTED,
             "a pod with the new template does not start",
         ),
+        _ if let Some(obstacle) = report.check.obstacle() => {
+            let is_running = obstacle.status == Status::Unknown;
+            finding(
+                if is_running { Status::True } else { Status::False },
+                obstacle.reason,
+                &obstacle.message,
+            )
+        }
         _ if refused.is_some() => finding(Status::False, reason::REFUSED, refused.unwrap_or_default()),
         (_, Roll::Next(_) | Roll::Waiting, true, _) => {
             finding(Status::True, reason::ROLLING, "restarting pods one at a time")
@@ -441,6 +490,11 @@ fn deletion(report: &Report<'_>) -> Finding {
         observed.databases.known(),
     ) {
         (false, ..) => finding(Status::False, reason::AS_WISHED, "nothing blocks deletion".into()),
+        (true, ..) if is_protected(observed) => {
+            let message =
+                "spec.deleteProtection keeps the group; set it to false to delete the group".to_owned();
+            finding(Status::True, reason::DELETE_PROTECTED, message)
+        }
         (true, Some(name), _) => {
             let count = observed.referring.len();
             let message =
@@ -503,7 +557,14 @@ fn phase(report: &Report<'_>, is_new: bool, ready: &Finding) -> Phase {
         (_, reason::QUORUM_LOST | reason::NOT_SUPPORTED | reason::TAKEN_OVER | reason::LEASE_EXPIRED) => {
             Phase::Failed
         }
-        (_, reason::NAME_TAKEN | reason::SECRET_MISSING | reason::SECRET_INVALID | reason::REFUSED) => {
+        (
+            _,
+            reason::NAME_TAKEN
+            | reason::SECRET_MISSING
+            | reason::SECRET_INVALID
+            | reason::REFUSED
+            | reason::CONFIG_REFUSED,
+        ) => {
             if is_new {
                 Phase::Pending
             } else {
@@ -515,6 +576,7 @@ fn phase(report: &Report<'_>, is_new: bool, ready: &Finding) -> Phase {
         }
         _ if is_new => Phase::Bootstrapping,
         (_, reason::SCALING) => Phase::Scaling,
+        (_, reason::CHECKING_CONFIG) => Phase::Updating,
         // Members are not ready: for what was asked, or by themselves.
         _ if !matches!(report.roll, Roll::Done) => Phase::Updating,
         _ if !report.is_settled => Phase::Scaling,

@@ -1,10 +1,13 @@
 //! Renders the configuration file of one node. The group's ConfigMap holds one file per member, under the
 //! member's name.
 
+use super::passthrough::with_checked;
 use super::{Context, Protocol, group_url};
 use crate::names::{HTTP_PORT, MemberName, PEER_PORT, SIGNER_KEY};
 use orion_api::admin::{FLEET_FORMAT, POLICY_FORMAT};
-use orion_crds::group::{AuthMode, Automation, GroupLimits, Log, ObjectStore, Rebalance, TlsPolicy};
+use orion_crds::group::{
+    AuthMode, Automation, ClientTls, GroupLimits, Log, ObjectStore, Rebalance, TlsPolicy,
+};
 use orion_crds::schema::yaml;
 use orion_crds::{Duration, Quantity, ReplicationGroupSpec};
 use serde_json::{Map, Value, json};
@@ -22,6 +25,9 @@ pub(super) const ROOT_KEY: &str = "/var/run/secrets/orion-db.dev/encryption";
 /// Where the key is mounted with which the nodes sign tokens.
 pub(super) const SIGNER: &str = "/var/run/secrets/orion-db.dev/signer";
 
+/// Where the certificate for clients outside the cluster is mounted.
+pub(super) const CLIENTS: &str = "/var/run/secrets/orion-db.dev/clients";
+
 /// What differs from node to node.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeConfig<'a> {
@@ -34,6 +40,28 @@ pub struct NodeConfig<'a> {
 
 /// The file of a node. `peers` are members that it asks for the group's leader when it comes.
 pub fn config_text(context: &Context<'_>, node: NodeConfig<'_>, peers: &[MemberName]) -> String {
+    let mut config = whole(context, node, peers);
+    // This default is not in the restart hash, so that an upgrade of the operator restarts no pod.
+    if config.get("public_url").is_none() {
+        let service = (context.main_service(), context.namespace());
+        config["public_url"] = json!(group_url(
+            (&service.0, service.1),
+            context.requires_tls().then_some("")
+        ));
+    }
+    yaml::to_text(&config)
+}
+
+/// The file of a recovery. That would take any server at the public URL for a member of the lost group.
+pub(super) fn recovery_text(context: &Context<'_>, node: NodeConfig<'_>) -> String {
+    let mut config = whole(context, node, &[]);
+    if let Some(keys) = config.as_object_mut() {
+        keys.remove("public_url");
+    }
+    yaml::to_text(&config)
+}
+
+fn whole(context: &Context<'_>, node: NodeConfig<'_>, peers: &[MemberName]) -> Value {
     let mut config = lasting(context, node);
     let (group, namespace) = (context.name(), context.namespace());
     let addresses: Vec<String> = peers.iter().map(|peer| peer.address(group, namespace)).collect();
@@ -60,7 +88,7 @@ pub fn config_text(context: &Context<'_>, node: NodeConfig<'_>, peers: &[MemberN
     {
         config["page_cache_bytes"] = json!(bytes);
     }
-    yaml::to_text(&config)
+    config
 }
 
 /// The database limit, if it is not the default. Nodes reload it while they run.
@@ -99,6 +127,19 @@ fn page_cache_without_limit(context: &Context<'_>, member: &MemberName) -> Optio
 }
 
 fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
+    with_checked(context, of_operator(context, node))
+}
+
+/// The address on which a node listens for all clients. On Linux, that of IPv6 also accepts IPv4.
+fn listen(spec: &ReplicationGroupSpec, port: u16) -> String {
+    match spec.services.use_ipv6() {
+        true => format!("[::]:{port}"),
+        false => format!("0.0.0.0:{port}"),
+    }
+}
+
+/// The keys that the operator derives from the spec, and that a node reads only at its start.
+pub(super) fn of_operator(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
     let spec = &context.group.spec;
     let role = if node.joins_as_voter {
         "voter"
@@ -107,7 +148,7 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
     };
     let mut config = json!({
         "data_dir": DATA,
-        "listen": format!("0.0.0.0:{HTTP_PORT}"),
+        "listen": listen(spec, HTTP_PORT),
         "default_database": "",
         "group": context.name(),
         "object_store": store("store", &spec.object_store),
@@ -116,7 +157,7 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
             "node_overlay_bytes": spec.overlay.node_bytes.units().unwrap_or(512 << 20)
         },
         "cluster": {
-            "listen": format!("0.0.0.0:{PEER_PORT}"),
+            "listen": listen(spec, PEER_PORT),
             "advertise": node.member.address(context.name(), context.namespace()),
             "role": role
         },
@@ -171,11 +212,21 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
         // A node that others reach does not start without certificates, unless it is told that this is meant.
         config["cluster"]["insecure"] = json!(true);
     }
-    if spec.tls.clients == TlsPolicy::Required {
+    if spec.tls.clients != ClientTls::Disabled {
         config["http"] = json!({ "tls": {
             "certificate": format!("{PEERS}/tls.crt"),
             "key": format!("{PEERS}/tls.key")
         }});
+    }
+    if spec.tls.clients == ClientTls::Optional {
+        config["http"]["tls"]["optional"] = json!(true);
+    }
+    if spec.tls.client_certificate.is_some() {
+        config["http"]["tls"]["public"] =
+            json!({ "certificate": format!("{CLIENTS}/tls.crt"), "key": format!("{CLIENTS}/tls.key") });
+    }
+    if let Some(url) = &spec.public_url {
+        config["public_url"] = json!(url);
     }
     if spec.update.finalize == Automation::Manual {
         config["upgrade"] = json!({ "finalize": "manual" });
@@ -190,7 +241,7 @@ fn lasting(context: &Context<'_>, node: NodeConfig<'_>) -> Value {
         config["auth"]["signing_key_file"] = json!(format!("{SIGNER}/{SIGNER_KEY}"));
     }
     if let Some(name) = context.group.fleet() {
-        let ca = (spec.tls.clients == TlsPolicy::Required).then(|| format!("{PEERS}/ca.crt"));
+        let ca = context.requires_tls().then(|| format!("{PEERS}/ca.crt"));
         let url = group_url((context.name(), context.namespace()), ca.as_deref());
         config["fleet"] = json!({ "name": name, "url": url });
         if let Some(ca) = ca {
@@ -246,7 +297,7 @@ fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
         }
     }
     for protocol in Protocol::enabled(spec.protocols) {
-        config[protocol.name()] = json!({ "listen": format!("0.0.0.0:{}", protocol.port()) });
+        config[protocol.name()] = json!({ "listen": listen(spec, protocol.port()) });
     }
     if let Some(dialect) = spec
         .protocols
@@ -258,8 +309,8 @@ fn add_features(config: &mut Value, spec: &ReplicationGroupSpec) {
     if let Some(buckets) = spec.buckets.as_ref().filter(|it| !it.peer_urls.is_empty()) {
         config["buckets"] = json!({ "peer_urls": buckets.peer_urls });
     }
-    if let Some(outbound) = &spec.outbound {
-        config["outbound"] = json!({ "ca_bundle": outbound.ca_bundle });
+    if spec.outbound.is_some() {
+        config["outbound"] = json!({ "ca_file": format!("{SECRETS}/outbound-ca/ca.crt") });
     }
     if let Some(webhooks) = spec.webhooks.as_ref().filter(|it| !it.urls.is_empty()) {
         config["webhooks"] = json!({ "urls": webhooks.urls });

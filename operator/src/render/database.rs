@@ -180,5 +180,6 @@ fn object(database: &Database, kind: &str, name: &str, body: Value) -> Value {
         }
     });
     super::merge(&mut object, body);
+    super::inherit(&mut object, database.spec.inherited_metadata.as_ref());
     object
 }

@@ -1,8 +1,9 @@
 //! Renders the objects that the groups of a fleet share. Every group renders them alike, and owns them
 //! together with the others.
 
+use super::service_template::customize;
 use super::services::service_ports;
-use super::{Protocol, encoded, merge, owner};
+use super::{Protocol, encoded, inherit, merge, owner};
 use crate::cache::ObjectKey;
 use crate::names;
 use orion_crds::ReplicationGroup;
@@ -17,16 +18,29 @@ pub fn fleet_service(fleet: &ObjectKey, groups: &[Arc<ReplicationGroup>]) -> Val
         .flat_map(|group| Protocol::enabled(group.spec.protocols));
     let mut ports = BTreeMap::from_iter(protocols.map(|it| (it.name(), it.port())));
     ports.insert("http", names::HTTP_PORT);
+    let tls = groups
+        .first()
+        .map(|group| group.spec.tls.clients)
+        .unwrap_or_default();
     let body = json!({"spec": {
+        "type": "ClusterIP",
         "selector": { (names::FLEET): fleet.name, "app.kubernetes.io/name": "orion" },
-        "ports": service_ports(ports.into_iter())
+        "ports": service_ports(ports.into_iter(), tls)
     }});
-    object(
+    let service = object(
         fleet,
         groups,
         ("Service", &names::fleet_service(&fleet.name)),
         body,
-    )
+    );
+    let mut settings = groups.iter().map(|group| &group.spec.services);
+    let template = settings
+        .clone()
+        .find_map(|services| services.templates.as_ref()?.fleet.as_ref());
+    match settings.next() {
+        Some(oldest) => customize(service, oldest, template),
+        None => service,
+    }
 }
 
 /// A Secret that no pod mounts.
@@ -74,5 +88,11 @@ fn object(
         }
     });
     merge(&mut object, body);
+    inherit(
+        &mut object,
+        groups
+            .first()
+            .and_then(|group| group.spec.inherited_metadata.as_ref()),
+    );
     object
 }

@@ -1,10 +1,12 @@
 //! Renders the objects of a group that do not belong to a single member.
 
 use super::recovery::config_file;
-use super::services::{disruption_budget, network_policy, peers_certificate, service_monitor, services};
-use super::{Context, NodeConfig, config_text, encoded};
+use super::services::{
+    clients_certificate, disruption_budget, network_policy, peers_certificate, service_monitor, services,
+};
+use super::{Context, NodeConfig, config_text, encoded, group_url};
 use crate::names::MemberName;
-use orion_crds::group::Role;
+use orion_crds::group::{GroupToken, Role};
 use serde_json::{Map, Value, json};
 
 /// What is applied, and what is to be gone.
@@ -39,6 +41,7 @@ pub fn group_objects(context: &Context<'_>, members: &[Configured], voters: u32)
             .push(context.object("v1", "ServiceAccount", context.name(), body));
     }
     objects.wanted.extend(peers_certificate(context));
+    objects.wanted.extend(clients_certificate(context));
     objects.wanted.push(config_map(context, members));
     let all: u32 = spec.member_sets.iter().map(|set| set.replicas).sum();
     objects.wanted.extend(services(context, all > 1));
@@ -85,6 +88,23 @@ pub fn keys_secret(context: &Context<'_>, files: &[(&str, String)]) -> Value {
 pub fn signer_secret(context: &Context<'_>, name: &str, key: &str) -> Value {
     let body = json!({ "type": "Opaque", "data": encoded([(crate::names::SIGNER_KEY, key)].into_iter()) });
     context.object("v1", "Secret", name, body)
+}
+
+/// The Secret with a token that the group declares. `authority` is the nodes' CA, if they use HTTPS.
+pub fn token_secret(
+    context: &Context<'_>,
+    declared: &GroupToken,
+    token: &str,
+    authority: Option<&str>,
+) -> Value {
+    let url = group_url((&context.main_service(), context.namespace()), authority);
+    let data = [("ORION_URL", url.as_str()), ("ORION_AUTH_TOKEN", token)];
+    let body = json!({
+        "metadata": { "labels": { (crate::names::TOKEN): "true" } },
+        "type": "Opaque",
+        "data": encoded(data.into_iter().chain(authority.map(|pem| ("ca.crt", pem))))
+    });
+    context.object("v1", "Secret", &declared.secret_name, body)
 }
 
 /// The Secret with the key of the peers' authority, which no pod mounts.

@@ -8,15 +8,20 @@
 //! effect when the pods restart for another reason. A released revision never changes. Only one revision
 //! exists.
 
+mod check;
 mod config;
 mod database;
 mod fleet;
 mod group;
+mod helper;
+mod passthrough;
 mod protocol;
 mod recovery;
+mod service_template;
 mod services;
 mod statefulset;
 
+pub use check::{check_hash, check_pod, needs_check};
 pub use config::{NodeConfig, config_text, restart_hash};
 pub use database::{
     DatabaseObjects, Home, TokenSecret, database_keys_secret, database_object, database_objects, group_url,
@@ -25,15 +30,20 @@ pub use database::{
 pub use fleet::{fleet_secret, fleet_service};
 pub use group::{
     GroupObjects, authority_secret, claim_growth, group_objects, keys_secret, peers_secret, signer_secret,
+    token_secret,
 };
+pub use passthrough::refused_key;
 pub(crate) use protocol::Protocol;
 pub use recovery::{recovery_hash, recovery_pod};
+pub(crate) use service_template::TEMPLATE_FIELDS;
 pub use services::certificate_names;
 pub use statefulset::{MemberTemplate, statefulset, template_hash};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orion_crds::ReplicationGroup;
+use orion_crds::group::ClientTls;
+use orion_crds::metadata::Metadata;
 use serde_json::{Value, json};
 
 use crate::names;
@@ -67,15 +77,32 @@ impl Context<'_> {
         self.group.metadata.namespace.as_deref().unwrap_or_default()
     }
 
+    /// The Service that leads to all of its databases: its fleet's, or else its own.
+    fn main_service(&self) -> String {
+        self.group
+            .fleet()
+            .map_or_else(|| self.name().to_owned(), names::fleet_service)
+    }
+
+    /// The Secret of the certificate for clients outside the cluster, if there is one.
+    pub fn client_certificate_secret(&self) -> Option<String> {
+        let own = &self.group.spec.tls.client_certificate.as_ref()?.secret;
+        Some(own.as_ref().map_or_else(
+            || format!("{}-clients", self.name()),
+            |secret| secret.name.clone(),
+        ))
+    }
+
+    fn requires_tls(&self) -> bool {
+        self.group.spec.tls.clients == ClientTls::Required
+    }
+
     /// The Secret of the key with which the nodes sign tokens, if they do.
     pub fn signer_secret(&self) -> Option<String> {
         let auth = &self.group.spec.auth;
-        let owner = self
-            .group
-            .fleet()
-            .map_or_else(|| self.name().to_owned(), names::fleet_service);
+        let own = auth.signing_key_secret.as_ref().map(|secret| secret.name.clone());
         (auth.mode == orion_crds::group::AuthMode::Token && auth.sign_tokens == Some(true))
-            .then(|| format!("{owner}-signer"))
+            .then(|| own.unwrap_or_else(|| format!("{}-signer", self.main_service())))
     }
 
     /// The Secret of the nodes' certificate.
@@ -106,7 +133,7 @@ impl Context<'_> {
     }
 
     /// An object of the group's, which goes with it.
-    fn object(&self, api_version: &str, kind: &str, name: &str, body: Value) -> Value {
+    pub(crate) fn object(&self, api_version: &str, kind: &str, name: &str, body: Value) -> Value {
         let mut object = json!({
             "apiVersion": api_version,
             "kind": kind,
@@ -118,7 +145,24 @@ impl Context<'_> {
             }
         });
         merge(&mut object, body);
+        inherit(&mut object, self.group.spec.inherited_metadata.as_ref());
         object
+    }
+}
+
+/// Adds the labels and annotations that the object does not have yet.
+fn inherit(object: &mut Value, metadata: Option<&Metadata>) {
+    let Some(metadata) = metadata else { return };
+    for (field, entries) in [
+        ("labels", &metadata.labels),
+        ("annotations", &metadata.annotations),
+    ] {
+        for (key, value) in entries {
+            let entry = &mut object["metadata"][field][key];
+            if entry.is_null() {
+                *entry = json!(value);
+            }
+        }
     }
 }
 

@@ -1,10 +1,11 @@
 //! Renders a group's Services and related objects, including the NetworkPolicy that restricts the peer port
 //! to the group's nodes.
 
+use super::service_template::customize;
 use super::{Context, merge};
 use crate::names::{self, PEER_PORT};
 use orion_crds::ReplicationGroup;
-use orion_crds::group::{ServiceSettings, ServiceType, TlsPolicy};
+use orion_crds::group::{ClientTls, ServiceSettings, ServiceType, TlsPolicy};
 use serde_json::{Value, json};
 
 /// All Services: for any node, for the one that leads, for the others, and for the nodes themselves.
@@ -27,20 +28,42 @@ pub(super) fn services(context: &Context<'_>, has_followers: bool) -> Vec<Value>
         [&spec.read_write, &spec.read_only].map(|own| own.as_ref().unwrap_or(&inherited));
     let mut all = for_clients(context, name, &main, json!({}));
     all["metadata"]["labels"][names::SERVICE] = json!("all");
-    vec![
-        all,
-        for_clients(context, &format!("{name}-rw"), read_write, leads("true")),
-        for_clients(context, &format!("{name}-ro"), read_only, readers),
-        for_peers(context),
-    ]
+    let templates = spec.templates.clone().unwrap_or_default();
+    let services = [
+        (all, templates.group),
+        (
+            for_clients(context, &format!("{name}-rw"), read_write, leads("true")),
+            templates.read_write,
+        ),
+        (
+            for_clients(context, &format!("{name}-ro"), read_only, readers),
+            templates.read_only,
+        ),
+        (for_peers(context), templates.peers),
+    ];
+    services
+        .map(|(service, template)| customize(service, spec, template.as_ref()))
+        .into()
 }
 
 /// The target is a name, so during a rolling restart a new port leads only to the pods that have it.
-pub(super) fn service_ports(ports: impl Iterator<Item = (&'static str, u16)>) -> Value {
-    Value::from_iter(
-        ports
-            .map(|(name, port)| json!({ "name": name, "port": port, "targetPort": name, "protocol": "TCP" })),
-    )
+pub(super) fn service_ports(ports: impl Iterator<Item = (&'static str, u16)>, tls: ClientTls) -> Value {
+    Value::from_iter(ports.map(|(name, port)| {
+        json!({ "name": name, "port": port, "targetPort": name, "protocol": "TCP", "appProtocol": app_protocol(name, tls) })
+    }))
+}
+
+/// What a gateway or a service mesh may assume about a port. PostgreSQL and MySQL start TLS by themselves.
+fn app_protocol(port: &'static str, tls: ClientTls) -> &'static str {
+    match (port, tls) {
+        ("postgres", _) => "postgresql",
+        ("mysql", _) => "mysql",
+        (_, ClientTls::Optional) => "tcp",
+        ("redis", ClientTls::Required) => "tls",
+        (_, ClientTls::Required) => "https",
+        ("grpc", ClientTls::Disabled) => "kubernetes.io/h2c",
+        (_, ClientTls::Disabled) => port,
+    }
 }
 
 fn for_clients(context: &Context<'_>, name: &str, spec: &ServiceSettings, narrower: Value) -> Value {
@@ -53,11 +76,11 @@ fn for_clients(context: &Context<'_>, name: &str, spec: &ServiceSettings, narrow
         json!({"spec": {
             "type": spec.type_,
             "selector": selector,
-            "ports": service_ports(context.client_ports())
+            "ports": service_ports(context.client_ports(), context.group.spec.tls.clients)
         }}),
     );
     if !spec.annotations.is_empty() {
-        service["metadata"]["annotations"] = json!(spec.annotations);
+        merge(&mut service["metadata"]["annotations"], json!(spec.annotations));
     }
     service
 }
@@ -68,7 +91,7 @@ fn for_peers(context: &Context<'_>) -> Value {
         "clusterIP": "None",
         "publishNotReadyAddresses": true,
         "selector": context.selector(),
-        "ports": [{ "name": "peers", "port": PEER_PORT, "targetPort": "peers", "protocol": "TCP" }]
+        "ports": [{ "name": "peers", "port": PEER_PORT, "targetPort": "peers", "protocol": "TCP", "appProtocol": "tcp" }]
     }});
     context.object("v1", "Service", &format!("{}-peers", context.name()), body)
 }
@@ -116,7 +139,7 @@ pub(super) fn disruption_budget(context: &Context<'_>, voters: u32) -> Value {
 /// `localhost` is for port forwarding.
 pub fn certificate_names(group: &ReplicationGroup, domain: &str) -> Vec<String> {
     let mut all = vec![names::PEER.to_owned()];
-    if group.spec.tls.clients == TlsPolicy::Required {
+    if group.spec.tls.clients != ClientTls::Disabled {
         let name = group.metadata.name.as_deref().unwrap_or_default();
         let namespace = group.metadata.namespace.as_deref().unwrap_or_default();
         let own = ["", "-rw", "-ro"].map(|service| format!("{name}{service}"));
@@ -148,7 +171,22 @@ pub(super) fn peers_certificate(context: &Context<'_>) -> Option<Value> {
         "revisionHistoryLimit": 1,
         "issuerRef": { "group": "cert-manager.io", "kind": issuer.kind, "name": issuer.name }
     }});
-    Some(context.object("cert-manager.io/v1", "Certificate", &name, body))
+    Some(certificate(context, &name, body))
+}
+
+/// The cert-manager Certificate for clients outside the cluster. Its issuer chooses its lifetime and usages.
+pub(super) fn clients_certificate(context: &Context<'_>) -> Option<Value> {
+    let wanted = context.group.spec.tls.client_certificate.as_ref()?;
+    let (issuer, name) = (wanted.issuer_ref.as_ref()?, context.client_certificate_secret()?);
+    let body = json!({"spec": { "secretName": name, "dnsNames": wanted.dns_names, "issuerRef": issuer }});
+    Some(certificate(context, &name, body))
+}
+
+fn certificate(context: &Context<'_>, name: &str, mut body: Value) -> Value {
+    if let Some(metadata) = &context.group.spec.inherited_metadata {
+        body["spec"]["secretTemplate"] = json!(metadata);
+    }
+    context.object("cert-manager.io/v1", "Certificate", name, body)
 }
 
 /// For Prometheus' operator.
@@ -157,7 +195,7 @@ pub(super) fn service_monitor(context: &Context<'_>) -> Value {
     let mut labels = context.selector();
     labels[names::SERVICE] = json!("all");
     let mut endpoint = json!({ "port": "http", "path": "/metrics" });
-    if context.group.spec.tls.clients == TlsPolicy::Required {
+    if context.requires_tls() {
         endpoint["scheme"] = json!("https");
         endpoint["tlsConfig"] = json!({
             "serverName": names::PEER,

@@ -6,8 +6,8 @@
 //! INVARIANT: only the operator restarts a pod on purpose (`OnDelete`), and only the operator deletes a disk
 //! (both retention policies are `Retain`). Tested by `statefulsets_never_restart_or_delete_by_themselves`.
 
-use super::config::{CONFIG, DATA, PEERS, SECRETS, stores};
-use super::{Context, NodeConfig, merge, restart_hash};
+use super::config::{CLIENTS, CONFIG, DATA, PEERS, SECRETS, stores};
+use super::{Context, NodeConfig, inherit, merge, restart_hash};
 use crate::names::{self, MemberName, PEER_PORT};
 use orion_crds::group::{AntiAffinity, MemberSet, OnScaleDown, TlsPolicy, Traces};
 use serde_json::{Map, Value, json};
@@ -93,7 +93,7 @@ fn claim_template(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     if let Some(class) = &storage.storage_class_name {
         spec["storageClassName"] = json!(class);
     }
-    json!({
+    let mut claim = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
         "metadata": {
@@ -108,7 +108,9 @@ fn claim_template(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
             } }
         },
         "spec": spec
-    })
+    });
+    inherit(&mut claim, context.group.spec.inherited_metadata.as_ref());
+    claim
 }
 
 pub(super) fn pod_template(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
@@ -171,7 +173,9 @@ fn revision_1(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     for (field, value) in optional(context, member) {
         pod[field] = value;
     }
-    json!({ "metadata": { "labels": labels, "annotations": annotations }, "spec": pod })
+    let mut template = json!({ "metadata": { "labels": labels, "annotations": annotations }, "spec": pod });
+    inherit(&mut template, spec.inherited_metadata.as_ref());
+    template
 }
 
 fn optional(context: &Context<'_>, member: MemberTemplate<'_>) -> Map<String, Value> {
@@ -188,6 +192,15 @@ fn optional(context: &Context<'_>, member: MemberTemplate<'_>) -> Map<String, Va
             "imagePullSecrets".into(),
             json!(context.group.spec.image_pull_secrets),
         );
+    }
+    // Sidecars come first, because an init container may need one, such as a proxy.
+    let sidecars = context.group.spec.sidecars.iter().cloned().map(|mut sidecar| {
+        merge(&mut sidecar, json!({ "restartPolicy": "Always" }));
+        sidecar
+    });
+    let before = Vec::from_iter(sidecars.chain(context.group.spec.init_containers.iter().cloned()));
+    if !before.is_empty() {
+        fields.insert("initContainers".into(), json!(before));
     }
     if let Some(security) = &pod.security_context {
         fields.insert("securityContext".into(), security.clone());
@@ -209,7 +222,7 @@ fn container(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     let spec = &context.group.spec;
     let probe = |path: &str, period: u32, failures: u32| {
         let mut get = json!({ "path": path, "port": "http" });
-        if spec.tls.clients == TlsPolicy::Required {
+        if context.requires_tls() {
             get["scheme"] = json!("HTTPS");
         }
         json!({
@@ -243,13 +256,20 @@ fn container(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     if let Some(resources) = &member.set.resources {
         container["resources"] = json!(resources);
     }
-    if let Some(traces) = &spec.traces {
-        container["env"] = trace_variables(context, member, traces);
+    let of_traces = spec
+        .traces
+        .iter()
+        .flat_map(|traces| trace_variables(context, member, traces));
+    let variables = Vec::from_iter(of_traces.chain(spec.env.iter().cloned()));
+    for (field, list) in [("env", &variables), ("envFrom", &spec.env_from)] {
+        if !list.is_empty() {
+            container[field] = json!(list);
+        }
     }
     container
 }
 
-fn trace_variables(context: &Context<'_>, member: MemberTemplate<'_>, traces: &Traces) -> Value {
+fn trace_variables(context: &Context<'_>, member: MemberTemplate<'_>, traces: &Traces) -> Vec<Value> {
     let (namespace, set) = (context.namespace(), member.member.statefulset(context.name()));
     let attributes = format!("k8s.namespace.name={namespace},k8s.statefulset.name={set}");
     let mut variables = vec![json!({ "name": "OTEL_RESOURCE_ATTRIBUTES", "value": attributes })];
@@ -259,10 +279,10 @@ fn trace_variables(context: &Context<'_>, member: MemberTemplate<'_>, traces: &T
         variables
             .push(json!({ "name": "OTEL_EXPORTER_OTLP_HEADERS", "valueFrom": { "secretKeyRef": entry } }));
     }
-    json!(variables)
+    variables
 }
 
-/// The volumes with the credentials and the CA certificates of the stores, and the names of their Secrets.
+/// The volumes with the credentials and the CA certificates of outside services, and the names of their Secrets.
 fn store_secrets<'a>(context: &Context<'a>) -> impl Iterator<Item = (String, &'a str)> {
     let all = stores(&context.group.spec).flat_map(|(volume, store)| {
         [
@@ -270,7 +290,11 @@ fn store_secrets<'a>(context: &Context<'a>) -> impl Iterator<Item = (String, &'a
             (format!("{volume}-ca"), &store.ca_bundle_secret),
         ]
     });
+    let outbound = context.group.spec.outbound.iter();
+    let outbound =
+        outbound.map(|outbound| ("outbound-ca".to_owned(), outbound.ca_bundle_secret.name.as_str()));
     all.filter_map(|(volume, secret)| Some((volume, secret.as_ref()?.name.as_str())))
+        .chain(outbound)
 }
 
 fn mounts(context: &Context<'_>) -> Value {
@@ -297,6 +321,12 @@ fn mounts(context: &Context<'_>) -> Value {
             .iter()
             .map(|_| read_only("encryption", super::config::ROOT_KEY)),
     );
+    mounts.extend(
+        context
+            .client_certificate_secret()
+            .map(|_| read_only("clients", CLIENTS)),
+    );
+    mounts.extend(spec.volume_mounts.iter().cloned());
     json!(mounts)
 }
 
@@ -314,12 +344,25 @@ fn volumes(context: &Context<'_>, member: MemberTemplate<'_>) -> Value {
     if spec.tls.peers == TlsPolicy::Required {
         volumes.push(secret("peers", &context.certificate_secret()));
     }
-    volumes.extend(context.signer_secret().map(|name| secret("signer", &name)));
+    if let Some(name) = context.signer_secret() {
+        let mut volume = secret("signer", &name);
+        // The same Secret may hold the key that signs admin tokens.
+        if let Some(own) = &spec.auth.signing_key_secret {
+            volume["secret"]["items"] = json!([{ "key": own.key, "path": names::SIGNER_KEY }]);
+        }
+        volumes.push(volume);
+    }
     volumes.extend(
         spec.encryption
             .iter()
             .map(|it| secret("encryption", &it.key_secret.name)),
     );
+    volumes.extend(
+        context
+            .client_certificate_secret()
+            .map(|name| secret("clients", &name)),
+    );
+    volumes.extend(spec.volumes.iter().cloned());
     json!(volumes)
 }
 

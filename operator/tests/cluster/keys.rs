@@ -61,7 +61,7 @@ fn nodes_read(stage: &Stage, held: &Held) -> JoinHandle<()> {
     })
 }
 
-async fn secret(stage: &Stage, name: &str) -> BTreeMap<String, String> {
+pub async fn secret(stage: &Stage, name: &str) -> BTreeMap<String, String> {
     let secrets: Api<Secret> = Api::namespaced(stage.client.clone(), &stage.namespace);
     let data = secrets.get(name).await.expect("it is there").data;
     let text = |value: Vec<u8>| String::from_utf8(value).expect("text");
@@ -85,7 +85,7 @@ async fn keys(
 }
 
 /// Whether a key signed the token.
-fn signed(key: &str, token: &str) -> bool {
+pub fn signed(key: &str, token: &str) -> bool {
     let decode = |text: &str| URL_SAFE_NO_PAD.decode(text).expect("base 64");
     let (message, signature) = token.rsplit_once('.').expect("a JWT");
     UnparsedPublicKey::new(&ED25519, decode(key))

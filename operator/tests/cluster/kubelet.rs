@@ -87,7 +87,11 @@ pub async fn run(machine: Machine) {
                 // The next choice needs to know of this one.
                 Bound::Now => break,
             }
-            if running.contains_key(&uid) || image(pod).contains("broken") {
+            // A test sets the status of a pod that runs one command.
+            let is_helper = ["-check", "-recovery"]
+                .iter()
+                .any(|end| pod.name_any().ends_with(end));
+            if running.contains_key(&uid) || image(pod).contains("broken") || is_helper {
                 continue;
             }
             let group = pod.labels().get(names::GROUP).cloned().unwrap_or_default();

@@ -27,6 +27,7 @@ data:
       path_style: true
       url: "s3://bucket"
     page_cache_bytes: 134217728
+    public_url: "http://main.prod.svc:8091"
     upgrade:
       finalize: manual
   main-a-1.yaml: |
@@ -56,6 +57,7 @@ data:
       path_style: true
       url: "s3://bucket"
     page_cache_bytes: 134217728
+    public_url: "http://main.prod.svc:8091"
     upgrade:
       finalize: manual
 kind: ConfigMap
@@ -97,7 +99,8 @@ metadata:
     uid: "5d0f5b6e-0000-4000-8000-000000000001"
 spec:
   ports:
-  - name: http
+  - appProtocol: http
+    name: http
     port: 8091
     protocol: TCP
     targetPort: http
@@ -125,7 +128,8 @@ metadata:
     uid: "5d0f5b6e-0000-4000-8000-000000000001"
 spec:
   ports:
-  - name: http
+  - appProtocol: http
+    name: http
     port: 8091
     protocol: TCP
     targetPort: http
@@ -154,7 +158,8 @@ metadata:
     uid: "5d0f5b6e-0000-4000-8000-000000000001"
 spec:
   ports:
-  - name: http
+  - appProtocol: http
+    name: http
     port: 8091
     protocol: TCP
     targetPort: http
@@ -184,7 +189,8 @@ metadata:
 spec:
   clusterIP: None
   ports:
-  - name: peers
+  - appProtocol: tcp
+    name: peers
     port: 8191
     protocol: TCP
     targetPort: peers

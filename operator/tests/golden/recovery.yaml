@@ -4,7 +4,7 @@ metadata:
   annotations:
     orion-db.dev/config: e8bcd1d8f8933654f7d3e260d7a26329
     orion-db.dev/joins: voter
-    orion-db.dev/template: bb3222e2bc7b8188259dd85422ee4aec
+    orion-db.dev/template: "9a3a24cc39dada067e98082a626c794d"
   labels:
     app.kubernetes.io/instance: main
     app.kubernetes.io/managed-by: orion-operator
@@ -20,16 +20,7 @@ metadata:
     name: main
     uid: "5d0f5b6e-0000-4000-8000-000000000001"
 spec:
-  affinity:
-    podAntiAffinity:
-      preferredDuringSchedulingIgnoredDuringExecution:
-      - podAffinityTerm:
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: orion
-              orion-db.dev/group: main
-          topologyKey: kubernetes.io/hostname
-        weight: 100
+  affinity: {}
   automountServiceAccountToken: false
   containers:
   - args:
@@ -78,14 +69,7 @@ spec:
       type: RuntimeDefault
   serviceAccountName: main
   terminationGracePeriodSeconds: 60
-  topologySpreadConstraints:
-  - labelSelector:
-      matchLabels:
-        app.kubernetes.io/name: orion
-        orion-db.dev/group: main
-    maxSkew: 1
-    topologyKey: topology.kubernetes.io/zone
-    whenUnsatisfiable: ScheduleAnyway
+  topologySpreadConstraints: []
   volumes:
   - emptyDir: {}
     name: tmp

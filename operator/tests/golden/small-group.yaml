@@ -47,6 +47,7 @@ data:
       credentials_dir: /var/run/secrets/orion-db.dev/store
       region: eu-central-1
       url: "s3://bucket/orion"
+    public_url: "http://main.prod.svc:8091"
   main-a-1.yaml: |
     auth:
       public_keys:
@@ -75,6 +76,7 @@ data:
       credentials_dir: /var/run/secrets/orion-db.dev/store
       region: eu-central-1
       url: "s3://bucket/orion"
+    public_url: "http://main.prod.svc:8091"
 kind: ConfigMap
 metadata:
   labels:
@@ -112,7 +114,8 @@ metadata:
     uid: "5d0f5b6e-0000-4000-8000-000000000001"
 spec:
   ports:
-  - name: http
+  - appProtocol: http
+    name: http
     port: 8091
     protocol: TCP
     targetPort: http
@@ -140,7 +143,8 @@ metadata:
     uid: "5d0f5b6e-0000-4000-8000-000000000001"
 spec:
   ports:
-  - name: http
+  - appProtocol: http
+    name: http
     port: 8091
     protocol: TCP
     targetPort: http
@@ -169,7 +173,8 @@ metadata:
     uid: "5d0f5b6e-0000-4000-8000-000000000001"
 spec:
   ports:
-  - name: http
+  - appProtocol: http
+    name: http
     port: 8091
     protocol: TCP
     targetPort: http
@@ -199,7 +204,8 @@ metadata:
 spec:
   clusterIP: None
   ports:
-  - name: peers
+  - appProtocol: tcp
+    name: peers
     port: 8191
     protocol: TCP
     targetPort: peers

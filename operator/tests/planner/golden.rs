@@ -6,7 +6,7 @@
 use crate::world::member;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use orion_crds::group::{Protocols, TlsPolicy};
+use orion_crds::group::{ClientTls, Protocols, TlsPolicy};
 use orion_crds::schema::yaml;
 use orion_crds::{Database, ReplicationGroup};
 use orion_operator::names;
@@ -27,7 +27,7 @@ fn group(spec: Value) -> ReplicationGroup {
     .expect("a group")
 }
 
-fn small() -> ReplicationGroup {
+pub fn small() -> ReplicationGroup {
     group(json!({
         "memberSets": [{"name": "a", "replicas": 3, "storage": {"size": "10Gi"}}],
         "objectStore": {"url": "s3://bucket/orion", "region": "eu-central-1", "credentialsSecret": {"name": "s3"}}
@@ -61,7 +61,7 @@ fn full() -> ReplicationGroup {
 
 static KEYS: LazyLock<[String; 1]> = LazyLock::new(|| ["cHVibGljIGtleQ".to_owned()]);
 
-fn context(group: &ReplicationGroup) -> Context<'_> {
+pub fn context(group: &ReplicationGroup) -> Context<'_> {
     let image = group.spec.image.as_deref().unwrap_or("orion:1");
     Context {
         group,
@@ -72,7 +72,7 @@ fn context(group: &ReplicationGroup) -> Context<'_> {
     }
 }
 
-fn template<'a>(group: &'a ReplicationGroup, member: &'a names::MemberName) -> MemberTemplate<'a> {
+pub fn template<'a>(group: &'a ReplicationGroup, member: &'a names::MemberName) -> MemberTemplate<'a> {
     MemberTemplate {
         set: &group.spec.member_sets[0],
         member,
@@ -82,7 +82,7 @@ fn template<'a>(group: &'a ReplicationGroup, member: &'a names::MemberName) -> M
     }
 }
 
-fn compare(name: &str, objects: &[Value]) {
+pub fn compare(name: &str, objects: &[Value]) {
     let documents: Vec<String> = objects.iter().map(yaml::to_text).collect();
     compare_text(name, &documents.join("---\n"));
 }
@@ -491,7 +491,7 @@ fn nodes_that_speak_https_are_asked_so_and_have_the_names_of_their_services() {
     let plain = statefulset(&context(&group), template(&group, &member("a", 0))).to_string();
     assert!(!plain.contains("HTTPS"));
     assert_eq!(certificate_names(&group, "cluster.local"), [names::PEER]);
-    group.spec.tls.clients = TlsPolicy::Required;
+    group.spec.tls.clients = ClientTls::Required;
     let set = statefulset(&context(&group), template(&group, &member("a", 0)));
     let container = &set["spec"]["template"]["spec"]["containers"][0];
     for probe in ["livenessProbe", "readinessProbe", "startupProbe"] {

@@ -150,3 +150,26 @@ fn a_forced_promotion_in_another_root_does_not_rely_on_a_source_that_answers() {
         "{status:?}"
     );
 }
+
+#[test]
+fn a_promotion_that_is_applied_again_is_refused() {
+    let Some(MoveAction::Promote(_, id, _)) = step(&mut from_dead_source(json!({"force": true}))).action
+    else {
+        panic!("the target is not asked")
+    };
+    // A week later the database is back at its source, and the same manifest creates another object.
+    let mut again = from_dead_source(json!({"force": true}));
+    again.object.metadata.uid = Some("uid-10".into());
+    again.object.metadata.creation_timestamp =
+        serde_json::from_value(json!("2026-01-08T00:00:00Z")).expect("a time");
+    target(&mut again).records = taken(id, OperationStatus::Completed, MovePhase::Completed);
+    let refused = step_at(&mut again, "2026-01-08T00:00:00Z");
+    assert_eq!(
+        reported(&refused, condition::ACCEPTED),
+        (Status::False, reason::REFUSED)
+    );
+    assert_eq!(
+        (refused.action, refused.status.phase),
+        (None, Some(Phase::Failed))
+    );
+}

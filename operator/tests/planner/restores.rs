@@ -301,3 +301,31 @@ fn a_restore_in_place_runs_once_and_never_for_a_new_object() {
         );
     }
 }
+
+#[test]
+fn an_earlier_restore_is_never_repeated() {
+    let mut status = with_id(database(json!({})), ID).status;
+    let mut restores = Vec::new();
+    for id in ["first", "second", "first", "second", "third", "first"] {
+        let mut object = database(json!({"restoreInPlace": {"id": id, "version": 3}}));
+        object.status = status;
+        let mut seen = observed(object, Seen::Known(Some(actual(ID))));
+        let actions = plan_database(&seen, NOW).actions;
+        if actions
+            .iter()
+            .any(|action| matches!(action, DatabaseAction::RestoreInPlace(..)))
+        {
+            restores.push(id);
+            seen.restore.outcome = Some(RestoreOutcome::of_job(Job {
+                phase: JobPhase::Completed,
+                ..Job::default()
+            }));
+        }
+        status = Some(plan_database(&seen, NOW).status);
+    }
+    assert_eq!(restores, ["first", "second", "third"]);
+    let status = status.expect("it has one");
+    let restored = find(&status.conditions, condition::RESTORED).expect("it says why");
+    assert!(restored.message.contains("is not repeated"), "{restored:?}");
+    assert_eq!(status.phase, Some(Phase::Ready));
+}

@@ -18,7 +18,7 @@ fn phase(world: &World) -> Option<Phase> {
     world.plan().status.phase
 }
 
-fn reason_of(world: &World, type_: &str) -> String {
+pub fn reason_of(world: &World, type_: &str) -> String {
     let status = world.plan().status;
     let condition = status
         .conditions
@@ -113,7 +113,8 @@ fn a_roll_waits_if_only_the_new_template_cannot_reach_the_store() {
         }
         let plan = world.plan_of(&observed);
         assert_eq!(!plan.actions.is_empty(), goes_on, "{:?}", plan.actions);
-        assert_eq!(plan.status.message.is_some(), without_store > 0);
+        let message = plan.status.message.expect("the group is not ready during a roll");
+        assert_eq!(message.contains("no answer"), without_store > 0, "{message}");
     }
 }
 
@@ -184,7 +185,7 @@ fn a_healthy_group_is_ready_while_it_is_paused_and_never_degraded_by_a_roll() {
     assert_eq!(phase(&world), Some(Phase::Ready));
 }
 
-fn recovers(world: &mut World, policy: &str) {
+pub fn recovers(world: &mut World, policy: &str) {
     let policy = serde_json::from_value(json!({ "policy": policy }));
     world.group.spec.bootstrap = policy.expect("a policy");
 }
@@ -376,7 +377,7 @@ fn objects_that_members_do_not_need_do_not_block_them() {
 }
 
 /// A group that is being deleted with its data.
-fn ending() -> World {
+pub fn ending() -> World {
     let mut world = settled(3);
     world.group.spec.deletion_policy = DeletionPolicy::Delete;
     let time = json!("2026-01-01T00:00:00Z");

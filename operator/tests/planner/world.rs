@@ -10,11 +10,13 @@ use orion_crds::group::{OnScaleDown, ReplicationGroupSpec, Role};
 use orion_crds::{Quantity, ReplicationGroup};
 use orion_operator::names::{self, MemberName};
 use orion_operator::plan::{
-    Action, Certificates, ClaimSeen, Credentials, DatabasesSeen, MemberSeen, Membership, Notice, Observed,
-    Plan, PodProblem, PodProblemKind, PodSeen, RaftMember, RecoverySeen, Refusal, Seen, action_notice,
+    Action, Certificates, ClaimSeen, Credentials, DatabasesSeen, HelperSeen, MemberSeen, Membership, Notice,
+    Observed, Plan, PodProblem, PodProblemKind, PodSeen, RaftMember, Refusal, Seen, action_notice,
     group_notices, is_to_run, lint, plan_group,
 };
-use orion_operator::render::{Context, MemberTemplate, TEMPLATE_REVISION, recovery_hash, template_hash};
+use orion_operator::render::{
+    Context, MemberTemplate, TEMPLATE_REVISION, check_hash, recovery_hash, template_hash,
+};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -82,7 +84,9 @@ pub struct World {
     pub raft: BTreeMap<NodeId, Node>,
     pub leader: Option<NodeId>,
     /// The pod that recovers the group.
-    pub recovery: Option<RecoverySeen>,
+    pub recovery: Option<HelperSeen>,
+    /// The pod that checks new settings.
+    pub check: Option<HelperSeen>,
     pub term: u64,
     /// A change of who votes is half-way.
     pub is_changing: bool,
@@ -144,6 +148,7 @@ impl World {
             raft: BTreeMap::new(),
             leader: None,
             recovery: None,
+            check: None,
             term: 0,
             is_changing: false,
             gone: BTreeSet::new(),
@@ -299,6 +304,7 @@ impl World {
             failover: Default::default(),
             last_departure: Seen::Known(None),
             recovery: self.recovery.clone(),
+            check: self.check.clone(),
             referring: self.referring.clone(),
             namespace_goes: self.namespace_goes,
             foreign: Vec::new(),
@@ -444,12 +450,20 @@ impl World {
             }
             Action::StartRecovery => {
                 assert!(self.pods.is_empty(), "members run while their group is recovered");
-                self.recovery = Some(RecoverySeen {
+                self.recovery = Some(HelperSeen {
                     uid: self.done.len().to_string(),
                     template: Some(recovery_hash(&self.context(&image))),
-                    ..RecoverySeen::default()
+                    ..HelperSeen::default()
                 });
             }
+            Action::StartCheck => {
+                self.check = Some(HelperSeen {
+                    uid: self.done.len().to_string(),
+                    template: Some(check_hash(&self.context(&image))),
+                    ..HelperSeen::default()
+                });
+            }
+            Action::StopCheck { uid } => drop(self.check.take_if(|pod| pod.uid == *uid)),
             Action::StopRecovery { uid } => {
                 if self.recovery.as_ref().is_some_and(|pod| pod.uid == *uid) {
                     self.recovery = None;
@@ -531,7 +545,7 @@ impl World {
         assert!(!is_in, "{member} is deleted and still in Raft");
     }
 
-    fn context<'a>(&'a self, image: &'a str) -> Context<'a> {
+    pub fn context<'a>(&'a self, image: &'a str) -> Context<'a> {
         Context {
             group: &self.group,
             image,

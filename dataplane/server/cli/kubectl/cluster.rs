@@ -66,6 +66,22 @@ impl Cluster {
         Ok(Entries(serde_json::from_value(self.object("secrets", name)?)?))
     }
 
+    /// What kubectl prints for these arguments. Its error becomes the message of this one.
+    pub(super) fn output(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        let output = Command::new("kubectl")
+            .args(arguments)
+            .args(self.flags())
+            .stdin(Stdio::inherit())
+            .output();
+        let output = output.context("cannot run kubectl, which must be on the PATH")?;
+        ensure!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr).trim()
+        );
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
     fn get(&self, what: &str, flags: &[&str]) -> anyhow::Result<Value> {
         let mut kubectl = Command::new("kubectl");
         kubectl

@@ -7,6 +7,7 @@
 mod cluster;
 mod console;
 mod port_forward;
+mod report;
 mod shell;
 mod status;
 
@@ -45,6 +46,12 @@ enum Command {
     /// The command signs an admin token with the group's key, prints a link that signs in with it, and
     /// forwards a port until you press Ctrl-C. The token is valid for eight hours.
     Console(console::Options),
+    /// Print what a bug report needs, as JSON.
+    ///
+    /// The report has the versions, Orion's objects, their pods, Services, disks and events, and the logs of the
+    /// nodes and the operator. It reads no Secret and no ConfigMap. It omits the values of environment
+    /// variables and of other programs' annotations, the commands of sidecars, and the paths of URLs.
+    Report(report::Options),
 }
 
 /// Parses the arguments if the program was called as `kubectl-orion`.
@@ -59,6 +66,7 @@ pub(super) fn run(options: &Options, out: &mut impl Write) -> anyhow::Result<()>
     match &options.command {
         Command::Status(options) => status::run(cluster, options, out),
         Command::Shell(options) => shell::run(cluster, options, out),
+        Command::Report(options) => report::run(cluster, options, out),
         Command::Console(options) => console::run(cluster, options, out),
     }
 }

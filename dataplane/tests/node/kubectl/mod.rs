@@ -273,3 +273,55 @@ async fn errors_name_their_cause() {
         assert!(error.contains(cause), "{line}: {error}");
     }
 }
+
+#[tokio::test]
+async fn a_report_has_objects_and_logs_and_no_secret() {
+    let cluster = FakeCluster::new();
+    let applied = json!({"kubectl.kubernetes.io/last-applied-configuration": "hidden-1"});
+    let group = json!({
+        "kind": "ReplicationGroup", "metadata": {"name": "main", "uid": "1", "annotations": applied},
+        "spec": {
+            "env": [{"name": "PASSWORD", "value": "hidden-2"}],
+            "sidecars": [{"name": "proxy", "args": ["--password=hidden-3"]}],
+            "config": {"auth": {"tokens": [{"token": "hidden-4"}]}},
+            "webhooks": {"urls": ["https://user:hidden-5@hooks.example.com/hidden-6"]}
+        }
+    });
+    cluster.put(
+        &format!("{GROUPS},databases.orion-db.dev,placementmoves.orion-db.dev"),
+        json!({"items": [group]}),
+    );
+    let pod = json!({"kind": "Pod", "metadata": {"name": "main-a-0-0", "namespace": "data"}, "spec": {"containers": [{"name": "orion"}]}});
+    let children = "pods,statefulsets,services,persistentvolumeclaims,poddisruptionbudgets,networkpolicies";
+    cluster.put(children, json!({"items": [pod]}));
+    cluster.put(
+        "main-a-0-0",
+        json!("cannot read https://dumps.example.com/a.sql?signature=hidden-7 in time"),
+    );
+    let event = |uid: &str, message: &str| json!({"involvedObject": {"uid": uid}, "message": message});
+    cluster.put(
+        "events",
+        json!({"items": [event("1", "a roll has begun"), event("2", "hidden-8")]}),
+    );
+
+    let printed = cluster.run(&["report"]).await.expect("it works");
+    assert!(!printed.contains("hidden"), "{printed}");
+    for shown in [
+        "PASSWORD",
+        "https://hooks.example.com",
+        "https://dumps.example.com in time",
+        "a roll has begun",
+    ] {
+        assert!(printed.contains(shown), "{shown}: {printed}");
+    }
+    let report: Value = serde_json::from_str(&printed).expect("JSON");
+    assert!(
+        report["missing"].to_string().contains("deployments,pods"),
+        "{report}"
+    );
+    let calls = cluster.read("calls");
+    assert!(
+        !calls.contains("secret") && !calls.contains("configmap"),
+        "{calls}"
+    );
+}

@@ -6,7 +6,8 @@
 //! 1. It waits until the database and the target allow a move, and then *binds* itself: the status records
 //!    the source group and the database's epoch, from which [`operation_of`] derives the operation id.
 //! 2. It starts the operation and follows the source's record.
-//! 3. It is finished, and its status does not change again. The object expires after `ttlAfterFinished`.
+//! 3. It is finished, and its status does not change again. The object stays, unless it has a
+//!    `ttlAfterFinished`: a tool that applies manifests would create it again, and the move would run again.
 //!
 //! A move of type Promote is the same while its source answers. Otherwise `promotion.rs` asks the target.
 //!
@@ -179,7 +180,7 @@ pub fn plan_move(observed: &MoveObserved, now: &str) -> MoveStep {
 
 fn expire(observed: &MoveObserved, status: PlacementMoveStatus, now: &str) -> MoveStep {
     let finished = unix_ms(status.finished_at.as_deref().unwrap_or(now));
-    let end = finished.saturating_add(length_ms(&observed.object.spec.ttl_after_finished));
+    let end = finished.saturating_add(observed.object.spec.lifetime().map_or(u64::MAX, length_ms));
     let left = Duration::from_millis(end.saturating_sub(unix_ms(now)));
     MoveStep {
         action: (left.is_zero() && !observed.is_awaited).then_some(MoveAction::Expire),

@@ -1,15 +1,18 @@
 //! The plan of a PlacementMove of type Promote whose source does not answer.
 //!
 //! All requests go to the target. The target decides whether the source is dead, because the reconciler may
-//! merely be unable to reach it. The operation id depends only on the object's uid, so a reconciler that
+//! merely be unable to reach it. The operation id depends only on the manifest, so a reconciler that
 //! crashes finds the promotion again.
+//!
+//! INVARIANT: a manifest promotes once, also if its object is created again or its cluster is lost. Tested by
+//! `a_promotion_that_is_applied_again_is_refused`.
 
 use super::report::Report;
 use super::{MoveAction, MoveObserved, SubjectSeen, group_name, target_of, time_left_ms};
 use crate::Seen;
 use crate::attempt::operation_id;
 use crate::obstacle::Obstacle;
-use crate::time::length_ms;
+use crate::time::{length_ms, text_of, unix_ms};
 use orion_api::admin::{Operation, OperationId, OperationStatus, StartPromotion};
 use orion_api::{DatabaseId, DatabaseName};
 use orion_crds::placement_move::reason;
@@ -58,10 +61,26 @@ impl PromotionSeen {
 
 /// The operation id under which the target records the promotion.
 pub fn promotion_id(object: &PlacementMove) -> OperationId {
+    let (metadata, spec) = (&object.metadata, &object.spec);
+    let of_object = spec.database_ref.as_ref().map(|database| &database.name);
+    let database = of_object.or(spec.unmanaged.as_ref().map(|unmanaged| &unmanaged.database_id));
+    let parts = [
+        metadata.namespace.as_ref(),
+        metadata.name.as_ref(),
+        database,
+        Some(&spec.target.name),
+    ];
     operation_id(&format!(
         "promote {}",
-        object.metadata.uid.as_deref().unwrap_or_default()
+        parts.map(|part| part.map_or("", String::as_str)).join(" ")
     ))
+}
+
+/// Whether the record had ended before this object was created.
+fn is_of_earlier_object(record: &Operation, object: &PlacementMove) -> bool {
+    let created = object.metadata.creation_timestamp.as_ref();
+    let created_ms = created.map_or(0, |time| unix_ms(&time.0.to_string()));
+    record.status != OperationStatus::Running && record.updated_at_ms < created_ms
 }
 
 /// The target's report, unless the source answers and can carry out an ordinary move.
@@ -90,6 +109,14 @@ pub(super) fn plan(
     let object = &observed.object;
     report.name_subject(&seen.subject);
     if let Some(record) = seen.record(object) {
+        if !seen.has_arrived && !report.has_started() && is_of_earlier_object(record, object) {
+            let message = format!(
+                "a PlacementMove of this name has already run at {}, and is not repeated; to promote again, use another name",
+                text_of(record.updated_at_ms)
+            );
+            report.refuse(&Obstacle::lasting(reason::REFUSED, message));
+            return None;
+        }
         report.copy(record);
         if seen.is_other_root {
             report.omit_copied();

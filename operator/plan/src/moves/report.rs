@@ -235,7 +235,12 @@ impl<'a> Report<'a> {
     }
 
     pub(super) fn finish(mut self) -> PlacementMoveStatus {
-        let findings = vec![self.accepted(), self.fenced(), self.complete()];
+        let mut findings = vec![self.accepted(), self.fenced(), self.complete()];
+        findings.extend(match self.status.phase {
+            Some(Phase::Completed | Phase::Cancelled) => None,
+            Some(Phase::Failed) => Some(self.complete().as_stalled()),
+            _ => Some(self.complete().as_reconciling()),
+        });
         let (status, generation) = (&mut self.status, self.object.metadata.generation);
         status.conditions = timed(findings, &status.conditions, generation, self.now);
         status.message =

@@ -4,6 +4,8 @@
 //! INVARIANT: a request runs only on a database that the object already had. A manifest that is applied again
 //! after its object was lost would otherwise discard all writes since. Tested by
 //! `a_restore_in_place_runs_once_and_never_for_a_new_object`.
+//!
+//! INVARIANT: a revert to an older manifest restores nothing. Tested by `an_earlier_restore_is_never_repeated`.
 
 use super::{OriginSeen, RestoreOutcome, progress_of, version_for};
 use crate::planner::Planner;
@@ -15,14 +17,18 @@ use orion_crds::condition::find;
 use orion_crds::database::{DatabaseStatus, RestoreInPlace, condition, reason};
 use std::time::Duration;
 
+/// LIMIT: the ids that a status remembers besides the last one.
+const EARLIER_MAX: usize = 512;
+
+const NEEDS_NEW_ID: &str = "a new restore needs a new id";
+
 /// The request that is still to be carried out.
 fn pending(database: &Database) -> Option<&RestoreInPlace> {
-    let handled = database
-        .status
-        .as_ref()
-        .and_then(|it| it.handled_restore.as_ref());
-    let request = database.spec.restore_in_place.as_ref();
-    request.filter(|request| Some(&request.id) != handled && recorded_id(database).is_some())
+    let status = database.status.as_ref()?;
+    let request = database.spec.restore_in_place.as_ref()?;
+    let is_handled =
+        status.handled_restore.as_ref() == Some(&request.id) || status.earlier_restores.contains(&request.id);
+    (!is_handled && recorded_id(database).is_some()).then_some(request)
 }
 
 /// The parent that the reconciler must look up as the origin, if a reset is pending.
@@ -93,7 +99,10 @@ impl Planner<'_> {
         self.set_condition(condition::RESTORED, is_true, reason, message);
         let has_ended = reason != reason::RESTORING;
         if has_ended {
-            self.handled_restore = Some(request.id.clone());
+            self.earlier_restores
+                .extend(self.handled_restore.replace(request.id.clone()));
+            let excess = self.earlier_restores.len().saturating_sub(EARLIER_MAX);
+            self.earlier_restores.drain(..excess);
         }
         has_ended
     }
@@ -101,6 +110,14 @@ impl Planner<'_> {
     /// Keeps the outcome of the handled request in the status.
     pub(crate) fn repeat_restored(&mut self) {
         let database = &self.observed.database;
+        let request = database.spec.restore_in_place.as_ref();
+        if let Some(request) = request.filter(|request| self.earlier_restores.contains(&request.id)) {
+            let message = format!(
+                "the request {} was handled earlier, and is not repeated; {NEEDS_NEW_ID}",
+                request.id
+            );
+            return self.set_condition(condition::RESTORED, false, reason::RESTORE_FAILED, message);
+        }
         let status = database
             .status
             .as_ref()
@@ -108,6 +125,10 @@ impl Planner<'_> {
         let Some(before) = status.and_then(|it| find(&it.conditions, condition::RESTORED)) else {
             return;
         };
+        // The condition is about an earlier request, from which the spec has returned to the last one.
+        if before.message.ends_with(NEEDS_NEW_ID) {
+            return;
+        }
         let reasons = [reason::AS_WISHED, reason::RESTORE_FAILED];
         if let Some(reason) = reasons.into_iter().find(|it| before.reason == *it) {
             let finding = Finding::new(condition::RESTORED, before.status, reason, before.message.clone());

@@ -1,6 +1,6 @@
-//! Plans `spec.source.restore` and `spec.source.branchOf`.
+//! Plans `spec.source.restore`, `branchOf` and `template`.
 //!
-//! Both create the database with a restore job in its group. The reconciler first looks up the database to
+//! A template needs only a create. The others run a restore job in the group. The reconciler first looks up the database to
 //! copy, the [`Origin`]. It then repeats [`DatabaseAction::Restore`], which starts or polls the job, until
 //! the job has ended. The database appears only when it is whole, and its id shows which object owns it.
 //!
@@ -133,7 +133,7 @@ impl RestoreOutcome {
 /// Whether the spec asks for a restore or a branch.
 pub(crate) fn is_copy(database: &Database) -> bool {
     let source = database.spec.source.as_ref();
-    source.is_some_and(|source| source.restore.is_some() || source.branch_of.is_some())
+    source.is_some_and(|source| source.restore.is_some() || source.parent().is_some())
 }
 
 /// Whether the plan needs an [`Origin`]: the group has answered, and the copy is not there yet.
@@ -149,8 +149,8 @@ pub fn needs_origin(observed: &DatabaseObserved) -> bool {
         && actual.as_ref().is_none_or(|actual| is_absent(actual.state))
 }
 
-/// The id of the database to copy, or what to report instead. `object_named` finds a Database of the same
-/// namespace.
+/// The id of the database to copy, or what to report instead. `object_named` finds the Database that the
+/// source names, if that admits this one's namespace.
 pub fn origin_id(
     database: &Database,
     object_named: impl FnOnce(&str) -> Option<Database>,
@@ -161,16 +161,26 @@ pub fn origin_id(
         let invalid = format!("restore.databaseId: {id} is not the id of a database");
         return id.parse().map_err(|_| OriginSeen::Invalid(invalid));
     }
-    let name = &source.branch_of.as_ref().ok_or(OriginSeen::Unasked)?.database;
-    if database.metadata.name.as_ref() == Some(name) {
+    let (name, namespace) = source.parent().ok_or(OriginSeen::Unasked)?;
+    let other_namespace = namespace.filter(|named| Some(*named) != database.metadata.namespace.as_deref());
+    if database.metadata.name.as_deref() == Some(name) && other_namespace.is_none() {
         let message = "branchOf.database: a Database cannot be a branch of itself";
         return Err(OriginSeen::Invalid(message.to_owned()));
     }
     let pending = |state| OriginSeen::Pending(format!("the Database {name} {state}"));
-    let parent = object_named(name).ok_or_else(|| pending("does not exist"))?;
+    let parent = object_named(name).ok_or_else(|| match other_namespace {
+        None => pending("does not exist"),
+        Some(_) => {
+            pending("does not exist in its namespace, or its allowedNamespaces does not admit this one")
+        }
+    })?;
     // A parent that is applied together with its branch is empty until its script and migrations have run.
     let phase = parent.status.as_ref().and_then(|status| status.phase);
     let is_migrating = parent.spec.migrations.is_some() && phase == Some(Phase::Creating);
+    // A template is named in its create, and another database may have taken the name of a dropped one.
+    if source.template.is_some() && phase == Some(Phase::Failed) {
+        return Err(pending("has failed"));
+    }
     let id = recorded_id(&parent).filter(|_| has_contents(&parent) && !is_migrating);
     id.ok_or_else(|| pending("does not have its initial contents yet"))
 }
@@ -245,6 +255,8 @@ impl Planner<'_> {
     /// Starts or polls the job that creates `new`, and reports its state.
     pub(crate) fn restore(&mut self, new: CreateDatabase) {
         let observed = self.observed;
+        let source = observed.database.spec.source.as_ref();
+        let is_from_template = source.is_some_and(|source| source.template.is_some());
         let waiting = |message| (Phase::Pending, reason::RESTORING, message);
         let failed = |message| (Phase::Failed, reason::RESTORE_FAILED, message);
         let (phase, reason, message) = match (&observed.restore.origin, &observed.restore.outcome) {
@@ -255,6 +267,13 @@ impl Planner<'_> {
             }
             (OriginSeen::Unasked, _) => waiting("the restore has not started yet".to_owned()),
             (OriginSeen::Pending(why), _) => waiting(format!("the restore waits, because {why}")),
+            (OriginSeen::Found(origin), _) if is_from_template => match &origin.name {
+                Some(name) if may_restore(&observed.database, origin) => {
+                    let template = Some(name.clone());
+                    return self.request_create(CreateDatabase { template, ..new });
+                }
+                _ => failed("the template is not in this group or its fleet".to_owned()),
+            },
             (OriginSeen::Found(origin), outcome) => match request_for(&observed.database, new, origin) {
                 Ok(request) => {
                     self.actions.push(DatabaseAction::Restore(request));

@@ -112,7 +112,8 @@ pub(super) fn status(object: &ReplicationGroup, observed: Observed<'_>, now: &st
         )
     });
     let optional = [drained, unsupported, failover].into_iter().flatten();
-    let findings: Vec<Finding> = [ready, placed].into_iter().chain(optional).collect();
+    let mut findings: Vec<Finding> = [ready, placed].into_iter().chain(optional).collect();
+    findings.extend(orion_plan::group_progress(&findings));
     let failing = findings.iter().find(|finding| finding.status == Status::False);
     let message = failing.map(|finding| orion_plan::shortened(&finding.message, 256));
     ReplicationGroupStatus {

@@ -74,13 +74,19 @@ impl Manifest {
         for field in kind.content_fields() {
             content[field] = manifest[field].take();
         }
-        for field in ["groupRef", "fleet", "target"] {
+        for field in [
+            "groupRef",
+            "fleet",
+            "target",
+            "source/branchOf",
+            "source/template",
+        ] {
             if let Some(group) = content
                 .pointer_mut(&format!("/spec/{field}"))
                 .and_then(Value::as_object_mut)
             {
                 let namespace = group.remove("namespace").unwrap_or_default();
-                check_namespace(&format!("spec.{field}.namespace"), &namespace)?;
+                check_namespace(&format!("spec.{}.namespace", field.replace('/', ".")), &namespace)?;
             }
         }
         Ok(Manifest {

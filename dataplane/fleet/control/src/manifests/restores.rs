@@ -92,7 +92,7 @@ impl Reconciler {
         // There are no tenants here, and the job reads the versions of this node's groups by itself.
         let origin = |id| Origin {
             id,
-            name: None,
+            name: self.manifests.node.name_of(id),
             remote: None,
         };
         if recorded_id(database).is_some() {

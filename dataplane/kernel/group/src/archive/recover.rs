@@ -134,10 +134,20 @@ impl Recovery {
 
     /// Whether the archive of an incarnation is still growing, which means that a leader is accepting writes.
     pub async fn is_written(&self, incarnation: Incarnation) -> Result<bool, Error> {
+        self.is_written_within(incarnation, WATCHED).await
+    }
+
+    /// The same for a watch of at least this length, which ends at the first change.
+    pub async fn is_written_within(&self, incarnation: Incarnation, length: Duration) -> Result<bool, Error> {
         let chain = self.chain(incarnation);
         let before = chain.parts(0).await?;
-        tokio::time::sleep(WATCHED).await;
-        Ok(chain.parts(0).await? != before)
+        for _ in 0..length.as_secs().div_ceil(WATCHED.as_secs()) {
+            tokio::time::sleep(WATCHED).await;
+            if chain.parts(0).await? != before {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Records the recovery request `id` and returns the incarnation that it ends. A repeated request returns
