@@ -8,6 +8,7 @@
 mod load;
 mod machines;
 mod outcome;
+mod receiver;
 mod sample;
 mod scenarios;
 mod stage;
@@ -41,6 +42,14 @@ const SCENARIOS: &[Scenario] = scenarios![
     failover::an_application_outlasts_the_loss_of_its_group,
     two_clouds::an_application_outlasts_the_loss_of_its_cloud_and_fails_back,
     fleet::an_application_keeps_its_secret_and_its_pod_in_a_fleet,
+    platform::a_tenant_signs_up_through_the_platform_api,
+    platform::mysql_and_grpc_clients_use_the_secret,
+    platform::a_webhook_reaches_a_receiver_with_a_private_ca,
+    platform::a_configuration_is_checked_before_a_pod_restarts,
+    platform::a_standby_is_declared_by_its_url,
+    platform::one_manifest_recovers_a_lost_group_and_ends_no_running_one,
+    platform::client_tls_is_turned_on_later,
+    previews::a_preview_namespace_comes_and_goes_with_its_branch,
     group::a_group_is_ready_in_time,
     group::columns_tell_what_there_is,
     group::rw_leads_to_the_leader_and_ro_to_the_others,
@@ -75,6 +84,7 @@ const SCENARIOS: &[Scenario] = scenarios![
     install::the_operator_was_refused_nothing,
     clean_install::kustomize_alone_runs_a_group_in_three_zones,
     clean_install::the_chart_brings_a_group_along,
+    upgrade::the_last_release_is_upgraded_and_rolled_back_under_load,
 ];
 
 /// The scenarios that CI runs. They run in the order of [`SCENARIOS`], so each must also be listed there.

@@ -77,6 +77,43 @@ impl Sample<'_> {
         Ok(token?.trim().to_owned())
     }
 
+    /// Waits as a deployment tool does, until a group is Ready at its newest generation.
+    pub fn await_ready(&self, group: &str) -> Result<()> {
+        self.kubectl(&format!("wait --for=condition=Ready rg/{group} --timeout=180s"))
+            .map(drop)
+    }
+
+    /// The uids of a group's members.
+    pub fn pod_uids(&self, group: &str) -> Result<Vec<String>> {
+        let labels = format!("orion-db.dev/group={group},app.kubernetes.io/name=orion");
+        let uids = self.kubectl(&format!(
+            "get pods -l {labels} -o jsonpath={{.items[*].metadata.uid}}"
+        ))?;
+        Ok(uids.split_whitespace().map(str::to_owned).collect())
+    }
+
+    /// Changes a group's spec, and checks that it is Ready only when all of its pods are new.
+    pub fn roll(&self, group: &str, spec: &str) -> Result<()> {
+        let before = self.pod_uids(group)?;
+        self.patch(&format!("rg {group}"), spec)?;
+        self.await_ready(group)?;
+        let after = self.pod_uids(group)?;
+        let are_new = after.len() == before.len() && after.iter().all(|uid| !before.contains(uid));
+        ensure!(
+            are_new,
+            "it is Ready after {spec}, and has old pods: {before:?} {after:?}"
+        );
+        Ok(())
+    }
+
+    /// A client of `appdb` at a group.
+    pub async fn client(&self, group: &str) -> Result<Client> {
+        Ok(Client::new(
+            &format!("{}/appdb/", self.url_of(group)?),
+            Some(&self.secret("token").await?),
+        )?)
+    }
+
     /// The URL of a group's Service, by its address.
     pub fn url_of(&self, group: &str) -> Result<String> {
         let address = self.field(&format!("service {group}"), ".spec.clusterIP")?;

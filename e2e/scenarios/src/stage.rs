@@ -77,6 +77,49 @@ impl Stage {
             .map(drop)
     }
 
+    /// Applies a manifest from memory.
+    pub fn apply_text(&self, manifest: &str) -> Result<()> {
+        let file = std::env::temp_dir().join(format!("orion-e2e-{}.yaml", uuid::Uuid::new_v4()));
+        std::fs::write(&file, manifest)?;
+        let applied = self.run("kubectl", &["apply", "-f", &file.to_string_lossy()]);
+        std::fs::remove_file(&file)?;
+        applied.map(drop)
+    }
+
+    /// Starts the object store, unless it runs.
+    pub fn start_store(&self) -> Result<()> {
+        self.apply("store")?;
+        self.kubectl("-n store rollout status statefulset/s3 --timeout=60s")
+            .map(drop)
+    }
+
+    /// Lifts `deleteProtection` from the groups of a namespace.
+    pub fn unprotect(&self, namespace: &str) -> Result<()> {
+        for group in self.kubectl(&format!("-n {namespace} get rg -o name"))?.lines() {
+            let patch = r#"{"spec":{"deleteProtection":false}}"#;
+            self.kubectl(&format!("-n {namespace} patch {group} --type=merge -p {patch}"))?;
+        }
+        Ok(())
+    }
+
+    /// Deletes a namespace, also one with protected groups. `more` has further arguments for kubectl.
+    pub async fn delete_namespace(&self, namespace: &str, more: &str) -> Result<()> {
+        self.unprotect(namespace)?;
+        // The admission policy reads the groups from a cache.
+        until(
+            "the namespace may be deleted",
+            Duration::from_secs(30),
+            || async {
+                self.kubectl(&format!(
+                    "delete namespace {namespace} --dry-run=server --wait=false"
+                ))
+            },
+        )
+        .await?;
+        self.kubectl(&format!("delete namespace {namespace} {more}"))
+            .map(drop)
+    }
+
     /// The group.
     pub async fn group(&self) -> Result<ReplicationGroup> {
         let groups: Api<ReplicationGroup> = Api::namespaced(self.client.clone(), DATA);

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 /// Removes what kustomize installed. Groups go first: their finalizers need the operator.
 fn uninstall(stage: &Stage) -> Result<()> {
+    stage.unprotect("demo")?;
     stage.kubectl("delete db --all -A --timeout=120s")?;
     stage.kubectl("delete rg --all -A --timeout=120s")?;
     stage.kubectl("delete -k config/default --timeout=120s")?;

@@ -135,13 +135,7 @@ async fn another_group(stage: &Stage) -> Result<Duration> {
             "  deletionPolicy: Delete\n  allowedNamespaces:",
         )
         .replace("  groupRef:", "  deletionPolicy: Delete\n  groupRef:");
-    let folder = std::env::temp_dir().join(format!("orion-e2e-{}", uuid::Uuid::new_v4()));
-    std::fs::create_dir(&folder)?;
-    let path = folder.join("group.yaml");
-    std::fs::write(&path, manifest)?;
-    let applied = stage.run("kubectl", &["apply", "-f", &path.to_string_lossy()]);
-    std::fs::remove_dir_all(&folder)?;
-    applied?;
+    stage.apply_text(&manifest)?;
     let took = stage.group_is_ready(3, GONE).await?;
     new_ledger(stage).await?;
     Ok(took)

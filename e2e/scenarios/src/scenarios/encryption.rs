@@ -16,8 +16,7 @@ pub async fn the_root_key_is_rotated_under_load(stage: &Stage) -> Result<String>
         namespace: NAMESPACE,
     };
     let [old, new] = ["A", "B"].map(|letter| letter.repeat(42) + "A=");
-    stage.apply("store")?;
-    stage.kubectl("-n store rollout status statefulset/s3 --timeout=60s")?;
+    stage.start_store()?;
     stage.kubectl("apply -k e2e/scenarios/manifests/encryption")?;
     sample.kubectl(&format!(
         "create secret generic root-key --from-literal=key={old}"
@@ -53,7 +52,7 @@ pub async fn the_root_key_is_rotated_under_load(stage: &Stage) -> Result<String>
         Ok(())
     })
     .await?;
-    stage.kubectl(&format!("delete namespace {NAMESPACE} --wait=false"))?;
+    stage.delete_namespace(NAMESPACE, "--wait=false").await?;
     Ok(format!("the rotation took {seconds:.1} s; {seen}"))
 }
 

@@ -18,8 +18,7 @@ pub async fn an_application_outlasts_the_loss_of_its_group(stage: &Stage) -> Res
         stage,
         namespace: NAMESPACE,
     };
-    stage.apply("store")?;
-    stage.kubectl("-n store rollout status statefulset/s3 --timeout=60s")?;
+    stage.start_store()?;
     stage.kubectl("apply -k e2e/scenarios/manifests/failover")?;
     sample.kubectl("wait --for=condition=Ready rg/main rg/eu db/appdb --timeout=120s")?;
     for group in ["main", "eu"] {
@@ -62,7 +61,7 @@ pub async fn an_application_outlasts_the_loss_of_its_group(stage: &Stage) -> Res
     sample.has("db appdb", ".status.phase", "Ready").await?;
     writes_in(sample, "eu").await?;
     let until = sample.field("rg main", ".status.takeover.completeUntil")?;
-    stage.kubectl(&format!("delete namespace {NAMESPACE} --timeout=120s"))?;
+    stage.delete_namespace(NAMESPACE, "--timeout=120s").await?;
     Ok(format!(
         "the Service led to eu after {followed:.1} s, with all writes before {until}; main was Ready again after {back:.1} s"
     ))

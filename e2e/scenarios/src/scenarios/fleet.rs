@@ -20,8 +20,7 @@ pub async fn an_application_keeps_its_secret_and_its_pod_in_a_fleet(stage: &Stag
         stage,
         namespace: NAMESPACE,
     };
-    stage.apply("store")?;
-    stage.kubectl("-n store rollout status statefulset/s3 --timeout=60s")?;
+    stage.start_store()?;
     stage.kubectl("apply -k e2e/scenarios/manifests/fleet")?;
     sample.kubectl("wait --for=condition=Ready rg/main rg/eu db/appdb --timeout=120s")?;
     sample
@@ -84,7 +83,7 @@ pub async fn an_application_keeps_its_secret_and_its_pod_in_a_fleet(stage: &Stag
     ensure!(now == version, "the Secret has changed");
     run(client, "INSERT INTO stop VALUES (1)").await?;
     sample.has("pod writer", ".status.phase", "Succeeded").await?;
-    stage.kubectl(&format!("delete namespace {NAMESPACE} --timeout=120s"))?;
+    stage.delete_namespace(NAMESPACE, "--timeout=120s").await?;
     Ok(format!(
         "the rebalancer moved the database after {:.0} s; writes went on {resumed:.1} s after the loss of its group",
         moved.as_secs_f32()

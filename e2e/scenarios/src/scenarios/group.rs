@@ -11,8 +11,7 @@ use std::time::{Duration, Instant};
 
 /// From `kubectl apply` to Ready with three members, images present.
 pub async fn a_group_is_ready_in_time(stage: &Stage) -> Result<String> {
-    stage.apply("store")?;
-    stage.kubectl("-n store rollout status statefulset/s3 --timeout=60s")?;
+    stage.start_store()?;
     stage.apply("group")?;
     let group = stage.group_is_ready(3, Duration::from_secs(15)).await?;
     let database = stage
@@ -148,7 +147,7 @@ pub async fn the_readme_holds(stage: &Stage) -> Result<String> {
     )
     .await?;
     stage.kubectl("-n demo wait --for=jsonpath={.status.ready}=3/3 rg/main --timeout=120s")?;
-    stage.kubectl("delete namespace demo --wait=false")?;
+    stage.delete_namespace("demo", "--wait=false").await?;
     Ok(format!(
         "{count} commands and what they ask for in {:.1} s",
         began.elapsed().as_secs_f32()

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 const DEPLOYMENT: &str = "orion-operator";
 
-async fn is_rolled_out(stage: &Stage) -> Result<Duration> {
+pub async fn is_rolled_out(stage: &Stage) -> Result<Duration> {
     let deployments: Api<Deployment> = Api::namespaced(stage.client.clone(), OPERATOR);
     until("the operator runs", Duration::from_secs(60), || async {
         let deployment = deployments.get(DEPLOYMENT).await?;

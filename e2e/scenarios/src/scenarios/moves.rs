@@ -74,6 +74,7 @@ pub async fn an_application_outlasts_moves_a_drain_and_its_group(stage: &Stage) 
     sample.patch("db appdb", r#"{"groupRef":{"name":"main"}}"#)?;
     writes_in(sample, "main").await?;
 
+    stage.unprotect(NAMESPACE)?;
     sample.kubectl("delete rg eu --wait=false")?;
     sample
         .has("rg eu", &reason_of("DeletionBlocked"), "Forwarding")
@@ -83,7 +84,7 @@ pub async fn an_application_outlasts_moves_a_drain_and_its_group(stage: &Stage) 
     sample.kubectl("wait --for=delete pod -l orion-db.dev/group=eu --timeout=120s")?;
     writes_in(sample, "main").await?;
     let summary = stop_writer(sample, "main").await?;
-    stage.kubectl(&format!("delete namespace {NAMESPACE} --wait=false"))?;
+    stage.delete_namespace(NAMESPACE, "--wait=false").await?;
     Ok(format!("five moves; {summary}"))
 }
 

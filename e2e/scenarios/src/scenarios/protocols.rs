@@ -30,10 +30,13 @@ pub async fn postgres_and_redis_clients_use_the_urls_of_the_secret(stage: &Stage
 }
 
 /// A URL of the Secret with the address of a group's Service, because only pods resolve the cluster's names.
-async fn url_at(sample: &Sample<'_>, key: &str, group: &str) -> Result<Url> {
+pub async fn url_at(sample: &Sample<'_>, key: &str, group: &str) -> Result<Url> {
     let mut url = Url::parse(&sample.secret(key).await?)?;
     let host = url.host_str().unwrap_or_default();
-    ensure!(host == format!("appdb.{NAMESPACE}.svc"), "{key} names {host}");
+    ensure!(
+        host == format!("appdb.{}.svc", sample.namespace),
+        "{key} names {host}"
+    );
     let address = sample.field(&format!("service {group}"), ".spec.clusterIP")?;
     url.set_host(Some(&address))?;
     Ok(url)

@@ -21,8 +21,7 @@ pub async fn a_database_is_restored_and_branched(stage: &Stage) -> Result<String
         stage,
         namespace: NAMESPACE,
     };
-    stage.apply("store")?;
-    stage.kubectl("-n store rollout status statefulset/s3 --timeout=60s")?;
+    stage.start_store()?;
     stage.kubectl("apply -k e2e/scenarios/manifests/restores")?;
     sample.kubectl("wait --for=condition=Ready rg/main rg/eu db/appdb --timeout=120s")?;
     for group in ["main", "eu"] {
@@ -104,7 +103,7 @@ pub async fn a_database_is_restored_and_branched(stage: &Stage) -> Result<String
         sample.field("db early", ".status.databaseId")?.is_empty(),
         "a refused restore has a database"
     );
-    stage.kubectl(&format!("delete namespace {NAMESPACE} --wait=false"))?;
+    stage.delete_namespace(NAMESPACE, "--wait=false").await?;
     Ok(format!("a restore and a branch were Ready in {seconds:.1} s"))
 }
 

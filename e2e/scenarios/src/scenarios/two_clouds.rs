@@ -41,9 +41,9 @@ pub async fn an_application_outlasts_the_loss_of_its_cloud_and_fails_back(stage:
 
     sample.patch("rg dr", r#"{"failover":{"remoteStandby":null}}"#)?;
     sample.has("rg dr", ".status.remoteStandby", "").await?;
-    stage.kubectl(&format!(
-        "delete namespace {NAMESPACE} store-main store-dr --timeout=120s"
-    ))?;
+    stage
+        .delete_namespace(NAMESPACE, "store-main store-dr --timeout=120s")
+        .await?;
     Ok(format!(
         "the Service led to dr after {followed:.1} s; the move back paused writes for {pause}"
     ))
@@ -117,12 +117,5 @@ async fn is_protected(sample: &Sample<'_>) -> Result<()> {
 
 /// Applies a manifest in another namespace than its own.
 fn apply_in(stage: &Stage, manifest: &str, [own, other]: [&str; 2]) -> Result<()> {
-    let file = std::env::temp_dir().join(format!("orion-e2e-{}.yaml", uuid::Uuid::new_v4()));
-    std::fs::write(
-        &file,
-        manifest.replace(&format!(": {own}\n"), &format!(": {other}\n")),
-    )?;
-    let applied = stage.run("kubectl", &["apply", "-f", &file.to_string_lossy()]);
-    std::fs::remove_file(&file)?;
-    applied.map(drop)
+    stage.apply_text(&manifest.replace(&format!(": {own}\n"), &format!(": {other}\n")))
 }
