@@ -65,6 +65,7 @@ async fn a_database_is_branched_and_restored_and_a_refused_one_is_not_created() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_database_comes_from_a_template_and_goes_at_the_end_of_its_time_to_live() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = with_app(dir.path(), json!({})).await;

@@ -213,7 +213,7 @@ async fn optional_tls_serves_both_kinds_of_clients_and_the_public_certificate_by
     }
     assert_eq!(
         crate::redis::resp::Redis::connect(redis).await.run("PING").await,
-        "PONG"
+        "+PONG"
     );
     crate::postgres::client::Postgres::connect(postgres, "app")
         .await

@@ -329,7 +329,11 @@ fn left_behind(found: &Value, wanted: &Value) -> Option<Value> {
         .split_terminator(',')
         .filter(|field| wanted["spec"].get(field).is_none())
     {
-        patch["spec"][field] = Value::Null;
+        patch["spec"][field] = match field {
+            // The API server keeps the earlier policy if an update has none.
+            "ipFamilyPolicy" => json!("SingleStack"),
+            _ => Value::Null,
+        };
     }
     for ours in managers.iter().filter(|entry| entry["manager"] == MANAGER) {
         for map in ["/metadata/labels", "/metadata/annotations"]

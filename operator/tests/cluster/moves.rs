@@ -336,7 +336,11 @@ async fn a_changed_group_ref_moves_a_database_that_is_found_again_without_its_st
         .databases()
         .patch_status("app", &PatchParams::default(), &lost)
         .await;
-    assert_eq!(patched.expect("it is taken").status, None);
+    let unobserved = orion_crds::DatabaseStatus {
+        observed_generation: Some(orion_crds::NOT_OBSERVED),
+        ..Default::default()
+    };
+    assert_eq!(patched.expect("it is taken").status, Some(unobserved));
     two.operator = two.stage.operator(Writes::limited(0));
     let status = two.app_is_in("eu").await;
     assert_eq!(

@@ -4,7 +4,7 @@ use crate::stage::{Stage, until};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
-use orion_api::admin::RestoreSource;
+use orion_api::admin::{DatabaseState, RestoreSource};
 use orion_crds::Database;
 use orion_crds::database::Phase;
 use orion_operator::effects::Writes;
@@ -96,5 +96,6 @@ async fn a_branch_from_another_namespace_needs_the_consent_of_its_source() {
     })
     .await;
     let cluster = stage.cluster.lock().expect("no panic");
-    assert!(!cluster.databases.contains_key(&name) && cluster.databases.contains_key("app"));
+    assert_eq!(cluster.databases[&name].state, DatabaseState::Dropped);
+    assert_ne!(cluster.databases["app"].state, DatabaseState::Dropped);
 }

@@ -117,7 +117,8 @@ impl Ground {
             .expect("it is taken");
         until("the group has a status", || async {
             let status = groups.get(name).await.expect("it is there").status;
-            if status.is_some() { Ok(()) } else { Err(status) }
+            let phase = status.as_ref().and_then(|status| status.phase);
+            phase.map(drop).ok_or(status)
         })
         .await;
     }

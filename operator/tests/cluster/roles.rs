@@ -162,7 +162,12 @@ async fn the_role_of_a_namespace_is_enough_for_it_and_others_are_left_alone() {
     a_group_comes_and_goes(&ground, &program, &served).await;
     let groups: Api<ReplicationGroup> = Api::namespaced(ground.client.clone(), &other);
     let status = groups.get("main").await.expect("it is there").status;
-    assert_eq!(status, None, "this namespace is not watched");
+    let observed = status.and_then(|status| status.observed_generation);
+    assert_eq!(
+        observed,
+        Some(orion_crds::NOT_OBSERVED),
+        "this namespace is not watched"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
