@@ -286,9 +286,12 @@ pub async fn one_manifest_recovers_a_lost_group_and_ends_no_running_one(stage: &
             namespace: "twin",
         },
     );
-    sample.run("main", "CREATE TABLE kept AS SELECT 42").await?;
+    sample
+        .run("main", "CREATE TABLE IF NOT EXISTS kept AS SELECT 42")
+        .await?;
     stage.apply_text(&manifest_in("twin").replace("replicas: 3", "replicas: 1"))?;
-    twin.has("rg main", &reason_of("Stalled"), "GroupExists").await?;
+    twin.has("rg main", &reason_of("Stalled"), "GroupExistsInObjectStore")
+        .await?;
     sample.run("main", "UPDATE kept SET \"42\" = 43").await?;
     stage.delete_namespace("twin", "--wait=false").await?;
 
