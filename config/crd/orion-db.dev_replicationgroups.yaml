@@ -248,8 +248,8 @@ spec:
                     x-kubernetes-list-type: map
                 type: object
                 x-kubernetes-validations:
-                - message: "auth: signingKeySecret needs another Secret than keySecret, because the nodes must not be able to sign admin tokens"
-                  rule: "!has(self.keySecret) || !has(self.signingKeySecret) || self.keySecret.name != self.signingKeySecret.name"
+                - message: "auth: signingKeySecret needs another key than keySecret, because the nodes must not be able to sign admin tokens"
+                  rule: "!has(self.keySecret) || !has(self.signingKeySecret) || self.keySecret.name != self.signingKeySecret.name || self.keySecret.key != self.signingKeySecret.key"
                 - message: "auth: mode cannot change, because nodes, operator and applications would disagree about tokens during the change; create a new group"
                   rule: "!has(self.mode) || !has(oldSelf.mode) || self.mode == oldSelf.mode"
               bootstrap:

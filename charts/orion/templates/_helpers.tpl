@@ -39,7 +39,8 @@ annotations:
 
 {{/* Hooks lack the selector's labels, so that the operator's Service does not lead to their pods. */}}
 {{- define "orion.hookLabels" -}}
-{{- merge (dict "app.kubernetes.io/part-of" "orion") (.Values.commonLabels | default dict) | toYaml -}}
+{{- $common := omit (.Values.commonLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" -}}
+{{- merge (dict "app.kubernetes.io/part-of" "orion") $common | toYaml -}}
 {{- end -}}
 
 {{/* The labels and annotations of a hook. Takes a list of the root context and the hook's annotations. */}}

@@ -82,8 +82,8 @@ pub enum From {
 /// rolling restart.
 const AUTH_RULES: [Rule; 2] = [
     rule(
-        "!has(self.keySecret) || !has(self.signingKeySecret) || self.keySecret.name != self.signingKeySecret.name",
-        "auth: signingKeySecret needs another Secret than keySecret, because the nodes must not be able to sign admin tokens",
+        "!has(self.keySecret) || !has(self.signingKeySecret) || self.keySecret.name != self.signingKeySecret.name || self.keySecret.key != self.signingKeySecret.key",
+        "auth: signingKeySecret needs another key than keySecret, because the nodes must not be able to sign admin tokens",
     ),
     rule(
         "!has(self.mode) || !has(oldSelf.mode) || self.mode == oldSelf.mode",

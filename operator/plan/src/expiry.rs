@@ -3,7 +3,7 @@
 
 use crate::time::{length_ms, text_of, unix_ms};
 use orion_api::admin::{ChangeDatabase, Database as DatabaseInfo};
-use orion_crds::Database;
+use orion_crds::{Database, DatabaseStatus, Duration};
 
 /// How far the group's clock may be ahead of the reconciler's.
 const CLOCK_SKEW_MS: u64 = 120_000;
@@ -19,6 +19,14 @@ pub(crate) fn expiry_change(database: &Database) -> ChangeDatabase {
         ttl_ms: (wanted != handled.map(length_ms)).then_some(wanted),
         ..ChangeDatabase::default()
     }
+}
+
+/// The next value of `status.handledTtl`. An object that adopts a database answers for its time to live, so it
+/// records one that differs from any spec's. The next plan then lifts or replaces it.
+pub(crate) fn handled_ttl(before: &DatabaseStatus, actual: Option<&DatabaseInfo>) -> Option<Duration> {
+    let is_inherited =
+        before.database_id.is_none() && actual.is_some_and(|actual| actual.expires_at_ms.is_some());
+    (before.handled_ttl.clone()).or_else(|| is_inherited.then(|| Duration("0s".to_owned())))
 }
 
 /// The next value of `status.expiresAt`.

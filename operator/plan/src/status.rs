@@ -1,7 +1,7 @@
 //! Builds the status of a Database from the findings of its [`Planner`].
 
 use crate::controls::controls_change;
-use crate::expiry::shown_expiry;
+use crate::expiry::{handled_ttl, shown_expiry};
 use crate::finding::{Finding, shortened, timed};
 use crate::limits::{limits_named, shown_size};
 use crate::place::{group_of, present_group};
@@ -78,6 +78,7 @@ impl Planner<'_> {
         let mut findings = Vec::from_iter(std::iter::once(ready).chain(self.findings.drain(..)));
         findings.extend(database_progress(&findings));
         let group = present_group(database);
+        let handled_ttl = handled_ttl(&before, actual);
         let (version, version_time) = match actual.filter(|actual| is_version_due(&before, actual, now)) {
             Some(actual) => (i64::try_from(actual.version.0).ok(), Some(now.to_owned())),
             None => (before.version, before.version_time),
@@ -113,7 +114,7 @@ impl Planner<'_> {
             handled_restore: self.handled_restore.take(),
             earlier_restores: std::mem::take(&mut self.earlier_restores),
             expires_at: actual.map_or(before.expires_at, shown_expiry),
-            handled_ttl: before.handled_ttl,
+            handled_ttl,
             replaced_version: self.replaced_version,
             moving_to: self.moving_to.take(),
             group: Some(group).filter(|group| !group.name.is_empty()),

@@ -33,6 +33,12 @@ impl Error {
             {
                 Some(status.message.clone())
             }
+            // An apply reports an unknown field as an internal error, which only its text tells from others.
+            Error::Kube(kube::Error::Api(status))
+                if status.message.contains("field not declared in schema") =>
+            {
+                Some(status.message.clone())
+            }
             _ => None,
         }
     }

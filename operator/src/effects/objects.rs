@@ -111,6 +111,9 @@ impl<'a> Objects<'a> {
             Owned::There(_) | Owned::Unwatched => self.get(wanted).await?,
             Owned::Missing => None,
         };
+        if wanted["metadata"]["annotations"].get(TEMPLATE_FIELDS).is_some() {
+            self.try_template(found.as_ref(), wanted).await?;
+        }
         let found = match found {
             Some(found) => Some(found),
             None => self.create(wanted).await?,
@@ -130,6 +133,27 @@ impl<'a> Objects<'a> {
         };
         self.note(wanted, &written)?;
         Ok(Ensured::Right)
+    }
+
+    /// Tries a Service's template in a dry run. Otherwise a create would drop a misspelled field, and an update
+    /// could fail after it has removed the old one. Either could leave a load balancer without its allow list.
+    async fn try_template(&self, found: Option<&DynamicObject>, wanted: &Value) -> Result<(), Error> {
+        let api = self.api(wanted);
+        let Some(found) = found else {
+            let parameters = PatchParams::apply(MANAGER).force().dry_run();
+            api.patch(name(wanted), &parameters, &Patch::Apply(wanted))
+                .await?;
+            return Ok(());
+        };
+        let mut whole = json!({ "spec": wanted["spec"] });
+        let removals = left_behind(&serde_json::to_value(found)?, wanted).unwrap_or_default();
+        for (field, value) in removals["spec"].as_object().into_iter().flatten() {
+            whole["spec"][field] = value.clone();
+        }
+        let parameters = by_us().dry_run().validation_strict();
+        api.patch(name(wanted), &parameters, &Patch::Merge(&whole))
+            .await?;
+        Ok(())
     }
 
     /// An apply does not remove fields that a POST or another writer set, so merge patches remove them first.

@@ -8,9 +8,10 @@ use super::roster::role_now;
 use super::status::Report;
 use super::view::{Entry, Fate};
 use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
 use orion_api::admin::{ProblemKind, Topology};
 use orion_crds::condition::Status;
-use orion_crds::group::{Issuer, condition, reason};
+use orion_crds::group::{BootstrapPolicy, Issuer, condition, reason};
 use orion_plan::{Finding, Located, mode_finding};
 use std::collections::BTreeMap;
 
@@ -57,9 +58,15 @@ fn store_is_away(report: &Report<'_>) -> Option<String> {
 fn group_exists_in_store(report: &Report<'_>) -> Option<String> {
     let (node, pod) = (ProblemKind::GroupElsewhere, PodProblemKind::GroupElsewhere);
     let why = first_report(report, &[node], &[pod])?;
-    Some(format!(
-        "{why}; if that group lost its disks, set bootstrap.policy: Recover to restore it"
-    ))
+    let group = &report.observed.group;
+    let advice = match group.spec.bootstrap.policy {
+        BootstrapPolicy::RecoverOrCreate => format!(
+            "that group may be running, so it was not recovered; the log of the pod {}-recovery says why",
+            group.name_any()
+        ),
+        _ => "if that group lost its disks, set bootstrap.policy: Recover to restore it".to_owned(),
+    };
+    Some(format!("{why}; {advice}"))
 }
 
 /// Why members are not ready, where something names it: the reason and the words.

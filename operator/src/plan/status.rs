@@ -240,7 +240,9 @@ fn is_ready(report: &Report<'_>, has_begun: bool) -> Finding {
     }
     let conflict = match (observed.foreign.first(), &observed.refused) {
         (Some(name), _) => {
-            let message = format!("{name} has another owner; delete it or rename the group");
+            let message = format!(
+                "{name} has another owner; rename the group or the token's Secret, or delete that object"
+            );
             Some(no(reason::NAME_TAKEN, message))
         }
         (None, Some(why)) => Some(no(reason::REFUSED, why.clone())),

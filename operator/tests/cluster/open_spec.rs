@@ -190,3 +190,44 @@ async fn metadata_and_the_template_of_a_service_come_and_go() {
     }
     stage.group_is_ready(1).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_misspelled_template_never_opens_a_load_balancer() {
+    let stage = Stage::new().await;
+    let _operator = stage.operator(Writes::limited(0));
+    let ranges = json!(["203.0.113.0/24"]);
+    let with = |field: &str| {
+        let mut spec = json!({"type": "LoadBalancer", "loadBalancerSourceRanges": null, "loadBalancerSourceRange": null});
+        spec[field] = ranges.clone();
+        json!({"spec": {"services": {"templates": {"group": {"spec": spec}}}}})
+    };
+    let is_reported = async || {
+        until("the status names the field", || async {
+            let group = stage.groups().get("main").await.expect("it exists");
+            let conditions = json!(group.status.unwrap_or_default().conditions).to_string();
+            conditions
+                .contains("loadBalancerSourceRange")
+                .then_some(())
+                .ok_or(conditions)
+        })
+        .await;
+    };
+    let typo = json!({"type": "LoadBalancer", "loadBalancerSourceRange": ranges});
+    stage
+        .make_group_with(1, json!({"services": {"templates": {"group": {"spec": typo}}}}))
+        .await;
+    is_reported().await;
+    assert_eq!(stage.get("Service", "main").await, None);
+
+    stage.change_group(with("loadBalancerSourceRanges")).await;
+    stage.group_is_ready(1).await;
+    stage.change_group(with("loadBalancerSourceRange")).await;
+    is_reported().await;
+    has(
+        &stage,
+        ("Service", "main"),
+        "/spec/loadBalancerSourceRanges",
+        ranges.clone(),
+    )
+    .await;
+}

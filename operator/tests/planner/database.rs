@@ -965,3 +965,27 @@ fn a_database_with_damaged_objects_says_so_and_keeps_its_secret() {
     seen.objects.as_mut().expect("seen").are_right = false;
     assert_eq!(plan(&seen).actions, [DatabaseAction::ApplyObjects]);
 }
+
+#[test]
+fn an_adoption_without_a_time_to_live_lifts_the_earlier_one() {
+    let expiring = DatabaseInfo {
+        expires_at_ms: Some(4_000_000_000_000),
+        ..actual(OTHER)
+    };
+    let mut seen = observed(
+        database(json!({"adopt": "Existing"})),
+        Seen::Known(Some(expiring)),
+    );
+    seen.database.status = Some(plan(&seen).status);
+    let lifts = |seen: &DatabaseObserved| {
+        plan(seen).actions.into_iter().find_map(|action| match action {
+            DatabaseAction::Change(_, change) if change.ttl_ms == Some(None) => Some(change),
+            _ => None,
+        })
+    };
+    let change = lifts(&seen).expect("it is lifted");
+    note_limits(&mut seen.database, &change);
+    // One that is set by a command afterwards stays.
+    seen.database.status = Some(plan(&seen).status);
+    assert_eq!(lifts(&seen), None);
+}

@@ -152,6 +152,10 @@ fn redact(value: &mut Value) {
                 match name.as_str() {
                     // Of an environment variable, or of a probe's header.
                     "value" => *field = json!(OMITTED),
+                    // Of a probe.
+                    "path" if field.as_str().is_some_and(|path| path.contains('?')) => {
+                        *field = json!(OMITTED)
+                    }
                     "command" | "args" if is_foreign => *field = json!(OMITTED),
                     "tokens" if field[0].get("token").is_some() => *field = json!(OMITTED),
                     "annotations" => {
