@@ -8,6 +8,12 @@ REGISTRY ?=
 VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
 IMAGES := orion orion-operator
 image = $(if $(REGISTRY),$(REGISTRY:/=)/)$(1):$(VERSION)
+# The program that builds and pushes the images: the first of these that is installed.
+BUILDER ?= $(firstword $(foreach name,docker podman buildah,$(if $(shell command -v $(name)),$(name))) docker)
+# More options for the build, as in `make images BUILD_FLAGS='--build-arg PROFILE=release'`.
+BUILD_FLAGS ?=
+# Without --layers, buildah would repeat the build stage for the second image.
+build = $(BUILDER) build $(if $(filter buildah,$(notdir $(BUILDER))),--layers) $(BUILD_FLAGS)
 # The oldest Kubernetes that the chart allows.
 OLDEST_KUBERNETES := 1.30.3
 TOOLS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/orion/tools
@@ -45,6 +51,7 @@ test-long: tools ## Every test with its full number of cases, the store emulator
 	$(TEST_BINARY) tests/packaging/run
 	ORION_TEST_KUBERNETES=$(OLDEST_KUBERNETES) $(CARGO_TEST) --test admission
 	tests/packaging/cargo-install
+	tests/gitops/run
 	$(TEST_BINARY) tests/limits/run
 	tests/limits/small-build
 	$(TEST_BINARY) tests/postgres/run
@@ -72,7 +79,7 @@ lint: tools
 deny: ## Licenses, sources and crates of the dependencies, as deny.toml wants them
 	deny=$$(tests/program cargo-deny) && "$$deny" check licenses bans sources
 
-generate: ## The CRDs, config/rbac, config/manager, openapi.json and docs/reference, from the source and the chart
+generate: ## The CRDs, config/rbac, config/manager, config/argocd, openapi.json and docs/reference, from the source and the chart
 	$(CARGO) build --workspace --features orion/failpoints --bin orion-crds
 	$${CARGO_TARGET_DIR:-target}/debug/orion-crds config/crd charts/orion/crds
 	config/generate
@@ -84,13 +91,13 @@ docs: tools ## The manual as a site in target/docs/site, with its links checked;
 manifests: ## The chart, and that kustomize installs what it does
 	config/generate --check
 
-images: ## With Docker: the images of the server and the operator
-	$(foreach name,$(IMAGES),docker build --target $(name) --tag $(call image,$(name)) . &&) true
+images: ## The images of the server and the operator, with Docker, Podman or Buildah
+	$(foreach name,$(IMAGES),$(build) --target $(name) --tag $(call image,$(name)) . &&) true
 
 push: ## Build the images and push them to $(REGISTRY)
 	@test -n "$(REGISTRY)" || { echo "Name the registry: make push REGISTRY=example.com/team" >&2; exit 1; }
 	$(MAKE) images
-	$(foreach name,$(IMAGES),docker push $(call image,$(name)) &&) true
+	$(foreach name,$(IMAGES),$(BUILDER) push $(call image,$(name)) &&) true
 
 package: ## An archive of the server for this platform in target/package, which install.sh installs
 	$(CARGO) build --locked --release --package orion
