@@ -95,14 +95,14 @@ fn tracked(
 ) -> Job<(Table, u32, Option<Vec<u32>>)> {
     let names_pragma = name.to_ascii_lowercase().contains("pragma");
     Job::new(name, Access::Read, &[], move |transaction| {
-        // A pragma can read fields of page 1, which changes with every commit and is not tracked.
-        let in_views = "SELECT 1 FROM sqlite_schema WHERE type = 'view' AND sql LIKE '%pragma%'";
-        let reads_header = names_pragma || integer(transaction, in_views, [])?.is_some();
         let (result, pages) = transaction.tracking_reads(|transaction| {
+            // A pragma can read fields of page 1, which changes with every commit and is not tracked.
+            let in_views = "SELECT 1 FROM sqlite_schema WHERE type = 'view' AND sql LIKE '%pragma%'";
+            let reads_header = names_pragma || integer(transaction, in_views, [])?.is_some();
             let schema = integer(transaction, "PRAGMA schema_version", [])?;
-            query(transaction).map(|table| (table, schema.unwrap_or_default() as u32))
+            query(transaction).map(|table| (table, schema.unwrap_or_default() as u32, reads_header))
         });
-        result.map(|(table, schema)| (table, schema, pages.filter(|_| !reads_header)))
+        result.map(|(table, schema, reads_header)| (table, schema, pages.filter(|_| !reads_header)))
     })
 }
 

@@ -14,6 +14,30 @@ use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_live_query_sees_changes_of_pages_that_were_cached() {
+    let root = Root::new().await;
+    let site = root.site("a").await;
+    site.create("app", 1).await;
+    let sql = "SELECT count(*) FROM t";
+    site.sql("app", sql).await.expect("read");
+    let url = format!("{}/app/live?sql={}", site.url(), sql.replace(' ', "+"));
+    let mut streams = Vec::new();
+    for _ in 0..3 {
+        streams.push(EventStream::open(&url, &[]).await.expect("a stream"));
+    }
+    site.insert("app", 1).await;
+    for mut stream in streams {
+        stream.next_event().await.expect("an event").expect("the rows");
+        let change = tokio::time::timeout(std::time::Duration::from_secs(30), stream.next_event()).await;
+        let change = change
+            .expect("it is reported")
+            .expect("an event")
+            .expect("a change");
+        assert!(change.contains("[2]"), "{change}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_live_query_reports_only_what_changes_its_result() {
     let root = Root::new().await;
     let site = root.site("a").await;

@@ -671,9 +671,11 @@ impl Connection {
     }
 
     /// Empties the page cache and records the pages that are read from now on. Call it before the transaction's
-    /// first read.
+    /// first read. After that, SQLite keeps its cache, so the result is "any page".
     pub fn track_reads(&mut self) {
-        let is_empty = self.link.run(|| vfs::reset_cache(&self.inner)).is_ok();
+        let state = self.inner.transaction_state(None::<&str>);
+        let has_not_read = matches!(state, Ok(rusqlite::TransactionState::None));
+        let is_empty = has_not_read && self.link.run(|| vfs::reset_cache(&self.inner)).is_ok();
         self.link.track_reads(is_empty);
     }
 
