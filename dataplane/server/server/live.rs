@@ -25,7 +25,7 @@ pub(super) async fn keep<L>(
 {
     // Each problem is logged once, until it changes.
     let (mut said, mut missing) = (String::new(), Vec::new());
-    let mut checks = tokio::time::interval(POLL_INTERVAL);
+    let mut checks = orion_core::tasks::every(POLL_INTERVAL);
     while stop.run_until_cancelled(checks.tick()).await.is_some() {
         let read = tokio::task::spawn_blocking(load.clone()).await;
         if let Ok(Ok(read)) = &read {

@@ -63,7 +63,7 @@ pub(super) fn shared_state(
     });
     let (expiring, groups) = (Arc::clone(&sessions), Arc::clone(&node.groups));
     tasks.spawn(async move {
-        let mut ticks = tokio::time::interval(EXPIRY_INTERVAL);
+        let mut ticks = orion_core::tasks::every(EXPIRY_INTERVAL);
         loop {
             ticks.tick().await;
             expiring.service.expire(Instant::now(), |id| groups.has_lost(id));

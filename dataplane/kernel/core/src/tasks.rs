@@ -6,8 +6,17 @@ use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 use std::time::Duration;
 use tokio::task::{self, JoinHandle, JoinSet};
+use tokio::time::{Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+
+/// Ticks now, and then once in each period. After a pause, as of a virtual machine, it ticks only once. Tokio's
+/// default would repeat the work for each period that was missed.
+pub fn every(period: Duration) -> Interval {
+    let mut ticks = tokio::time::interval(period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
+}
 
 /// A set of tasks that end together. Clones refer to the same set.
 #[derive(Clone, Debug)]
@@ -109,6 +118,14 @@ impl<K: Copy + Eq + Hash> Duties<K> {
 mod tests {
     use super::*;
     use futures::FutureExt;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_ticks_that_a_pause_has_missed_are_not_made_up_for() {
+        let mut ticks = every(Duration::from_secs(1));
+        tokio::time::advance(Duration::from_secs(3600)).await;
+        ticks.tick().await;
+        assert_eq!(ticks.tick().now_or_never(), None);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_duty_runs_once_at_a_time_and_ends_late_after_a_panic() {

@@ -106,7 +106,7 @@ pub async fn follow<E: Error + Send + 'static>(
     stop: CancellationToken,
 ) {
     let mut said = String::new();
-    let mut checks = tokio::time::interval(POLL_INTERVAL);
+    let mut checks = crate::tasks::every(POLL_INTERVAL);
     while stop.run_until_cancelled(checks.tick()).await.is_some() {
         // A hanging file system must not delay shutdown.
         let looking = tokio::task::spawn_blocking(reload.clone());

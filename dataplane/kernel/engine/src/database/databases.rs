@@ -358,7 +358,7 @@ impl Databases {
     pub(crate) async fn close_idle(self: Arc<Databases>, stop: CancellationToken) {
         let idle_after = self.options.idle_after;
         let short = IDLE_WHERE_SCARCE.min(idle_after);
-        let mut ticks = tokio::time::interval(short);
+        let mut ticks = orion_core::tasks::every(short);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let databases = Arc::clone(&self);
             if durable::run_blocking(move || databases.release_resources(short))

@@ -315,8 +315,7 @@ impl Archiver {
 
     /// Polls until `stop` is cancelled or `is_done` holds.
     async fn poll_until(&mut self, stop: &CancellationToken, is_done: fn(&Archiver) -> bool) {
-        let mut ticks = tokio::time::interval(self.options.interval);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticks = orion_core::tasks::every(self.options.interval);
         while !is_done(self) {
             tokio::select! {
                 biased;

@@ -112,7 +112,7 @@ impl Group {
         // all groups share the log files and an idle group must not pin those of a busy one.
         let (mut newest, mut before) = (0, 0);
         let (mut attempts, mut purges) = (Attempts::default(), Purges::default());
-        let mut ticks = tokio::time::interval(Duration::from_secs(1));
+        let mut ticks = orion_core::tasks::every(Duration::from_secs(1));
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let written = self.metrics().snapshot.map_or(0, |id| id.index);
             if let Some((bytes, _)) = asked.take_if(|(_, index)| written >= *index) {

@@ -18,7 +18,7 @@ use orion_raft::peer::wire::TryStore;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::timeout;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -38,8 +38,7 @@ impl Group {
     /// Watches the store and hands over when necessary. Sends no request while the store works. Never
     /// returns.
     pub async fn hand_over_if_store_unreachable(self: Arc<Group>) {
-        let mut checks = interval(POLL_INTERVAL);
-        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut checks = orion_core::tasks::every(POLL_INTERVAL);
         let store = self.pages.bases.store().metrics();
         let mut in_a_row = 0;
         loop {

@@ -13,7 +13,7 @@ use orion_storage::owner::Chains;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::Instant;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(20);
 
@@ -31,8 +31,7 @@ pub(super) fn note(group: &Group, database: &Database, has_failed: bool) {
 
 /// Sweeps periodically, whether or not this node is the leader. Never returns.
 pub async fn keep_sweeping(group: Arc<Group>, chains: Chains) {
-    let mut checks = interval(POLL_INTERVAL);
-    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut checks = orion_core::tasks::every(POLL_INTERVAL);
     loop {
         checks.tick().await;
         sweep(&group, &chains).await;

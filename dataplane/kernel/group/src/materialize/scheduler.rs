@@ -163,8 +163,7 @@ impl Scheduler {
 
     /// Runs until `stop` is cancelled, and then waits for the running tasks.
     pub async fn run(mut self, stop: CancellationToken) {
-        let mut ticks = tokio::time::interval(Duration::from_millis(500));
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticks = orion_core::tasks::every(Duration::from_millis(500));
         let group = Arc::clone(&self.group);
         let catalog = &group.catalog;
         let mut paused_until = Instant::now();

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{MissedTickBehavior, interval, sleep_until};
+use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -91,8 +91,7 @@ pub(crate) async fn accept_all<A: Accept>(
         connections,
         loops,
     };
-    let mut checks = interval(acceptor.connections.pause());
-    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut checks = orion_core::tasks::every(acceptor.connections.pause());
     let mut closed_until: Option<Instant> = None;
     loop {
         let opens = sleep_until(closed_until.unwrap_or_else(Instant::now).into());

@@ -18,7 +18,7 @@ use std::collections::HashSet;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::MissedTickBehavior;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
@@ -31,11 +31,11 @@ const FINISHED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
 /// Earlier bases and retained archives are cleaned up once a day, and first after this node has led for an
 /// hour.
-const PASSES_A_DAY: u64 = 24 * 60;
-const FIRST_THINNING: u64 = 60;
+const THINNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+const FIRST_THINNING: Duration = Duration::from_secs(3600);
 
-/// The passes between two looks at the erasures.
-const ERASURES_EVERY: u64 = 15;
+/// The time between two looks at the erasures.
+const ERASURES_INTERVAL: Duration = Duration::from_secs(15 * 60);
 
 /// How long a drop waits for the last changes to reach the base.
 const FLUSH_MAX: Duration = Duration::from_secs(20);
@@ -49,6 +49,15 @@ pub(in crate::node) enum Undrop {
     Possible,
     /// The database is being erased, so its last changes do not matter.
     Excluded,
+}
+
+/// Whether `due_at` has come. If so, it moves on by `interval`.
+fn take_due(due_at: &mut Instant, interval: Duration) -> bool {
+    let is_due = *due_at <= Instant::now();
+    if is_due {
+        *due_at = Instant::now() + interval;
+    }
+    is_due
 }
 
 impl Hosted {
@@ -181,14 +190,14 @@ impl Hosted {
     /// While this node leads and until `stop`: finishes interrupted drops, purges databases whose retention
     /// has passed, and later removes their tombstones.
     pub(in crate::node) async fn purge_dropped(self: Arc<Hosted>, stop: CancellationToken) {
-        let mut ticks = tokio::time::interval(Duration::from_secs(60));
-        // Nobody asks for a tick while another node leads.
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = orion_core::tasks::every(Duration::from_secs(60));
         let mut next = async || {
             ticks.tick().await;
             self.group.wait_until_serving().await
         };
-        let (mut finished, mut passes) = (HashSet::new(), 0_u64);
+        let mut finished = HashSet::new();
+        let mut erasures_at = Instant::now();
+        let mut thinning_at = None;
         while let Some(Ok(())) = stop.run_until_cancelled(next()).await {
             let tidied = stop.run_until_cancelled(self.tidy_dropped(&finished)).await;
             finished = tidied.unwrap_or_default();
@@ -199,13 +208,13 @@ impl Hosted {
             if let Some(Err(error)) = stop.run_until_cancelled(self.tidy_copies(now_ms)).await {
                 tracing::warn!(group = %self.group.name, error = error_chain::text(&*error), "cannot clean up after a move to another root; retrying later");
             }
-            if passes % ERASURES_EVERY == 0
+            if take_due(&mut erasures_at, ERASURES_INTERVAL)
                 && let Some(Err(error)) = stop.run_until_cancelled(self.tidy_erasures()).await
             {
                 tracing::warn!(group = %self.group.name, error = error_chain::text(&error), "cannot clean up after an erasure; retrying later");
             }
-            passes += 1;
-            if passes % PASSES_A_DAY == FIRST_THINNING {
+            let thinning_at = thinning_at.get_or_insert_with(|| Instant::now() + FIRST_THINNING);
+            if take_due(thinning_at, THINNING_INTERVAL) {
                 stop.run_until_cancelled(self.thin_earlier_bases()).await;
                 stop.run_until_cancelled(history::sweep(&self.group.pages.bases))
                     .await;
