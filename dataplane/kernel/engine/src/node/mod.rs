@@ -25,7 +25,7 @@ mod page_store;
 mod placement;
 mod problems;
 #[cfg(test)]
-mod simulation;
+mod scenes;
 mod standby_checks;
 mod standbys;
 mod superseded;

@@ -1,4 +1,4 @@
-//! Hooks that replace connections and the listener in the multi-node simulation (`node/simulation` in
+//! Hooks that replace connections and the listener in the scenes (`node/scenes` in
 //! `orion-engine`).
 
 use super::wire::Hello;

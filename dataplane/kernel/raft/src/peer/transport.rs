@@ -1,6 +1,6 @@
 //! The [`Transport`] that carries calls to a peer.
 //!
-//! In production it is an HTTP/2 connection that is opened on demand. The multi-node simulation supplies its
+//! In production it is an HTTP/2 connection that is opened on demand. A scene supplies its
 //! own [`Dial`], which delivers the same calls without a network.
 
 use super::{Caller, Error, Threads};

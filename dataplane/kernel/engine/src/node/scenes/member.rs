@@ -33,7 +33,6 @@ pub(super) struct Member {
     pub(super) clock: Arc<Drifting>,
     pub(super) platter: Arc<DurableState>,
     dir: PathBuf,
-    format_level: AtomicU32,
     running_nodes: AtomicU32,
     running: Mutex<Option<RunningNode>>,
     /// Held while it starts.
@@ -60,7 +59,6 @@ impl Member {
             clock: Arc::new(Drifting::new(rate)),
             platter: Arc::default(),
             dir: world.dir.path().join(format!("{id}")),
-            format_level: AtomicU32::new(orion_core::entry::FORMAT_LEVEL),
             running_nodes: AtomicU32::new(0),
             running: Mutex::new(None),
             starting: tokio::sync::Mutex::default(),
@@ -70,12 +68,6 @@ impl Member {
     /// Its process, if it runs.
     pub(super) fn running(&self) -> Option<RunningNode> {
         self.running.lock().clone()
-    }
-
-    /// From the next start on it runs a release that reads one format level more.
-    pub(super) fn upgrade(&self) {
-        self.format_level
-            .store(orion_core::entry::FORMAT_LEVEL + 1, Ordering::Relaxed);
     }
 
     /// Starts its process, unless it runs.
@@ -91,7 +83,7 @@ impl Member {
         let dir = self.dir.join(format!("{number}"));
         keep_snapshot(&self.dir.join(format!("{}", number - 1)), &dir);
         let ends = CancellationToken::new();
-        let level = self.format_level.load(Ordering::Relaxed);
+        let level = orion_core::entry::FORMAT_LEVEL;
         let own = peer::own(NodeId(self.id), self.address.clone(), level);
         let dial = world.net.dialer(self.id, ends.clone());
         let peers = Peers::simulated(own, dial, dir.join("incoming"));
@@ -107,7 +99,7 @@ impl Member {
             node: NodeId(self.id),
             committed_below: 0,
             format_level: level,
-            log: Log::open(&self.platter, &world.rng, world.broken, ends.clone())?,
+            log: Log::open(&self.platter, &world.rng, ends.clone())?,
             clock: Clock::simulated(Arc::clone(&self.clock) as Arc<dyn orion_core::clock::Simulated>),
             dir,
             pages: Arc::new(pages),

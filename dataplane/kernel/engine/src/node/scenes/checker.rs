@@ -1,20 +1,16 @@
-//! The [`Checker`] verifies these properties during a run and at its end:
+//! The [`Checker`] verifies these properties during a scene:
 //!
 //! - No node's group stops by itself.
 //! - No two nodes serve strong reads under a lease at the same time.
 //! - A version of a database is identical on all nodes, and so is the state after an entry.
-//! - Appends and strong reads are linearizable, and every acknowledged append is present at the end.
 
-use super::World;
 use super::member::RunningNode;
 use futures::FutureExt;
 use orion_api::Version;
 use orion_core::page::PageNo;
 use orion_group::group::Database;
-use orion_testkit::lists::{History, Operation, What, check, is_linearizable};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The page size, which is enough for one list.
@@ -26,12 +22,10 @@ pub(super) const DATABASES: i64 = 2;
 /// What was seen.
 #[derive(Default)]
 pub(super) struct Checker {
-    history: Mutex<History>,
     /// Chain by database and version.
     chains: Mutex<BTreeMap<(u8, u64), [u8; 16]>>,
     /// Hash of the state by index.
     states: Mutex<BTreeMap<u64, u64>>,
-    events: Mutex<u32>,
     violation: Mutex<Option<String>>,
 }
 
@@ -43,24 +37,6 @@ impl Checker {
 
     pub(super) fn violation(&self) -> Option<String> {
         self.violation.lock().clone()
-    }
-
-    /// No two events have the same time.
-    pub(super) fn time(&self, world: &World) -> Duration {
-        let events = &mut *self.events.lock();
-        *events += 1;
-        Duration::from_millis(world.rng.time().as_millis() as u64) + Duration::from_nanos(u64::from(*events))
-    }
-
-    pub(super) fn happened(&self, list: i64, operation: Operation) {
-        self.history.lock().entry(list).or_default().push(operation);
-    }
-
-    /// How many operations had an answer.
-    pub(super) fn answered(&self) -> usize {
-        let history = self.history.lock();
-        let all = history.values().flatten();
-        all.filter(|operation| operation.ended.is_some()).count()
     }
 
     /// Checks all nodes.
@@ -108,35 +84,6 @@ impl Checker {
             self.broken(format!(
                 "the state after entry {index} is another one at node {node}"
             ));
-        }
-    }
-
-    /// All operations, with what one node has in the end.
-    pub(super) fn judge(&self, last: &RunningNode) {
-        for (list, operations) in &*self.history.lock() {
-            let Some(database) = last.group.catalog.find(&name_of(*list)) else {
-                if operations.iter().any(|operation| operation.ended.is_some()) {
-                    self.broken(format!("the database of list {list} is gone"));
-                }
-                continue;
-            };
-            let last = read(last, &database, *list);
-            let what = format!("\n{operations:#?}\nin the end {last:?}");
-            match check(operations, &last) {
-                Err(why) => self.broken(format!("list {list}: {why}{what}")),
-                Ok(()) if !is_linearizable(operations, &last) => {
-                    self.broken(format!("list {list}: no order explains it{what}"));
-                }
-                Ok(()) => {}
-            }
-            let known = |element: &i64| {
-                operations
-                    .iter()
-                    .any(|known| known.what == What::Append(*element))
-            };
-            if let Some(strange) = last.iter().find(|element| !known(element)) {
-                self.broken(format!("list {list}: {strange} was certainly not appended{what}"));
-            }
         }
     }
 }

@@ -1,12 +1,9 @@
-//! The clock of a simulated node. It may run slow by as much as the lease tolerates, and may jump ahead as if
-//! the machine had been suspended.
+//! The clock of a simulated node. It may run slow by as much as the lease tolerates.
 //!
 //! Raft's timers use the runtime's clock, which all nodes share. Only ratios matter: a leader's clock that is
 //! slow by a fifth is equivalent to followers' clocks that are fast by a quarter.
 
 use orion_core::clock::{Boottime, Simulated};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 use tokio::time::Instant;
 
 /// What a clock shows at the beginning: a machine that has been up for a while.
@@ -17,7 +14,6 @@ pub(super) struct Drifting {
     begun: Instant,
     /// Thousandths of the runtime's time.
     rate: u64,
-    ahead: AtomicU64,
 }
 
 impl Drifting {
@@ -25,19 +21,13 @@ impl Drifting {
         Drifting {
             begun: Instant::now(),
             rate,
-            ahead: AtomicU64::new(0),
         }
-    }
-
-    /// The machine slept.
-    pub(super) fn jump(&self, time: Duration) {
-        self.ahead.fetch_add(time.as_nanos() as u64, Ordering::Relaxed);
     }
 }
 
 impl Simulated for Drifting {
     fn now(&self) -> Boottime {
         let shown = self.begun.elapsed().as_nanos() as u64 / 1000 * self.rate;
-        Boottime(UP + shown + self.ahead.load(Ordering::Relaxed))
+        Boottime(UP + shown)
     }
 }

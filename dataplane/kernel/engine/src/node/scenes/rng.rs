@@ -8,7 +8,6 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
-use xxhash_rust::xxh3::Xxh3;
 
 /// The number of trace lines that are kept for debugging a violation.
 const KEPT: usize = 3000;
@@ -22,8 +21,6 @@ pub(super) struct SimRng {
 
 #[derive(Default)]
 struct Trace {
-    hash: Xxh3,
-    events: u64,
     newest: VecDeque<String>,
 }
 
@@ -53,29 +50,14 @@ impl SimRng {
         self.rng.lock().random_bool(probability)
     }
 
-    pub(super) fn pick<T: Clone>(&self, among: &[T]) -> Option<T> {
-        match among.len() {
-            0 => None,
-            many => Some(among[self.number(0..many as u64) as usize].clone()),
-        }
-    }
-
     /// Something happened.
     pub(super) fn note(&self, what: fmt::Arguments<'_>) {
         let line = format!("{:>6} ms  {what}", self.time().as_millis());
         let trace = &mut *self.trace.lock();
-        trace.hash.update(line.as_bytes());
-        trace.events += 1;
         if trace.newest.len() == KEPT {
             trace.newest.pop_front();
         }
         trace.newest.push_back(line);
-    }
-
-    /// A hash over everything that happened, and how much that was.
-    pub(super) fn trace(&self) -> (u64, u64) {
-        let trace = self.trace.lock();
-        (trace.hash.digest(), trace.events)
     }
 
     /// What happened last.

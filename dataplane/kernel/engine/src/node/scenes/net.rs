@@ -1,8 +1,7 @@
 //! The simulated network, which carries calls between nodes without real connections.
 //!
 //! Each message has its own delay. Order is preserved within a stream, but not between streams. A partition
-//! delays messages as TCP would, and breaks the call if it lasts. A reset stream fails for its reader, while
-//! the data that the reader sent still arrives. A unary call may arrive twice.
+//! delays messages as TCP would, and breaks the call if it lasts. A unary call may arrive twice.
 
 use super::rng::SimRng;
 use bytes::Bytes;
@@ -48,8 +47,6 @@ struct State {
     hosts: BTreeMap<String, Host>,
     cut: BTreeSet<Link>,
     slow: BTreeMap<Link, u64>,
-    /// How often streams were reset.
-    resets: u64,
 }
 
 #[derive(Clone)]
@@ -113,11 +110,6 @@ impl Net {
         });
     }
 
-    /// All streams break for those who read them.
-    pub(super) fn reset(&self) {
-        self.change(|state| state.resets += 1);
-    }
-
     fn delay(&self, link: Link) -> Duration {
         let more = self.state.lock().slow.get(&link).copied().unwrap_or(0);
         let base = match self.rng.number(0..1000) < self.late {
@@ -128,16 +120,13 @@ impl Net {
     }
 
     /// Waits until what is due at `at` is there.
-    async fn arrive(&self, link: Link, at: Instant, resets: Option<u64>) -> Result<(), Lost> {
+    async fn arrive(&self, link: Link, at: Instant) -> Result<(), Lost> {
         tokio::time::sleep_until(at).await;
         let until = Instant::now() + TIMEOUT;
         loop {
             let changed = self.changed.notified();
             {
                 let state = self.state.lock();
-                if resets.is_some_and(|resets| state.resets != resets) {
-                    return Err(Lost);
-                }
                 if !state.cut.contains(&link) {
                     return Ok(());
                 }
@@ -149,7 +138,7 @@ impl Net {
 
     async fn pass(&self, link: Link) -> Result<(), Lost> {
         let at = Instant::now() + self.delay(link);
-        self.arrive(link, at, None).await
+        self.arrive(link, at).await
     }
 
     async fn carry(
@@ -178,7 +167,7 @@ impl Net {
         let body = match name.as_str() {
             "Append" | "Snapshot" => {
                 let ends = (route.running.clone(), ends);
-                let pieces = self.clone().pieces(link, name.clone(), body, ends, None);
+                let pieces = self.clone().pieces(link, name.clone(), body, ends);
                 Body::new(StreamBody::new(pieces))
             }
             _ => {
@@ -220,11 +209,10 @@ impl Net {
             let response = host.answers.call(request).await.ok()?;
             let reply = reply?;
             let (head, body) = response.into_parts();
-            let resets = self.state.lock().resets;
             let ends = (running.clone(), CancellationToken::new());
-            let pieces =
-                self.clone()
-                    .pieces((to, from), format!("answer to {name}"), body, ends, Some(resets));
+            let pieces = self
+                .clone()
+                .pieces((to, from), format!("answer to {name}"), body, ends);
             self.pass((to, from)).await.ok()?;
             reply
                 .send(Response::from_parts(head, Body::new(StreamBody::new(pieces))))
@@ -240,7 +228,6 @@ impl Net {
         name: String,
         mut body: Body,
         (running, ends): (CancellationToken, CancellationToken),
-        resets: Option<u64>,
     ) -> impl Stream<Item = Result<Frame<Bytes>, CallError>> + Send + 'static {
         let (sender, receiver) = mpsc::unbounded_channel();
         let net = Arc::clone(&self);
@@ -267,7 +254,7 @@ impl Net {
             async move {
                 let mut receiver = receiver?;
                 let (at, frame) = receiver.recv().await?;
-                match net.arrive(link, at, resets).await {
+                match net.arrive(link, at).await {
                     Ok(()) => {
                         let bytes = frame
                             .as_ref()

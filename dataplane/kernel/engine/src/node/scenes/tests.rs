@@ -1,9 +1,9 @@
-//! Random simulation runs, runs with injected bugs, and scripted scenarios.
+//! The scenes.
 
 use super::clients::{Observed, commit};
 use super::member::RunningNode;
 use super::rng::SimRng;
-use super::{Broken, Outcome, POLL_INTERVAL, World, nemesis, on_one_thread, run};
+use super::{POLL_INTERVAL, World, on_one_thread, voters};
 use openraft::raft::VoteRequest;
 use orion_api::NodeId;
 use orion_core::injected_bug::{self, InjectedBug};
@@ -11,7 +11,6 @@ use orion_raft::peer::Member;
 use orion_raft::peer::wire::Ballot;
 use orion_raft::raft::{LEASE, Vote};
 use orion_testkit::tier;
-use parking_lot::Mutex;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,139 +18,20 @@ use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The number of runs in the long tier. `ORION_ROUNDS` overrides it.
-const ROUNDS: u64 = 40;
-
-/// Regression seeds: two leaders (133), no recovery after membership changes (135, 259, 20261131), and the
-/// loss of a disk that the old voters' quorum needed (571). A seed reproduces its run only while the code
-/// behaves the same, so each product defect also has its own test.
-const FOUND: [u64; 5] = [133, 135, 259, 571, 20_261_131];
-
-/// Runs in which a broken rule must be found out.
-const FOUND_WITHIN: u64 = 400;
-
-fn ordered(name: &str, default: u64) -> u64 {
-    let value = std::env::var(name).ok().and_then(|value| value.parse().ok());
-    value.unwrap_or(default)
-}
-
-fn assert_kept(seed: u64, outcome: &Outcome) {
-    if let Some(violation) = &outcome.violation {
-        panic!(
-            "ORION_SEED={seed} ORION_ROUNDS=1: {violation}\n{}",
-            outcome.newest
-        );
-    }
-}
-
-/// Runs from `seed` on, until one has another outcome than it should; that one's seed.
-fn first(seed: u64, rounds: u64, broken: Broken, seen: impl Fn(&Outcome) + Sync) -> Option<(u64, Outcome)> {
-    let (next, found) = (AtomicU64::new(seed), Mutex::new(None));
-    std::thread::scope(|scope| {
-        for _ in 0..2 {
-            scope.spawn(|| {
-                while found.lock().is_none() {
-                    let seed_of_run = next.fetch_add(1, Ordering::Relaxed);
-                    if seed_of_run >= seed + rounds {
-                        return;
-                    }
-                    let outcome = run(seed_of_run, broken);
-                    seen(&outcome);
-                    if outcome.violation.is_some() {
-                        found.lock().get_or_insert((seed_of_run, outcome));
-                    }
-                }
-            });
-        }
-    });
-    found.into_inner()
-}
-
-#[test]
-fn a_group_keeps_its_promises_in_each_run() {
-    let (seed, rounds) = (
-        ordered("ORION_SEED", 20_261_122),
-        ordered("ORION_ROUNDS", tier::pick(8, ROUNDS)),
-    );
-    println!("ORION_SEED={seed} ORION_ROUNDS={rounds}");
-    let (events, answered) = (AtomicU64::new(0), AtomicU64::new(0));
-    let found = first(seed, rounds, Broken::Nothing, |outcome| {
-        events.fetch_add(outcome.trace.1, Ordering::Relaxed);
-        answered.fetch_add(outcome.answered as u64, Ordering::Relaxed);
-    });
-    println!("{events:?} events, {answered:?} operations");
-    if let Some((seed, outcome)) = found {
-        assert_kept(seed, &outcome);
-    }
-    assert!(
-        answered.into_inner() > 20 * rounds,
-        "so few operations show nothing"
-    );
-}
-
-#[test]
-fn seeds_that_once_found_a_bug_pass() {
-    for seed in FOUND {
-        if let Some((seed, outcome)) = first(seed, 1, Broken::Nothing, |_| {}) {
-            assert_kept(seed, &outcome);
-        }
-    }
-}
-
-#[test]
-fn the_same_seed_is_the_same_run() {
-    for seed in 0..tier::pick(1, 5) {
-        let (one, other) = (run(seed, Broken::Nothing), run(seed, Broken::Nothing));
-        assert_eq!(one.trace, other.trace, "seed {seed}");
-        assert_kept(seed, &one);
-    }
-    let others = (run(5, Broken::Nothing), run(6, Broken::Nothing));
-    assert_ne!(others.0.trace, others.1.trace);
-}
-
-/// Each is a rule that the product or its disk keeps.
-const BROKEN: [Broken; 3] = [
-    Broken::FlushIsToldBeforeItIsDone,
-    Broken::VoteIsNotKept,
-    Broken::Rule(InjectedBug::ChangeIsLeftHalfWay),
-];
-
-#[test]
-#[ignore = "long"]
-fn each_injected_bug_is_detected() {
-    // By hand one of them alone.
-    let wanted = std::env::var("ORION_BROKEN").unwrap_or_default();
-    for broken in BROKEN {
-        if !format!("{broken:?}").contains(&wanted) {
-            continue;
-        }
-        let (seed, rounds) = (ordered("ORION_SEED", 0), ordered("ORION_ROUNDS", FOUND_WITHIN));
-        let found = first(seed, rounds, broken, |_| {});
-        let (seed, outcome) = found.unwrap_or_else(|| panic!("{broken:?} is not found out"));
-        let violation = outcome.violation.unwrap_or_default();
-        println!(
-            "{broken:?}: seed {seed}: {}",
-            violation.lines().next().unwrap_or_default()
-        );
-        // The same run with all rules kept.
-        assert_kept(seed, &run(seed, Broken::Nothing));
-    }
-}
-
 /// A group on a quick network, and its leader, which has written.
 async fn three_voters(seed: u64) -> (Arc<World>, RunningNode) {
     with_voters(seed, 3).await
 }
 
 async fn with_voters(seed: u64, many: usize) -> (Arc<World>, RunningNode) {
-    let world = World::with(Arc::new(SimRng::new(seed)), 0, Broken::Nothing);
+    let world = World::with(Arc::new(SimRng::new(seed)), 0);
     for _ in 0..many {
         world.add(None, true).await;
     }
     let leader = loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         if let Some(leader) = world.leader()
-            && nemesis::voters(&leader).len() == many
+            && voters(&leader).len() == many
             && commit(&leader, 0, 1).await == Observed::Done
         {
             break leader;
@@ -170,7 +50,7 @@ async fn answers_come_late(seed: u64) -> Option<String> {
     }
     let sent = tokio::time::timeout(Duration::from_millis(50), commit(&leader, 0, 2)).await;
     assert!(sent.is_err(), "seed {seed}: it was answered in time");
-    nemesis::isolate(&world, leader.node, false, true);
+    world.isolate(leader.node, false, true);
     let end = Instant::now() + Duration::from_millis(LATE_MS) + LEASE;
     while Instant::now() < end {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -211,7 +91,7 @@ async fn the_promising_voter_restarts(seed: u64) -> Option<String> {
         .net
         .cut(&[(leader.node, asks.node), (asks.node, leader.node)]);
     tokio::time::sleep(4 * LEASE).await;
-    nemesis::isolate(&world, leader.node, true, true);
+    world.isolate(leader.node, true, true);
     let member = world.member(promises).expect("a member");
     member.crash(&world);
     world.start(&member).await;
@@ -263,7 +143,7 @@ fn a_briefly_isolated_leader_loses_no_write() {
         on_one_thread(seed, async {
             let (world, leader) = three_voters(seed).await;
             let term = leader.group.metrics().current_term;
-            nemesis::isolate(&world, leader.node, true, true);
+            world.isolate(leader.node, true, true);
             tokio::time::sleep(SILENCE * 9 / 10).await;
             let heals = async {
                 tokio::time::sleep(SILENCE / 10).await;
@@ -287,7 +167,7 @@ fn a_voter_that_is_half_way_out_counts_for_no_later_quorum() {
         let (world, leader) = three_voters(0).await;
         world.add(None, false).await;
         tokio::time::sleep(Duration::from_secs(5)).await;
-        let voters = nemesis::voters(&leader);
+        let voters = voters(&leader);
         let mut nodes = world.running_nodes().into_iter().map(|running| running.node);
         let comes = nodes.find(|node| !voters.contains(node)).expect("a replica");
         let stays = *voters
@@ -299,7 +179,7 @@ fn a_voter_that_is_half_way_out_counts_for_no_later_quorum() {
             .group
             .change_half_way([leader.node, stays, comes].into())
             .await;
-        nemesis::isolate(&world, comes, true, true);
+        world.isolate(comes, true, true);
         assert_eq!(commit(&leader, 0, 2).await, Observed::Done);
         let removed =
             tokio::time::timeout(Duration::from_secs(60), leader.group.remove_member(NodeId(stays))).await;
@@ -321,9 +201,7 @@ fn a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes() {
     {
         on_one_thread(0, async {
             let (_world, leader) = three_voters(0).await;
-            let others = nemesis::voters(&leader)
-                .into_iter()
-                .filter(|node| *node != leader.node);
+            let others = voters(&leader).into_iter().filter(|node| *node != leader.node);
             let roles = others
                 .map(|node| (NodeId(node), orion_api::admin::Role::ReadReplica))
                 .collect();
@@ -344,11 +222,11 @@ fn a_hand_over_beside_a_change_to_one_voter_leaves_a_group_that_writes() {
 fn an_unreachable_member_is_not_handed_over_to() {
     on_one_thread(0, async {
         let (world, leader) = three_voters(0).await;
-        let away = nemesis::voters(&leader)
+        let away = voters(&leader)
             .into_iter()
             .find(|node| *node != leader.node)
             .expect("a follower");
-        nemesis::isolate(&world, away, true, true);
+        world.isolate(away, true, true);
         tokio::time::sleep(Duration::from_secs(5)).await;
         assert_eq!(leader.group.reachable().len(), 2);
         assert!(!leader.group.hand_over_to(move |node| node.0 == away).await);

@@ -3,7 +3,6 @@
 //! As in the real log, jobs reach the disk in order, and all waiting jobs form one atomic batch. The real log
 //! has its own tests for corruption and faults (`log/tests` in `orion-raft`).
 
-use super::Broken;
 use super::rng::SimRng;
 use bytes::Bytes;
 use openraft::entry::RaftEntry;
@@ -32,9 +31,7 @@ const MESSAGE_BYTES: usize = 4 << 10;
 #[derive(Debug, Default)]
 pub(super) struct DurableState {
     stored: Mutex<Stored>,
-    /// Milliseconds that each flush takes besides, at most.
-    slow: AtomicU64,
-    /// And those that it takes on top, for certain.
+    /// Milliseconds that each flush takes on top of the usual few.
     crawl: AtomicU64,
 }
 
@@ -51,11 +48,6 @@ impl DurableState {
     pub(super) fn crawl(&self, millis: u64) {
         self.crawl.store(millis, Ordering::Relaxed);
     }
-
-    /// Each flush takes up to so much longer from now on.
-    pub(super) fn slow(&self, millis: u64) {
-        self.slow.store(millis, Ordering::Relaxed);
-    }
 }
 
 enum Change {
@@ -68,7 +60,6 @@ enum Change {
 enum Done {
     Append(IOFlushed<Types>),
     Other(oneshot::Sender<()>),
-    Nobody,
 }
 
 /// One process' view of it.
@@ -81,7 +72,6 @@ struct Shared {
     jobs: mpsc::UnboundedSender<(Change, Done)>,
     proposals: Arc<AtomicUsize>,
     election: Arc<Election>,
-    broken: Broken,
 }
 
 #[derive(Debug, Default)]
@@ -97,7 +87,6 @@ impl Log {
     pub(super) fn open(
         platter: &Arc<DurableState>,
         rng: &Arc<SimRng>,
-        broken: Broken,
         ends: CancellationToken,
     ) -> Result<Log, Error> {
         let stored = platter.stored.lock().clone();
@@ -122,7 +111,6 @@ impl Log {
             jobs,
             proposals: Arc::default(),
             election: Arc::default(),
-            broken,
         })))
     }
 
@@ -148,9 +136,8 @@ impl Flusher {
             while let Ok(more) = self.queue.try_recv() {
                 taken.push(more);
             }
-            let slow = self.platter.slow.load(Ordering::Relaxed);
             let least = self.platter.crawl.load(Ordering::Relaxed);
-            let takes = self.rng.millis(least + 1..least + 4 + slow);
+            let takes = self.rng.millis(least + 1..least + 4);
             let is_over = ends
                 .run_until_cancelled(tokio::time::sleep(takes))
                 .await
@@ -173,7 +160,6 @@ impl Flusher {
                 match done {
                     Done::Append(callback) => callback.io_completed(Ok(())),
                     Done::Other(sender) => drop(sender.send(())),
-                    Done::Nobody => {}
                 }
             }
         }
@@ -307,15 +293,10 @@ impl RaftLogStorage<Types> for Log {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.0.cached.lock().vote = Some(*vote);
-        match self.0.broken {
-            Broken::VoteIsNotKept => Ok(()),
-            _ => {
-                self.0
-                    .election
-                    .write_vote(self.flushed(Change::Vote(*vote)))
-                    .await
-            }
-        }
+        self.0
+            .election
+            .write_vote(self.flushed(Change::Vote(*vote)))
+            .await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
@@ -341,14 +322,10 @@ impl RaftLogStorage<Types> for Log {
             }
             cached.committed
         };
-        let (early, done) = match self.0.broken {
-            Broken::FlushIsToldBeforeItIsDone => (Some(callback), Done::Nobody),
-            _ => (None, Done::Append(callback)),
-        };
-        let sent = self.0.jobs.send((Change::Append(encoded, committed), done));
-        if let Some(callback) = early {
-            callback.io_completed(Ok(()));
-        }
+        let sent = self
+            .0
+            .jobs
+            .send((Change::Append(encoded, committed), Done::Append(callback)));
         sent.map_err(|_| Error::Poisoned.into())
     }
 
