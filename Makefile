@@ -3,6 +3,8 @@
 
 CARGO ?= cargo
 DATA ?= orion-data
+SEED ?= 1
+SEEDS ?= 1
 # The registry and path of the images, as in `make push REGISTRY=example.com/team`.
 REGISTRY ?=
 VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
@@ -26,7 +28,7 @@ CLIENT_TESTS = $(TEST_BINARY) tests/clients/run
 # the tests that tests/stores/run starts with their emulators.
 NOT_LONG := sql::tests::speed:: many::a_takeover many::a_group_of_three large::scale::a_cold_scan branches::scale:: pairs::scale:: templates::from_a_create cost_of_statement_statistics fifty_groups_and_5000 heap_limit_in_a_child_process clouds::
 
-.PHONY: run tools test-build test test-long e2e-short e2e check fix generate docs manifests lint deny images push package chart bench clean-data
+.PHONY: run tools test-build test test-long simulate e2e-short e2e check fix generate docs manifests lint deny images push package chart bench clean-data
 
 run: ## Build and start a server; data in $(DATA)
 	$(CARGO) run --release --package orion -- server --data-dir $(DATA)
@@ -59,6 +61,10 @@ test-long: tools ## Every test with its full number of cases, the store emulator
 	$(TEST_BINARY) tests/functions/run
 	tests/stores/run
 	e2e/run
+
+simulate: ## Simulate SEED and print its trace, or SEEDS seeds from there on; ROUND names the kinds of round
+	ORION_TEST_LONG=1 ORION_SEED=$(SEED) ORION_ROUNDS=$(SEEDS) ORION_ROUND=$(ROUND) $(if $(filter 1,$(SEEDS)),ORION_TRACE=1) \
+		$(CARGO_TEST) --test failover --test cluster --no-fail-fast simulated_seeds_pass -- --nocapture
 
 e2e-short: ## The scenarios that CI runs: SHORT in e2e/scenarios/src/main.rs
 	e2e/run --short

@@ -10,6 +10,7 @@ use crate::nodes::{Cluster, TIMEOUT};
 use crate::s3::S3Server;
 use crate::seed::seeded;
 use orion_api::GroupName;
+use orion_simulator::control::Simulation;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use std::time::{Duration, Instant};
@@ -22,7 +23,10 @@ const DISK_MIB: u32 = 96;
 async fn the_checkers_pass_under_random_faults() {
     let (mut rng, rounds) = seeded(crate::tier::pick(1, 2));
     let mut choices: [bool; 3] = rng.random();
-    if rounds == 1 {
+    if Simulation::current().is_some() {
+        // A simulated process cannot mount a small disk.
+        choices[1] = false;
+    } else if rounds == 1 {
         // Only this setup allows every kind of fault.
         choices = [true; 3];
     }

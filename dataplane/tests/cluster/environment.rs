@@ -2,6 +2,7 @@
 
 use crate::disks::Disk;
 use crate::s3::{BUCKET, KEY_ID, S3Server, SECRET};
+use orion_simulator::control::{Machine, Simulation};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -47,6 +48,8 @@ pub struct Place {
     delay: PathBuf,
     clocks: PathBuf,
     slept_ms: u64,
+    /// Its machine in a simulation.
+    machine: Option<Machine>,
 }
 
 impl Place {
@@ -59,6 +62,7 @@ impl Place {
             delay: data.with_extension("delay"),
             clocks: data.with_extension("clocks"),
             slept_ms: 0,
+            machine: Simulation::current().map(Simulation::add_machine),
         };
         place.write_clocks(0);
         place
@@ -79,7 +83,15 @@ impl Place {
             .env("ORION_DISK", &self.delay)
             .env("AWS_ACCESS_KEY_ID", KEY_ID)
             .env("AWS_SECRET_ACCESS_KEY", SECRET);
+        self.machine.inspect(|machine| machine.runs(&mut command));
         command
+    }
+
+    /// In a simulation, loses the writes that the node has not synced.
+    pub fn cut_power(&self) {
+        if let Some(simulation) = Simulation::current().filter(|_| self.data.exists()) {
+            simulation.cut_power(&self.data).expect("the power is cut");
+        }
     }
 
     /// The directory of the node's page store, as the test sees it.

@@ -30,6 +30,7 @@ mod links;
 mod manifest_moves;
 mod manifests;
 mod members;
+mod membership_chaos;
 mod migrations;
 mod moves;
 mod names;
@@ -43,6 +44,9 @@ mod releases;
 #[path = "../support/s3.rs"]
 #[allow(dead_code, reason = "shared with the tests of the store")]
 mod s3;
+mod simulated;
+#[path = "../support/simulation.rs"]
+mod simulation;
 mod stalls;
 mod streams;
 mod tokens;

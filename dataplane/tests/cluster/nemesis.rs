@@ -13,7 +13,7 @@ use std::time::Duration;
 /// What can happen to a node, a link or the object store.
 #[derive(Clone, Copy, Debug)]
 enum Fault {
-    /// kill -9, and a start a while later.
+    /// kill -9, and a start a while later. In a simulation, each kill is a power cut.
     Kill,
     /// SIGSTOP, and SIGCONT a while later: longer than a lease.
     Freeze,
@@ -131,18 +131,18 @@ async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, (fault, at_leader): Ca
         true => cluster.leader().await.unwrap_or(any),
         false => any,
     };
-    println!("{fault:?} of node {victim} for {lasts:?}");
+    println!("chaos: {fault:?} of node {victim} for {lasts:?}");
     let others = (0..cluster.nodes.len()).filter(|other| *other != victim);
     let node = &mut cluster.nodes[victim];
     match fault {
-        Fault::Kill => kill(node),
+        Fault::Kill => node.cut_power(),
         Fault::DamagePages => page_store::damage(&node.place.page_store(), rng),
         Fault::KillAndDamagePages => {
-            kill(node);
+            node.cut_power();
             page_store::damage(&node.place.page_store(), rng);
         }
         Fault::RestorePages => {
-            kill(node);
+            node.cut_power();
             let store = |number: usize| cluster.nodes[number % cluster.nodes.len()].place.page_store();
             page_store::copy_over(&store(victim + 1), &store(victim));
         }
@@ -183,7 +183,7 @@ async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, (fault, at_leader): Ca
         }
         Fault::Fill => assert!(node.place.fill(), "it has a disk of its own"),
         Fault::Crawl => {
-            kill(node);
+            node.cut_power();
             for node in &cluster.nodes {
                 node.place
                     .delay_flushes(Duration::from_millis(rng.random_range(20..400)));
@@ -200,12 +200,6 @@ async fn begin(cluster: &mut Cluster, rng: &mut SmallRng, (fault, at_leader): Ca
             server.expect("they are on a server").make(fault_rates(rng));
         }
     }
-}
-
-fn kill(node: &mut Node) {
-    // The kill would hide it.
-    node.has_not_ended_by_itself();
-    node.kill();
 }
 
 /// Returns low rates of all faults, or a high rate of one. It excludes garbage responses, which cause errors

@@ -6,6 +6,7 @@ use crate::port::free_port;
 use crate::s3::FaultRates;
 use orion_api::admin::{Group, RaftState};
 use orion_api::client::Client;
+use orion_simulator::control::Simulation;
 use rustix::process::{Pid, Signal, kill_process};
 use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt;
@@ -137,7 +138,7 @@ impl Cluster {
             cluster = self.environment.cluster.get(number).map_or("", String::as_str),
             snapshots = self.environment.snapshot_log_bytes.unwrap_or(256 << 10),
             more = self.environment.more,
-            filter = std::env::var("ORION_CLUSTER_LOG").unwrap_or_else(|_| "warn,openraft=error".into()),
+            filter = std::env::var("ORION_TEST_LOG").unwrap_or_else(|_| "warn,openraft=error".into()),
             peers = peers.join(", "),
         );
         std::fs::write(self.config(number), text).expect("the configuration is written");
@@ -171,6 +172,15 @@ impl Cluster {
     /// The data of a node is lost.
     pub fn lose_disk(&self, number: usize) {
         std::fs::remove_dir_all(self.data(number)).expect("its folder is gone");
+    }
+
+    /// Kills all nodes. In a simulation, they and a `file://` store lose their unsynced writes.
+    pub fn black_out(&mut self) {
+        self.nodes.iter_mut().for_each(Node::cut_power);
+        let objects = self.dir.join("objects");
+        if let Some(simulation) = Simulation::current().filter(|_| objects.exists()) {
+            simulation.cut_power(&objects).expect("the power is cut");
+        }
     }
 
     /// Starts three nodes that serve a protocol. Returns their numbers and ports, with the leader first.
@@ -435,6 +445,13 @@ impl Node {
             let is_in_order = status.success() || status.signal() == Some(Signal::TERM.as_raw());
             assert!(is_in_order, "node {} ended with {status}", self.number);
         }
+    }
+
+    /// Kills it. In a simulation, it also loses its unsynced writes.
+    pub fn cut_power(&mut self) {
+        self.has_not_ended_by_itself();
+        self.kill();
+        self.place.cut_power();
     }
 
     /// kill -9; waits for its end.

@@ -59,7 +59,8 @@ fn crates() -> BTreeMap<String, Crate> {
             .iter()
             .filter_map(read),
     );
-    all.remove("orion-testkit").expect("the workspace was read");
+    assert!(all.contains_key("orion-testkit"), "the workspace was read");
+    all.retain(|_, member| member.layer() != "tests");
     all
 }
 

@@ -445,7 +445,7 @@ async fn writers_use_one_address_while_the_fleet_changes() {
         databases.push((created, Arc::<Ledger>::default()));
         let target = |(database, ledger): &(Database, Arc<Ledger>)| Target {
             id: database.id,
-            client: address.with_database(database.name.as_str()),
+            clients: vec![address.with_database(database.name.as_str())],
             ledger: Arc::clone(ledger),
         };
         writers.aim(databases.iter().map(target).collect()).await;

@@ -10,6 +10,7 @@ mod automatic;
 mod branches;
 mod clocks;
 mod crashes;
+mod disk;
 mod dropped;
 mod encryption;
 mod fleet;
@@ -36,6 +37,9 @@ mod roots;
 #[path = "../support/s3.rs"]
 #[allow(dead_code, reason = "shared with the tests of the store")]
 mod s3;
+mod simulated;
+#[path = "../support/simulation.rs"]
+mod simulation;
 mod site;
 mod standbys;
 mod sync;

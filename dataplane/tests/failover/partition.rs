@@ -204,7 +204,7 @@ async fn round(seed: u64) {
     let mut rng = SmallRng::seed_from_u64(seed);
     let fault = [Fault::Refused, Fault::Hung, Fault::LostReplies, Fault::Suspended][rng.random_range(0..4)];
     let nodes = [(1, 1), (1, 1), (3, 1), (1, 3)][rng.random_range(0..4)];
-    println!("seed {seed}: {fault:?}, {nodes:?} nodes");
+    println!("partition seed {seed}: {fault:?}, {nodes:?} nodes");
     let root = Root::new().await;
     let more = "materialize: {age_seconds: 1}\n";
     let (us, eu) = tokio::join!(

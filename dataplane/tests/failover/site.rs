@@ -1,6 +1,7 @@
 //! A [`Root`] is one bucket. A [`Site`] is one group of server processes, with its own endpoint of that
 //! bucket, so that a test can cut one group off.
 
+use crate::disk::Disk;
 use crate::s3::{BUCKET, FaultRates, KEY_ID, S3Server, SECRET};
 use orion_api::Value;
 use orion_api::admin::{
@@ -9,6 +10,7 @@ use orion_api::admin::{
 use orion_api::client::{Client, Error, SqlOptions};
 use orion_api::hrana::Statement;
 use orion_core::port::free_address;
+use orion_simulator::control::{Machine, Simulation};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fmt::Debug;
 use std::path::PathBuf;
@@ -56,8 +58,19 @@ pub async fn value(database: &Client, sql: &str, options: &SqlOptions) -> Result
 }
 
 pub struct Root {
-    dir: TempDir,
     pub store: S3Server,
+    /// Whether each server gets a disk that can lose its power.
+    has_disks: bool,
+    /// The disk of the objects, if the servers use them as a `file://` store.
+    pub disk: Option<Disk>,
+    dir: TempDir,
+}
+
+/// How the servers of a root reach their objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoreKind {
+    S3,
+    Files,
 }
 
 async fn listener() -> TcpListener {
@@ -66,9 +79,26 @@ async fn listener() -> TcpListener {
 
 impl Root {
     pub async fn new() -> Root {
+        Root::in_folder(tempfile::tempdir().expect("a folder"), None).await
+    }
+
+    /// A root whose servers can lose their power, and with them a `file://` store.
+    pub async fn on_disks(kind: StoreKind) -> Root {
         let dir = tempfile::tempdir().expect("a folder");
-        let store = S3Server::serve(1, listener().await, &dir.path().join("s3")).expect("a store");
-        Root { dir, store }
+        let disk = (kind == StoreKind::Files).then(|| Disk::create(&dir.path().join("s3")).expect("a disk"));
+        Root {
+            has_disks: true,
+            ..Root::in_folder(dir, disk).await
+        }
+    }
+
+    async fn in_folder(dir: TempDir, disk: Option<Disk>) -> Root {
+        Root {
+            store: S3Server::serve(1, listener().await, &dir.path().join("s3")).expect("a store"),
+            has_disks: Simulation::current().is_some(),
+            disk,
+            dir,
+        }
     }
 
     /// The file or folder of an object path.
@@ -86,8 +116,16 @@ impl Root {
     /// Only table blocks are compressed. LZ4 stores the first occurrence of a random text as it is, so this
     /// also finds what a decompression would show.
     pub fn files_with(&self, marker: &str) -> Vec<PathBuf> {
+        Root::those_with(marker, Root::files_below(self.dir.path().to_owned()))
+    }
+
+    /// The same for the objects alone.
+    pub fn objects_with(&self, marker: &str) -> Vec<PathBuf> {
+        Root::those_with(marker, self.files(""))
+    }
+
+    fn those_with(marker: &str, mut files: Vec<PathBuf>) -> Vec<PathBuf> {
         let has_it = |bytes: Vec<u8>| memchr::memmem::find(&bytes, marker.as_bytes()).is_some();
-        let mut files = Root::files_below(self.dir.path().to_owned());
         // A server may delete a file meanwhile.
         files.retain(|file| std::fs::read(file).is_ok_and(has_it));
         files
@@ -144,31 +182,48 @@ impl Root {
 
     /// Starts a group of `nodes` servers with `more` lines of configuration. `token` is an admin token.
     pub async fn site_with(&self, group: &str, nodes: usize, more: &str, token: Option<String>) -> Site {
+        self.site_of(group, &vec![more.to_owned(); nodes], token).await
+    }
+
+    /// The same with other lines for each server.
+    pub async fn site_of(&self, group: &str, settings: &[String], token: Option<String>) -> Site {
+        let nodes = settings.len();
         let store = self
             .store
             .another_endpoint(1, listener().await)
             .expect("an endpoint");
         let peers: Vec<String> = (0..nodes).map(|_| free_address().to_string()).collect();
+        let objects = match self.disk {
+            Some(_) => format!("url: 'file://{}'", self.object("").display()),
+            None => format!(
+                "url: 's3://{BUCKET}/root', endpoint: '{}', path_style: true, allow_http: true",
+                store.endpoint()
+            ),
+        };
+        let filter = std::env::var("ORION_TEST_LOG").unwrap_or("warn,openraft=off".to_owned());
         let node = |(number, peer): (usize, &String)| {
-            let (data, address) = (self.dir.path().join(format!("{group}{number}")), free_address());
+            let (folder, address) = (self.dir.path().join(format!("{group}{number}")), free_address());
+            let disk = self.has_disks.then(|| Disk::create(&folder).expect("a disk"));
+            let data = disk.as_ref().map_or(folder.clone(), |_| folder.join("data"));
             let cluster = match nodes {
                 1 => String::new(),
                 _ => format!("cluster: {{listen: '{peer}', peers: {peers:?}}}\n"),
             };
             let text = format!(
                 "data_dir: {}\nlisten: {address}\ngroup: {group}\ndefault_database: ''\n\
-                 object_store: {{url: 's3://{BUCKET}/root', endpoint: '{}', path_style: true, allow_http: true}}\n\
-                 log: {{filter: 'warn,openraft=off'}}\n{cluster}{more}",
+                 object_store: {{{objects}}}\nlog: {{filter: '{filter}'}}\n{cluster}{}",
                 data.display(),
-                store.endpoint()
+                settings[number]
             );
-            let config = data.with_extension("yaml");
+            let config = folder.with_extension("yaml");
             std::fs::write(&config, text).expect("written");
             Process {
                 url: format!("http://{address}"),
                 data,
                 config,
                 child: None,
+                disk,
+                machine: Simulation::current().map(Simulation::add_machine),
             }
         };
         let mut site = Site {
@@ -192,6 +247,9 @@ pub struct Process {
     pub data: PathBuf,
     config: PathBuf,
     child: Option<Child>,
+    disk: Option<Disk>,
+    /// Its machine in a simulation.
+    pub machine: Option<Machine>,
 }
 
 impl Process {
@@ -204,6 +262,7 @@ impl Process {
             .env("AWS_ACCESS_KEY_ID", KEY_ID)
             .env("AWS_SECRET_ACCESS_KEY", SECRET)
             .env("AWS_REGION", "us-east-1");
+        self.machine.inspect(|machine| machine.runs(&mut orion));
         orion
     }
 
@@ -226,7 +285,21 @@ impl Process {
         self.child = Some(command.stdout(Stdio::null()).spawn().expect("the server starts"));
     }
 
+    /// In a simulation, every other kill is a power cut.
     pub fn kill(&mut self) {
+        self.end();
+        if Simulation::current().is_some_and(|simulation| simulation.one_in(2)) {
+            self.cut_power();
+        }
+    }
+
+    /// Kills the server, and loses the writes to its disk that it has not synced.
+    pub fn cut_power(&mut self) {
+        self.end();
+        self.disk.as_ref().expect("the root is on disks").cut_power();
+    }
+
+    fn end(&mut self) {
         if let Some(mut child) = self.child.take() {
             // It may have exited already.
             let _ = child.kill();
@@ -264,7 +337,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        self.kill();
+        self.end();
     }
 }
 

@@ -41,13 +41,18 @@ struct Page {
 pub struct Replica {
     revision: String,
     file: Vec<u8>,
+    pub token: Option<String>,
 }
 
 impl Replica {
     /// Returns the number of pages that it got, or the body of a refusal, or why no reply came.
     async fn send(&mut self, url: &str, database: &str, pull: Pull) -> Result<usize, String> {
         let relay = Relay::<Full<Bytes>>::new(url, &Trust::default()).expect("a URL");
-        let request = Request::post(format!("/{database}/pull-updates")).body(pull.encode_to_vec().into());
+        let mut request = Request::post(format!("/{database}/pull-updates"));
+        if let Some(token) = &self.token {
+            request = request.header("authorization", format!("Bearer {token}"));
+        }
+        let request = request.body(pull.encode_to_vec().into());
         let (head, body) = relay
             .send(request.expect("a request"))
             .await

@@ -13,6 +13,7 @@
 //! LIMIT: without the store's time, a wall clock that stays wrong for the whole wait is believed.
 
 use crate::clock::now_ms;
+use crate::injected_bug::{self, InjectedBug};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
@@ -102,7 +103,8 @@ impl CheckedClock {
     /// The Unix time by which deletions are decided, or `None` while nothing may be deleted.
     pub fn agreed_ms(&self) -> Option<u64> {
         let now = Reading::now();
-        self.gap_ms(now).is_none().then_some(now.wall_ms.cast_unsigned())
+        let agrees = self.gap_ms(now).is_none() || injected_bug::is_active(InjectedBug::TrustedClock);
+        agrees.then_some(now.wall_ms.cast_unsigned())
     }
 
     /// Whether both clocks have reached a time.

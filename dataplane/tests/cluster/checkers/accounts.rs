@@ -50,7 +50,7 @@ impl Checker {
     }
 
     async fn transfer(&self, mut rng: SmallRng, stop: &CancellationToken) {
-        while !stop.is_cancelled() {
+        while super::goes_on(stop).await {
             let from = rng.random_range(1..=ACCOUNTS);
             let to = rng.random_range(1..=ACCOUNTS);
             let amount = rng.random_range(1..=BALANCE);
@@ -64,7 +64,7 @@ impl Checker {
     /// Sums on any node under any policy: how old they may be differs, what they show does not.
     async fn audit(&self, mut rng: SmallRng, stop: &CancellationToken) {
         let policies = [ReadPolicy::Strong, ReadPolicy::Local, ReadPolicy::RevocationSafe];
-        while !stop.is_cancelled() {
+        while super::goes_on(stop).await {
             let options = SqlOptions {
                 read_policy: Some(policies[rng.random_range(0..policies.len())]),
                 ..SqlOptions::default()

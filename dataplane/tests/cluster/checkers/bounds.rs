@@ -47,7 +47,7 @@ impl Checker {
     }
 
     async fn write(&self, mut rng: SmallRng, stop: &CancellationToken) {
-        while !stop.is_cancelled() {
+        while super::goes_on(stop).await {
             let node = any(&self.urls, &mut rng);
             let update = Statement::new("UPDATE bounds SET value = value + 1 RETURNING value");
             if let Observed::Done((result, _)) = ask(&node, update, &SqlOptions::default()).await {
@@ -59,7 +59,7 @@ impl Checker {
     }
 
     async fn read(&self, mut rng: SmallRng, stop: &CancellationToken) {
-        while !stop.is_cancelled() {
+        while super::goes_on(stop).await {
             let bound = Duration::from_millis(rng.random_range(0..400));
             let node = at(&self.urls[rng.random_range(0..self.urls.len())]);
             let options = SqlOptions {

@@ -37,7 +37,7 @@ impl Checker {
     /// `nodes` has the root URL of each node.
     pub async fn run(&self, nodes: &[String], seed: u64, stop: &CancellationToken) {
         let (mut rng, options) = (SmallRng::seed_from_u64(seed), SqlOptions::default());
-        while !stop.is_cancelled() {
+        while super::goes_on(stop).await {
             let (from, amount) = (rng.random_range(1..=ROWS / 2), rng.random_range(1..100));
             let update = format!(
                 "UPDATE large SET amount = amount + iif(rowid = {from}, -{amount}, {amount})

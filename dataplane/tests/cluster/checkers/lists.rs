@@ -47,7 +47,7 @@ impl Checker {
     }
 
     async fn client(&self, mut rng: SmallRng, stop: &CancellationToken) {
-        while !stop.is_cancelled() {
+        while super::goes_on(stop).await {
             let element = self.next.fetch_add(1, Ordering::Relaxed);
             let list = element / OPERATIONS;
             let node = any(&self.urls, &mut rng);

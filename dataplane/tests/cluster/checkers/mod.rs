@@ -16,12 +16,17 @@ use orion_api::hrana::{
     Outcome, PipelineReply, PipelineRequest, Request, Response, Statement, StatementResult,
 };
 use orion_api::{Kind, Value};
+use orion_simulator::control::Simulation;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use std::time::{Duration, Instant};
+use tokio_util::sync::CancellationToken;
 
 /// How long a client waits for an answer.
 const ANSWER: Duration = Duration::from_secs(8);
+
+/// The same in a simulation. A client that waits at a node which is cut off would see nothing of the fault.
+const SIMULATED_ANSWER: Duration = Duration::from_millis(400);
 
 /// What became of a request, as its client knows it.
 #[derive(Debug)]
@@ -44,6 +49,14 @@ impl<T> Observed<T> {
     }
 }
 
+/// Whether a client sends another request. Simulated servers answer in next to no time, so their clients pause.
+pub async fn goes_on(stop: &CancellationToken) -> bool {
+    if Simulation::current().is_some() {
+        tokio::time::sleep(Duration::from_millis(rand::random_range(1..100))).await;
+    }
+    !stop.is_cancelled()
+}
+
 /// One of the nodes.
 pub fn any(urls: &[String], rng: &mut SmallRng) -> Client {
     at(&urls[rng.random_range(0..urls.len())])
@@ -64,7 +77,8 @@ pub async fn ask(
         baton: None,
         requests: vec![Request::Execute(statement), Request::Close],
     };
-    match tokio::time::timeout(ANSWER, client.pipeline(&pipeline, options)).await {
+    let patience = Simulation::current().map_or(ANSWER, |_| SIMULATED_ANSWER);
+    match tokio::time::timeout(patience, client.pipeline(&pipeline, options)).await {
         Err(_) => Observed::Unknown("no answer in time".into()),
         Ok(Err(error)) => refused(&error),
         Ok(Ok(reply)) => match reply.results.first() {

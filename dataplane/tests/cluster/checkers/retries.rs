@@ -45,7 +45,7 @@ impl Checker {
     }
 
     async fn client(&self, mut rng: SmallRng, stop: &CancellationToken) {
-        while !stop.is_cancelled() {
+        while super::goes_on(stop).await {
             let number = self.next.fetch_add(1, Ordering::Relaxed);
             let until = Instant::now() + crate::nodes::TIMEOUT;
             // Also past `stop`: what was begun is brought to its end.

@@ -52,7 +52,7 @@ impl Checker {
         let mut least = 0;
         let mut next = 1;
         let mut token: Option<String> = None;
-        while !stop.is_cancelled() {
+        while super::goes_on(stop).await {
             let node = any(&self.urls, &mut rng);
             let options = SqlOptions {
                 session_token: token.clone(),

@@ -43,7 +43,7 @@ impl Checker {
             rng: SmallRng::seed_from_u64(seed),
             baton: None,
         };
-        while !stop.is_cancelled() {
+        while super::goes_on(stop).await {
             let id = stream.rng.random_range(0..i64::MAX);
             if stream.take_number(begin, id).await.is_some() && stream.rng.random_bool(0.9) {
                 let told = stream.execute("COMMIT").await;

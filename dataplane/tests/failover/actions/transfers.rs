@@ -168,7 +168,7 @@ async fn transfers_keep_their_sum_through_kills_moves_and_a_takeover() {
         let checked = sites[0].sql(account, "PRAGMA integrity_check").await;
         assert_eq!(checked.expect("checked"), Value::Text("ok".into()));
     }
-    println!("{} transfers have happened", entries.len());
+    println!("transfers: {} have happened", entries.len());
     assert_eq!(sum, 4000, "seed {seed}");
     for (id, outcome) in outcomes.into_inner() {
         let found = entries.remove(&id).unwrap_or_default();

@@ -1,6 +1,11 @@
-//! An [`Operation`] of either kind of round, and the choice of operations that `ORION_WITHOUT` makes.
+//! An [`Operation`] of either kind of round, and the choice of operations for a round.
 
 use futures::future::LocalBoxFuture;
+use orion_simulator::control::Simulation;
+use orion_testkit::seed;
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
+use std::sync::LazyLock;
 
 /// An operation on a world of type `W`.
 pub struct Operation<W> {
@@ -33,15 +38,32 @@ macro_rules! operation {
 }
 pub(super) use operation;
 
-/// Whether `ORION_WITHOUT`, a list of names with commas, leaves this operation in.
+/// Whether the rounds of this process have an operation.
 pub fn is_enabled(name: &str) -> bool {
-    let without = std::env::var("ORION_WITHOUT").unwrap_or_default();
-    let known = Vec::from_iter(super::operations::names().chain(super::clouds::names()));
-    let without = Vec::from_iter(without.split_terminator(','));
-    for name in &without {
-        assert!(known.contains(name), "there is no operation {name:?}");
+    static ENABLED: LazyLock<Vec<&str>> = LazyLock::new(enabled);
+    ENABLED.contains(&name)
+}
+
+/// `ORION_WITH` lists the only operations, and `ORION_WITHOUT` those to leave out. Otherwise a simulation
+/// draws a third of them, because an operation may hide the faults of another.
+fn enabled() -> Vec<&'static str> {
+    let mut all = Vec::from_iter(super::operations::names().chain(super::clouds::names()));
+    let [with, without] = ["ORION_WITH", "ORION_WITHOUT"].map(|variable| {
+        let list = std::env::var(variable).unwrap_or_default();
+        let known = |name| all.iter().copied().find(|known| *known == name).ok_or(name);
+        Vec::from_iter(
+            list.split_terminator(',')
+                .map(|name| known(name).expect("an operation")),
+        )
+    });
+    if !with.is_empty() {
+        all = with;
+    } else if Simulation::current().is_some() {
+        let mut rng = SmallRng::seed_from_u64(!seed::of_rounds(1).start);
+        all.retain(|_| rng.random_ratio(1, 3));
     }
-    !without.contains(&name)
+    all.retain(|name| !without.contains(name));
+    all
 }
 
 /// The operations of one round, not shuffled yet.

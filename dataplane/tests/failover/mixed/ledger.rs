@@ -4,6 +4,8 @@
 use super::readers::Reader;
 use orion_core::clock::now_ms;
 use parking_lot::Mutex;
+use rand::rngs::SmallRng;
+use rand::seq::IteratorRandom;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -130,6 +132,16 @@ impl Ledger {
                 }
             }
         }
+    }
+
+    /// The time of any acknowledgement from `from_ms` on.
+    pub fn any_time(&self, from_ms: u64, rng: &mut SmallRng) -> Option<u64> {
+        let writes = self.0.lock();
+        let times = writes.values().filter_map(|write| match write.fate {
+            Fate::Acknowledged { at_ms } if at_ms >= from_ms => Some(at_ms),
+            _ => None,
+        });
+        times.choose(rng)
     }
 
     /// Asserts that `rows` can be the state of the database at some time within `period`.

@@ -31,8 +31,11 @@ impl Way {
         Way::WHOLE,
         Way::Pages(3),
         Way::View("SELECT database_id FROM database_catalog WHERE state IN ('active', 'fenced')"),
-        // It has a row for each member, and every group has one member.
-        Way::View("SELECT database_id FROM database_placement"),
+        // It has a row for each member.
+        Way::View(
+            "SELECT database_id FROM (SELECT *, min(member_node_id) OVER (PARTITION BY group_id) AS first \
+             FROM database_placement) WHERE member_node_id = first",
+        ),
         Way::View("SELECT database_id FROM idempotency_metrics"),
     ];
 

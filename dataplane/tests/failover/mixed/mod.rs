@@ -12,7 +12,11 @@
 //!
 //! Unless the seed is a multiple of three, the servers encrypt. No file may then have one of the [`MARKERS`].
 //!
-//! The seed decides the operations and their arguments, but not their timing. A race may need several runs.
+//! The seed also decides whether the groups have three members, whether the servers require `tokens`, and
+//! whether they use a `file://` store.
+//!
+//! In real time, the seed decides the operations and their arguments, but not their timing. In the simulation
+//! it decides everything, and leaves out a part of the operations.
 
 mod clouds;
 mod deck;
@@ -23,6 +27,8 @@ mod operations;
 mod protocols;
 mod readers;
 mod remote;
+mod server;
+mod tokens;
 mod world;
 pub mod writers;
 

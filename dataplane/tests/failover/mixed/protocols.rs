@@ -5,7 +5,8 @@
 //! every state of a database, those two tables have the same rows, and the others have at least these.
 
 use super::model::Database;
-use super::world::{Server, World};
+use super::server::Server;
+use super::world::World;
 use super::{POSTGRES_MARKER, REDIS_MARKER};
 use crate::mysql::Mysql;
 use crate::postgres::Postgres;
@@ -73,9 +74,29 @@ impl Ports {
              grpc: {{listen: '127.0.0.1:{grpc}'}}\n"
         )
     }
+}
 
-    async fn postgres(self, database: &Database, sql: &str) -> String {
-        let mut client = Postgres::start(self.postgres, database.name.as_str()).await;
+/// The clients of one database at the ports of its server.
+struct Clients {
+    ports: Ports,
+    database: String,
+    token: Option<String>,
+}
+
+impl Clients {
+    fn of(server: &Server, database: &Database) -> Clients {
+        Clients {
+            ports: server.ports,
+            database: database.name.to_string(),
+            token: server.token_of(database),
+        }
+    }
+
+    async fn postgres(&self, sql: &str) -> String {
+        let mut client = Postgres::start(self.ports.postgres, &self.database).await;
+        if let Some(token) = &self.token {
+            client.send("p", format!("{token}\0")).await;
+        }
         let replies = match client.replies().await {
             ready if ready == "[I]" => client.run(sql).await,
             refused => refused,
@@ -83,18 +104,30 @@ impl Ports {
         replies + &client.error
     }
 
-    async fn mysql(self, database: &Database, sql: &str) -> String {
-        match Mysql::log_in(self.mysql, database.name.as_str(), "").await {
+    async fn mysql(&self, sql: &str) -> String {
+        match Mysql::log_in(
+            self.ports.mysql,
+            &self.database,
+            self.token.as_deref().unwrap_or_default(),
+        )
+        .await
+        {
             Ok(mut client) => client.run(sql).await + &client.error,
             Err(refusal) => refusal,
         }
     }
 
-    async fn grpc(self, database: &Database, sql: String) -> Result<(), String> {
-        let endpoint = Endpoint::try_from(format!("http://127.0.0.1:{}", self.grpc)).expect("a URL");
+    async fn grpc(&self, sql: String) -> Result<(), String> {
+        let endpoint = Endpoint::try_from(format!("http://127.0.0.1:{}", self.ports.grpc)).expect("a URL");
         let mut client = tonic::client::Grpc::new(endpoint.connect().await.expect("connected"));
         let mut request = tonic::Request::new(Stmt { sql });
-        (request.metadata_mut()).insert("x-namespace", database.name.as_str().parse().expect("a value"));
+        (request.metadata_mut()).insert("x-namespace", self.database.parse().expect("a value"));
+        if let Some(token) = &self.token {
+            (request.metadata_mut()).insert(
+                "authorization",
+                format!("Bearer {token}").parse().expect("a value"),
+            );
+        }
         client.ready().await.expect("ready");
         let path = "/orion.v1.Sql/Execute".parse().expect("a path");
         let reply = client
@@ -103,9 +136,9 @@ impl Ports {
         reply.map(drop).map_err(|status| status.to_string())
     }
 
-    async fn redis(self, database: &Database, command: &[&str]) -> String {
-        let mut client = Redis::connect(self.redis).await;
-        let log_in = encode(&["AUTH", database.name.as_str(), "none"]);
+    async fn redis(&self, command: &[&str]) -> String {
+        let mut client = Redis::connect(self.ports.redis).await;
+        let log_in = encode(&["AUTH", &self.database, self.token.as_deref().unwrap_or("none")]);
         client.write(&[log_in, encode(command)].concat()).await;
         client.replies(2).await
     }
@@ -120,12 +153,13 @@ pub async fn write(world: &mut World) {
 /// Each step can be repeated, because a move may end a connection.
 pub async fn write_to(world: &mut World, database: &Database) {
     world.protocol_writes += 1;
-    let (row, ports) = (FIRST_ROW + world.protocol_writes, world.server_of(database).ports);
+    let row = FIRST_ROW + world.protocol_writes;
+    let ports = Clients::of(world.server_of(database), database);
     world.note(format_args!("write row {row} to {database} through the ports"));
     let id = format!("{row}-0");
     eventually("the script runs", async || {
         let replies = ports
-            .redis(database, &["EVAL", ADD_ONCE, "1", "sales", &id, REDIS_MARKER])
+            .redis(&["EVAL", ADD_ONCE, "1", "sales", &id, REDIS_MARKER])
             .await;
         (replies == "+OK; :1").then_some(()).ok_or(replies)
     })
@@ -134,7 +168,7 @@ pub async fn write_to(world: &mut World, database: &Database) {
     let add = async |part| {
         let member = format!("{row}.{part}");
         eventually("the member is added", async || {
-            let replies = ports.redis(database, &["SADD", "parts", &member]).await;
+            let replies = ports.redis(&["SADD", "parts", &member]).await;
             replies.starts_with("+OK; :").then_some(()).ok_or(replies)
         })
         .await
@@ -144,22 +178,19 @@ pub async fn write_to(world: &mut World, database: &Database) {
         |code| format!("INSERT INTO visit (code) VALUES ('{code}{row}') ON DUPLICATE KEY UPDATE state = 2");
     let sql = format!("{CREATE_VISIT}; BEGIN; {}; {}; COMMIT", upsert("é"), upsert("E"));
     eventually("MySQL's transaction commits", async || {
-        let replies = ports.mysql(database, &sql).await;
+        let replies = ports.mysql(&sql).await;
         replies.ends_with("ok 0").then_some(()).ok_or(replies)
     })
     .await;
     let sql = format!("UPDATE visit SET calls = 1 WHERE code = 'e{row}'");
-    eventually("the call succeeds", async || {
-        ports.grpc(database, sql.clone()).await
-    })
-    .await;
+    eventually("the call succeeds", async || ports.grpc(sql.clone()).await).await;
     let sql = format!(
         "BEGIN; {CREATE}; INSERT INTO sale (n, note) VALUES ({row}, '{POSTGRES_MARKER}') ON CONFLICT DO NOTHING;
          INSERT INTO ledger (n) SELECT {row} EXCEPT SELECT n FROM ledger; COMMIT"
     );
     database.ledger.begin(row);
     eventually("the transaction commits", async || {
-        let replies = ports.postgres(database, &sql).await;
+        let replies = ports.postgres(&sql).await;
         replies.ends_with("COMMIT; [I]").then_some(()).ok_or(replies)
     })
     .await;
@@ -173,7 +204,10 @@ async fn pull(world: &mut World, database: &Database, row: i64) {
         world.server_of(database).site.url().to_owned(),
         database.name.as_str(),
     );
-    let replica = tokio::sync::Mutex::new(world.replicas.entry(name.to_owned()).or_default());
+    let token = world.server_of(database).token_of(database);
+    let replica = world.replicas.entry(name.to_owned()).or_default();
+    replica.token = token;
+    let replica = tokio::sync::Mutex::new(replica);
     let file = eventually("the pull succeeds", async || {
         replica.lock().await.update(&url, name).await.map(<[u8]>::to_vec)
     })
@@ -193,17 +227,18 @@ pub async fn check(server: &Server, database: &Database, rows: &[i64]) {
     if rows.is_empty() {
         return;
     }
-    let sql = "SELECT n || ':' || part FROM share WHERE at > now() - interval '1 day' ORDER BY n";
+    let ports = Clients::of(server, database);
+    let sql = "SELECT n || ':' || part FROM share WHERE at > now() - interval '1 year' ORDER BY n";
     let values = String::from_iter(rows.iter().map(|row| format!("{row}:2.50; ")));
     assert_eq!(
-        server.ports.postgres(database, sql).await,
+        ports.postgres(sql).await,
         format!("{values}SELECT {}; [I]", rows.len()),
         "{database}"
     );
-    let entries = server.ports.redis(database, &["XRANGE", "sales", "-", "+"]).await;
-    let parts = server.ports.redis(database, &["SMEMBERS", "parts"]).await;
-    let visits = (server.ports)
-        .mysql(database, "SELECT code, state, calls FROM visit WHERE code >= 'E'")
+    let entries = ports.redis(&["XRANGE", "sales", "-", "+"]).await;
+    let parts = ports.redis(&["SMEMBERS", "parts"]).await;
+    let visits = ports
+        .mysql("SELECT code, state, calls FROM visit WHERE code >= 'E'")
         .await;
     for row in rows {
         assert!(

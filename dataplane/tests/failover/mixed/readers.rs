@@ -3,7 +3,7 @@
 
 use super::ledger::{self, Ledger};
 use super::model::Database;
-use super::world::Server;
+use super::server::Server;
 use crate::actions::Api;
 use crate::site::eventually;
 use crate::{replicas, sync};

@@ -1,7 +1,8 @@
 //! The standby of one group in another root, which must have exactly the live databases of that group.
 
 use super::model::{Model, Place};
-use super::world::{Server, World};
+use super::server::{Server, Setup};
+use super::world::World;
 use crate::pairs::{caught_up, follow};
 use crate::site::{Root, name, until};
 use orion_api::admin::StandbyList;
@@ -75,7 +76,11 @@ pub async fn pair(world: &mut World) {
         None => {
             let root = Root::new().await;
             let features = String::from_iter(world.is_encrypted.then(|| root.set_root_keys("B")));
-            let server = Server::start(&root, vec![name("far")], &features).await;
+            let setup = Setup {
+                tokens: world.setup.tokens.clone(),
+                ..Setup::plain(features)
+            };
+            let server = Server::start(&root, vec![name("far")], &setup).await;
             server
                 .site
                 .until("it encrypts", |it| it.encrypted == world.is_encrypted)
@@ -83,6 +88,11 @@ pub async fn pair(world: &mut World) {
             Remote { server, root, source }
         }
     };
-    follow(&world.servers[server].site, &remote.server.site, "").await;
+    follow(
+        &world.servers[server].site,
+        &remote.server.site,
+        &remote.server.target_options(),
+    )
+    .await;
     world.remote = Some(remote);
 }

@@ -1,19 +1,19 @@
 //! The [`World`] of one round: its servers, its writers and its model, and the comparison between them.
 
 use super::Journal;
-use super::ledger;
 use super::listings::{Listing, Way};
 use super::model::{Database, Model, Place, State};
 use super::operations::{self, Operation};
-use super::protocols::{self, Ports};
+use super::protocols;
+use super::server::{Server, Setup};
+use super::tokens::Tokens;
 use super::writers::{Target, Writers};
-use crate::s3::FaultRates;
-use crate::site::{Root, Site, eventually, name, until, value};
+use crate::disk::Disk;
+use crate::site::{Root, StoreKind, name, until, value};
 use futures::future::join_all;
-use orion_api::admin::{self, CreateGroup, DatabaseState};
-use orion_api::client::{Client, Error, SqlOptions};
-use orion_api::hrana::Statement;
-use orion_api::{DatabaseId, DatabaseName, GroupName, Value};
+use orion_api::admin::{self, DatabaseState};
+use orion_api::client::{Client, SqlOptions};
+use orion_api::{DatabaseId, GroupName, Kind, Value};
 use orion_core::clock::now_ms;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -24,10 +24,6 @@ use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-
-/// Small enough that a round has flushes and large commits.
-const CONFIGURATION: &str = "materialize: {flush_bytes: 65536}\narchive: {interval_ms: 500}\n\
-                             limits: {large_transaction_bytes: 65536}\n";
 
 const FLEET: &str = "fleet: {name: all, rebalance: plan, interval_ms: 2000}\n";
 
@@ -41,8 +37,9 @@ pub struct World {
     pub rng: SmallRng,
     pub is_fleet: bool,
     pub is_encrypted: bool,
-    /// The configuration of the fleet and of encryption.
-    features: String,
+    pub setup: Setup,
+    /// Whether the servers' disks can lose their power.
+    pub has_disks: bool,
     pub model: Model,
     pub writers: Writers,
     pub servers: Vec<Server>,
@@ -56,6 +53,8 @@ pub struct World {
     pub protocol_writes: i64,
     /// The copies of Turso Sync's clients, by the name that they pull.
     pub replicas: std::collections::BTreeMap<String, crate::sync::Replica>,
+    /// The text that only an erased database had, and the time by which no object may have it any more.
+    pub erased: Vec<(String, u64)>,
     pub files: TempDir,
     /// The database that an operation must pick, because it is moving.
     moving: watch::Sender<Option<DatabaseId>>,
@@ -64,102 +63,44 @@ pub struct World {
     journal: Journal,
 }
 
-pub struct Server {
-    pub site: Site,
-    /// Its admin requests stay with this server.
-    pub client: Client,
-    pub ports: Ports,
-    /// The home group comes first.
-    pub groups: Vec<GroupName>,
-    /// Cancelled before the server is lost for good.
-    pub lost: CancellationToken,
-}
-
-impl Server {
-    pub async fn start(root: &Root, groups: Vec<GroupName>, features: &str) -> Server {
-        let ports = Ports::free();
-        let configuration = format!("{CONFIGURATION}{features}{}", ports.configuration());
-        let site = root.site_with(groups[0].as_str(), 1, &configuration, None).await;
-        // Slow requests widen the gaps between the steps of an operation.
-        site.store.make(FaultRates {
-            slow: 30,
-            ..FaultRates::default()
-        });
-        let server = Server {
-            client: site.admin().local(),
-            site,
-            ports,
-            groups,
-            lost: CancellationToken::new(),
-        };
-        for group in &server.groups[1..] {
-            server.create_group(group).await;
-        }
-        server
-    }
-
-    pub async fn create_group(&self, group: &GroupName) {
-        let request = CreateGroup {
-            name: group.clone(),
-            mode: Default::default(),
-            members: Default::default(),
-            standby_targets: Vec::new(),
-        };
-        self.client
-            .create_group(&request)
-            .await
-            .expect("a group is created");
-    }
-
-    pub async fn value(&self, database: &DatabaseName, sql: &str) -> Value {
-        let client = self.client.with_database(database.as_str());
-        value(&client, sql, &SqlOptions::default()).await.expect(sql)
-    }
-
-    pub async fn rows(&self, database: &DatabaseName) -> Vec<i64> {
-        self.rows_of(database.as_str()).await
-    }
-
-    /// The same for a database whose level may be out of reach for a moment, so that a strong read fails.
-    pub async fn durable_rows(&self, database: &DatabaseName) -> Vec<i64> {
-        eventually("the database is read", async || {
-            self.try_rows(database.as_str()).await
-        })
-        .await
-    }
-
-    /// The same for a name that may select a view of the past.
-    pub async fn rows_of(&self, database: &str) -> Vec<i64> {
-        let rows = self.try_rows(database).await;
-        rows.unwrap_or_else(|error| panic!("{database} cannot be read: {error}"))
-    }
-
-    pub async fn try_rows(&self, database: &str) -> Result<Vec<i64>, Error> {
-        let (client, options) = (self.client.with_database(database), SqlOptions::default());
-        let result = client.execute(Statement::new(ledger::ROWS), &options).await?;
-        if value(&client, ledger::IS_INDEXED, &options).await? == Value::Integer(1) {
-            let misindexed = value(&client, ledger::MISINDEXED, &options).await?;
-            assert_eq!(misindexed, Value::Integer(0), "the indexes of {database}");
-        }
-        let integer = |value| match value {
-            Value::Integer(row) => row,
-            other => panic!("{other:?} is no row number"),
-        };
-        Ok(result.rows.into_iter().flatten().map(integer).collect())
-    }
-}
-
 impl World {
     pub async fn start(seed: u64) -> World {
-        let (root, mut rng) = (Root::new().await, SmallRng::seed_from_u64(seed));
-        let groups = [vec![name("g1"), name("g2")], vec![name("g3")]];
+        let (journal, mut rng) = (Journal::new("root", seed), SmallRng::seed_from_u64(seed));
+        // The divisors have no common factor, so all combinations occur.
         let is_fleet = seed % 2 == 1;
         let is_encrypted = super::is_encrypted(seed);
+        let members = if matches!(seed % 5, 1 | 2) { 1 } else { 3 };
+        let tokens = (seed % 7 < 4).then(Tokens::new);
+        let store = if seed % 11 % 4 == 1 {
+            StoreKind::Files
+        } else {
+            StoreKind::S3
+        };
+        let support = Disk::check_support();
+        let root = match &support {
+            Ok(()) => Root::on_disks(store).await,
+            Err(why) => {
+                journal.note(format_args!("power cuts are skipped: {why}"));
+                Root::new().await
+            }
+        };
+        journal.note(format_args!(
+            "start groups of {members} on {store:?}; fleet: {is_fleet}, encrypted: {is_encrypted}, tokens: {}",
+            tokens.is_some()
+        ));
         let mut features = String::from(if is_fleet { FLEET } else { "" });
         features.extend(is_encrypted.then(|| root.set_root_keys("A")));
-        let world = World {
-            servers: join_all(groups.map(|groups| Server::start(&root, groups, &features))).await,
+        let setup = Setup {
             features,
+            members,
+            tokens,
+        };
+        let groups = [vec![name("g1"), name("g2")], vec![name("g3")]];
+        let world = World {
+            servers: join_all(groups.map(|groups| Server::start(&root, groups, &setup))).await,
+            setup,
+            has_disks: support.is_ok(),
+            erased: Vec::new(),
             is_encrypted,
             is_fleet,
             writers: Writers::start(&mut rng),
@@ -173,7 +114,7 @@ impl World {
             moving: watch::Sender::new(None),
             wrong_listings: BTreeSet::new(),
             groups_named: 3,
-            journal: Journal::new("root", seed),
+            journal,
             root,
             rng,
         };
@@ -219,11 +160,16 @@ impl World {
             keep_listing(index, server.client.clone(), self.moving.subscribe(), stop)
         });
         let listers = join_all(Vec::from_iter(listers));
+        let recoveries = |world: &World| Vec::from_iter(world.servers.iter().map(|server| server.recoveries));
+        let recoveries_before = recoveries(self);
         let (listings, ()) = tokio::join!(listers, async {
             self.perform(operation).await;
             ended.cancel();
         });
-        self.check_listings(&listings.concat(), &before);
+        // A member that has restarted or was cut off lists what it knows, which may be old.
+        if self.setup.members == 1 || recoveries(self) == recoveries_before {
+            self.check_listings(&listings.concat(), &before);
+        }
         self.compare().await;
     }
 
@@ -245,13 +191,13 @@ impl World {
     pub async fn aim_writers(&self, wanted: impl Fn(&Database) -> bool) {
         let target = |database: &Database| {
             let entrance = &self.servers[database.place.server ^ usize::from(self.is_fleet)];
-            Target::at(&entrance.client, database)
+            Target::at(entrance, database)
         };
         let targets = self.model.live().filter(|it| wanted(it)).map(target).collect();
         self.writers.aim(targets).await;
     }
 
-    async fn compare(&self) {
+    pub async fn compare(&self) {
         if let Some(remote) = &self.remote {
             remote.compare(self).await;
         }
@@ -262,6 +208,7 @@ impl World {
                 .ledger
                 .check(&database.to_string(), &rows, began_ms..=now_ms());
             protocols::check(self.server_of(database), database, &rows).await;
+            self.check_tokens(database).await;
             let missing = self.writers.called_missing(database.id);
             assert_eq!(missing, None, "a writer was told that {database} does not exist");
         }
@@ -291,6 +238,35 @@ impl World {
                 Vec::from_iter(BTreeSet::from_iter(self.covered_by(index).map(|it| it.id)))
             );
         }
+    }
+
+    /// The token of another database must not open this one, even if that is its parent or had its name.
+    async fn check_tokens(&self, database: &Database) {
+        let others = || {
+            self.model
+                .databases
+                .iter()
+                .filter(|other| other.id != database.id)
+        };
+        let other = others()
+            .find(|other| other.name == database.name)
+            .or(others().next());
+        let server = self.server_of(database);
+        let Some(token) = other.and_then(|other| server.token_of(other)) else {
+            return;
+        };
+        let client = Client::new(server.site.url(), Some(&token)).expect("a client");
+        let read = value(
+            &client.with_database(database.name.as_str()),
+            "SELECT 1",
+            &SqlOptions::default(),
+        )
+        .await;
+        let kind = read.expect_err("another database's token").kind();
+        assert!(
+            matches!(kind, Kind::Unauthenticated | Kind::Forbidden),
+            "{database}: {kind:?}"
+        );
     }
 
     /// A server may also remember the databases that have left it, and those that it has purged.
@@ -334,6 +310,8 @@ impl World {
         }
         assert!(self.is_encrypted || !self.root.files_with(super::HRANA_MARKER).is_empty());
         assert!(self.wrong_listings.is_empty(), "{:?}", self.wrong_listings);
+        operations::check_history(&mut self).await;
+        operations::check_garbage(&mut self).await;
     }
 
     pub fn server_of(&self, database: &Database) -> &Server {
@@ -400,7 +378,7 @@ impl World {
     pub async fn replace_server(&mut self, index: usize) {
         let count = self.servers[index].groups.len();
         let groups = Vec::from_iter((0..count).map(|_| self.new_group_name()));
-        self.servers[index] = Server::start(&self.root, groups, &self.features).await;
+        self.servers[index] = Server::start(&self.root, groups, &self.setup).await;
         self.await_fleet().await;
     }
 }

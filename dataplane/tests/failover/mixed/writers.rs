@@ -3,6 +3,7 @@
 use super::HRANA_MARKER;
 use super::ledger::Ledger;
 use super::model::Database;
+use super::server::Server;
 use orion_api::client::{Client, SqlOptions};
 use orion_api::hrana::Statement;
 use orion_api::{Code, DatabaseId, Kind};
@@ -30,16 +31,17 @@ pub struct Writers {
 
 pub struct Target {
     pub id: DatabaseId,
-    pub client: Client,
+    /// One for each node.
+    pub clients: Vec<Client>,
     pub ledger: Arc<Ledger>,
 }
 
 impl Target {
     /// A database that is written through this server.
-    pub fn at(server: &Client, database: &Database) -> Target {
+    pub fn at(server: &Server, database: &Database) -> Target {
         Target {
             id: database.id,
-            client: server.with_database(database.name.as_str()),
+            clients: server.clients_of(database),
             ledger: Arc::clone(&database.ledger),
         }
     }
@@ -114,7 +116,8 @@ impl Shared {
         let filler = format!("CAST('{HRANA_MARKER}' || randomblob({bytes}) AS BLOB)");
         let insert = Statement::new(format!("INSERT INTO ledger VALUES ({row}, {filler})"));
         target.ledger.begin(row);
-        let Err(error) = target.client.execute(insert, &SqlOptions::default()).await else {
+        let client = &target.clients[row as usize % target.clients.len()];
+        let Err(error) = client.execute(insert, &SqlOptions::default()).await else {
             target.ledger.acknowledge(row);
             return true;
         };

@@ -10,6 +10,7 @@ use orion_api::admin::{Durability, Successor};
 use orion_api::{Code, DatabaseId, Epoch, Version};
 use orion_core::clock::{Boottime, now_ms};
 use orion_core::follow::{Held, Reply, Request, Task, Update, Wanted};
+use orion_core::injected_bug::{self, InjectedBug};
 use orion_core::transfer::{Batch, from_text, to_reply};
 use orion_engine::node::Hosted;
 use orion_group::group::pair::{Phase, Witnessed};
@@ -367,6 +368,9 @@ impl Round<'_> {
         let is_arriving = catalog.moves.arrival_of(id).is_some();
         let (is_dropped, kept) = match catalog.get(id) {
             Some(database) if database.is_dropped() => (true, None),
+            Some(moved) if !moved.holds_name() && injected_bug::is_active(InjectedBug::EarlyRelease) => {
+                (false, None)
+            }
             _ if held.is_ahead || is_arriving || catalog.kept_copy(id).is_some() => return None,
             // It has arrived just now, and is compared again.
             Some(database) if database.holds_name() => return None,

@@ -38,7 +38,8 @@ const SEALED_RECORD: u8 = 0;
 /// Returns the bytes of a new key, from the operating system's generator.
 pub fn random_key_bytes() -> [u8; KEY_BYTES] {
     let mut bytes = [0; KEY_BYTES];
-    aws_lc_rs::rand::fill(&mut bytes).expect("the system has a random generator");
+    let filled = rand::TryRng::try_fill_bytes(&mut rand::rngs::SysRng, &mut bytes);
+    filled.expect("the system has a random generator");
     bytes
 }
 

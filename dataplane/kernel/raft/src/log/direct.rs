@@ -43,6 +43,9 @@ impl Direct {
         let file = OpenOptions::new().write(true).custom_flags(flags).open(path);
         // A partial last block could not be written.
         let file = file.ok().filter(|_| len.is_multiple_of(BLOCK as u64))?;
+        if orion_core::injected_bug::is_active(orion_core::injected_bug::InjectedBug::UnsyncedLog) {
+            return None;
+        }
         Some(Direct {
             file,
             end: 0,

@@ -18,6 +18,7 @@ use crate::raft::{LogId, Types, end_inline_run};
 use openraft::storage::IOFlushed;
 use orion_core::contention;
 use orion_core::error_chain;
+use orion_core::injected_bug::{self, InjectedBug};
 use parking_lot::Mutex;
 use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
@@ -415,7 +416,7 @@ impl Flusher {
             orion_core::failpoints::strikes(&segment.path),
             |_| Err(Error::io("sync", &segment.path)(io::Error::other("injected")))
         );
-        if self.direct.is_none() {
+        if self.direct.is_none() && !injected_bug::is_active(InjectedBug::UnsyncedLog) {
             let synced = segment.file.sync_data();
             synced.map_err(Error::io("sync", &segment.path))?;
         }

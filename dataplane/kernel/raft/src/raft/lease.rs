@@ -109,7 +109,9 @@ impl Lease {
             return false;
         }
         // A sole voter does not need the clock.
-        until == u64::MAX || self.clock.now().0 < until
+        until == u64::MAX
+            || self.clock.now().0 < until
+            || (until > 0 && injected_bug::is_active(InjectedBug::EndlessLease))
     }
 
     /// Whether this node has led for `time`, and no quorum has accepted anything that it sent within that.

@@ -19,6 +19,7 @@ use futures::{StreamExt, TryFutureExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{GetResult, ObjectMeta, ObjectStore, ObjectStoreExt};
 use orion_api::{DatabaseId, Epoch};
+use orion_core::injected_bug::{self, InjectedBug};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -44,6 +45,7 @@ impl Bases {
     /// Fails if an object that a listing has lacked exists.
     pub(super) async fn expect_listed(&self, unlisted: Path) -> Result<(), Error> {
         match self.store().get(&unlisted).await? {
+            Some(_) if injected_bug::is_active(InjectedBug::TrustedListing) => Ok(()),
             Some(_) => Err(Error::Unlisted(unlisted)),
             None => Ok(()),
         }
@@ -56,6 +58,9 @@ pub(super) fn completed(objects: Arc<dyn ObjectStore>, folder: Path) -> Listing 
     let Some((base, kind @ ("manifest" | "compactions"))) = folder.as_ref().rsplit_once('/') else {
         return listed;
     };
+    if injected_bug::is_active(InjectedBug::TrustedListing) {
+        return listed;
+    }
     let (boundary, kind) = (Path::from(format!("{base}/gc/{kind}.boundary")), kind.to_owned());
     let all = async move {
         let (mut all, boundary): (Vec<ObjectMeta>, _) =

@@ -17,6 +17,7 @@ use crate::{Server, run};
 use orion_api::{Code, DatabaseId, DatabaseName, Epoch};
 use orion_core::backoff::Pauses;
 use orion_core::error_chain;
+use orion_core::injected_bug::{self, InjectedBug};
 use orion_engine::database::{Access, Database};
 use orion_session::Error;
 use orion_storage::owner::{self, Chains};
@@ -154,7 +155,8 @@ async fn check_dropped(
     id: DatabaseId,
 ) -> Result<(), Error> {
     let groups = server.node.upgrade().ok_or_else(Error::moving)?.groups.all();
-    if groups.iter().any(|group| group.catalog.has_tombstone(id)) {
+    let has_tombstone = groups.iter().any(|group| group.catalog.has_tombstone(id));
+    if has_tombstone || injected_bug::is_active(InjectedBug::SkippedCompensation) {
         return Ok(());
     }
     let unavailable = |error| Error::new(Code::Unavailable, error_chain::text(&error));

@@ -18,7 +18,7 @@ use super::listings::Way;
 use super::model::{Database, Model, Place};
 use super::readers::Receiver;
 use super::remote::compare_copies;
-use super::world::Server;
+use super::server::{Server, Setup};
 use super::writers::{Target, Writers};
 use super::{Journal, is_encrypted};
 use crate::pairs::follow;
@@ -153,7 +153,7 @@ impl Clouds {
             self.witness.store.endpoint()
         );
         features.extend(self.is_encrypted.then(|| root.set_root_keys("A")));
-        let server = Server::start(root, vec![group], &features).await;
+        let server = Server::start(root, vec![group], &Setup::plain(features)).await;
         let site = &server.site;
         site.until("it encrypts", |group| group.encrypted == self.is_encrypted)
             .await;
@@ -255,7 +255,7 @@ impl Clouds {
     }
 
     async fn aim_writers(&self, wanted: impl Fn(&Database) -> bool) {
-        let target = |database: &Database| Target::at(&self.server_of(database).client, database);
+        let target = |database: &Database| Target::at(self.server_of(database), database);
         let databases = self.model.live().filter(|database| wanted(database));
         self.writers.aim(databases.map(target).collect()).await;
     }

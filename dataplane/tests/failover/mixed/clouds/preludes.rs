@@ -119,9 +119,9 @@ pub fn slow_down(clouds: &Clouds, standby: usize) {
 /// Ends the faults of the pair of a source.
 pub fn end_faults(clouds: &Clouds, source: usize) {
     clouds.servers[source].site.store.fail_those_with(None);
-    let standby = &clouds.servers[standby_of(source)].site;
-    standby.reconnect();
-    standby.nodes[0].signal(Signal::CONT);
+    let standby = &clouds.servers[standby_of(source)];
+    standby.calm_store();
+    standby.site.nodes[0].signal(Signal::CONT);
 }
 
 /// The parent's writers pause, so that the rows of the branch are known without a read of it.

@@ -33,10 +33,7 @@ pub async fn act(world: &mut World) {
     for it in &all {
         server.value(&it.name, CREATE).await;
     }
-    let (api, insert) = (
-        Api::at(server.site.url(), None),
-        [format!("INSERT INTO acted VALUES ('{id}')")],
-    );
+    let (api, insert) = (server.api(), [format!("INSERT INTO acted VALUES ('{id}')")]);
     let parts = Vec::from_iter(
         all.iter()
             .map(|it| json!({"database": it.name, "statements": insert})),
@@ -165,7 +162,7 @@ pub async fn move_during_saga(world: &mut World) {
 }
 
 fn api_of(world: &World, database: &Database) -> Api {
-    Api::at(world.present_server_of(database).site.url(), None)
+    world.present_server_of(database).api()
 }
 
 async fn run_at(world: &World, database: &Database, command: &str) {

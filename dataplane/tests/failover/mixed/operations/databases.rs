@@ -6,8 +6,8 @@ use crate::mixed::world::World;
 use crate::mixed::{LARGE_MARKER, protocols};
 use crate::site::{eventually, until};
 use orion_api::admin::{
-    self, ChangeDatabase, CreateDatabase, DatabaseState, JobPhase, OperationId, RestoreInPlace,
-    RestoreSource, StartRestore,
+    self, ChangeDatabase, CreateDatabase, DatabaseState, JobPhase, OperationId, RemainderKind,
+    RestoreInPlace, RestoreSource, StartRestore,
 };
 use orion_api::client::Client;
 use orion_api::error::ErrorBody;
@@ -367,7 +367,7 @@ async fn run_job(
     .await
 }
 
-/// Drops a database without retention, and has its objects purged. No other database may suffer.
+/// Drops a database with a short retention, and has its objects purged. No other database may suffer.
 pub async fn cleanup(world: &mut World) {
     let Some(database) = world.pick(Database::is_live) else {
         return;
@@ -380,10 +380,11 @@ pub async fn cleanup(world: &mut World) {
     check_purged(world, &database, has_branches).await;
 }
 
-/// Drops a database without retention.
+/// Drops a database with a retention of at most two seconds, and waits that out.
 pub async fn drop_for_good(world: &mut World, database: &Database) {
+    let retention_ms = world.rng.random_range(1..2000);
     let change = ChangeDatabase {
-        dropped_retention_ms: Some(Some(1)),
+        dropped_retention_ms: Some(Some(retention_ms)),
         ..ChangeDatabase::default()
     };
     let client = &world.server_of(database).client;
@@ -392,7 +393,7 @@ pub async fn drop_for_good(world: &mut World, database: &Database) {
         .await
         .expect("a policy");
     drop_this(world, database).await;
-    sleep(Duration::from_millis(2)).await;
+    sleep(Duration::from_millis(retention_ms + 1)).await;
 }
 
 /// Waits until a database is purged.
@@ -421,11 +422,26 @@ pub async fn erase(world: &mut World) {
 pub async fn erase_through(world: &mut World, client: &Client, database: &Database) {
     world.note(format_args!("erase {database} ({:?})", database.state));
     let had_branches = has_branches(world, database);
+    let marker = format!("{:032x}", world.rng.random::<u128>());
+    if database.is_live() && !had_branches {
+        let sql = format!("CREATE TABLE secret AS SELECT '{marker}' AS text");
+        world.server_of(database).value(&database.name, &sql).await;
+    }
     world.writers.set_busy(Some(database.id));
     let erased = client.erase_database(&database.name, database.id).await;
     world.writers.set_busy(None);
     match erased {
-        Ok(erasure) => assert_eq!(erasure.key_destroyed, world.is_encrypted, "{database}"),
+        Ok(erasure) => {
+            assert_eq!(erasure.key_destroyed, world.is_encrypted, "{database}");
+            let in_archive = erasure
+                .remains
+                .iter()
+                .filter(|remainder| remainder.kind == RemainderKind::Archive);
+            let until_ms = in_archive
+                .map(|remainder| remainder.until_ms.expect("a time"))
+                .max();
+            world.erased.push((marker, until_ms.unwrap_or(0)));
+        }
         Err(error) => {
             return assert!(
                 had_branches && error.code() == Some(Code::ObjectConflict),

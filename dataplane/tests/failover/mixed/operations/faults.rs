@@ -1,7 +1,6 @@
 //! The operations in which a server is misled by its store or by its clock. It must delete nothing.
 
 use super::databases::{branch_of, commit_large_to, drop_for_good, drop_this, purged, undrop_this};
-use crate::actions::Api;
 use crate::mixed::model::{Database, State};
 use crate::mixed::world::World;
 use crate::site::eventually;
@@ -30,17 +29,22 @@ pub async fn wrong_listings(world: &mut World) {
     drop_for_good(world, &parent).await;
     let share = *[300, 600, 1000].choose(&mut world.rng).expect("a share");
     world.note(format_args!("falsify {share} of 1,000 listings of {parent}"));
-    let site = &mut world.servers[parent.place.server].site;
-    site.store.falsify_listings(&parent.id.to_string(), share);
-    site.kill();
-    site.start().await;
+    let server = &mut world.servers[parent.place.server];
+    server.site.store.falsify_listings(&parent.id.to_string(), share);
+    server.site.kill();
+    server.recover().await;
     sleep(EXPOSURE).await;
-    site.store.falsify_listings("", 0);
+    server.site.store.falsify_listings("", 0);
 
     // Without its cache, the server reads the branch from the store.
-    site.kill();
-    std::fs::remove_dir_all(site.nodes[0].data.join("pages")).expect("the cache is deleted");
-    site.start().await;
+    server.site.kill();
+    for node in &server.site.nodes {
+        let cache = node.data.join("pages");
+        if cache.exists() {
+            std::fs::remove_dir_all(cache).expect("the cache is deleted");
+        }
+    }
+    server.recover().await;
     purged(world, &parent).await;
     world.model.get_mut(parent.id).state = State::Purged;
 }
@@ -72,8 +76,10 @@ pub async fn jump_clock(world: &mut World) {
     set_clock(if is_wrong_at_start { days * DAY_MS } else { 0 });
     let site = &mut world.servers[server].site;
     site.kill();
-    site.nodes[0].spawn_with(Some(("ORION_CLOCKS", file.display().to_string())));
-    site.start().await;
+    for node in &mut site.nodes {
+        node.spawn_with(Some(("ORION_CLOCKS", file.display().to_string())));
+    }
+    world.servers[server].recover().await;
     set_clock(days * DAY_MS);
     sleep(EXPOSURE).await;
     let (server, name) = (world.server_of(&expiring), &expiring.name);
@@ -86,10 +92,7 @@ pub async fn jump_clock(world: &mut World) {
     );
     set_clock(0);
 
-    let (api, route) = (
-        Api::at(server.site.url(), None),
-        format!("DELETE /{name}/ttl/expiring"),
-    );
+    let (api, route) = (server.api(), format!("DELETE /{name}/ttl/expiring"));
     api.ok(&route, "").await;
     server.value(name, "DROP TABLE expiring").await;
     set_expiry(world, &expiring, None).await;
@@ -97,7 +100,7 @@ pub async fn jump_clock(world: &mut World) {
     undrop_this(world, &dropped).await;
 }
 
-async fn set_expiry(world: &World, database: &Database, ttl_ms: Option<u64>) {
+pub async fn set_expiry(world: &World, database: &Database, ttl_ms: Option<u64>) {
     let change = ChangeDatabase {
         ttl_ms: Some(ttl_ms),
         ..ChangeDatabase::default()
@@ -119,7 +122,7 @@ async fn add_expiring_row(world: &World, database: &Database) {
             &format!("CREATE TABLE expiring AS SELECT {} AS at", now_ms()),
         )
         .await;
-    let (api, path) = (Api::at(server.site.url(), None), format!("/{name}/ttl/expiring"));
+    let (api, path) = (server.api(), format!("/{name}/ttl/expiring"));
     let rule = json!({"column": "at", "format": "milliseconds", "seconds": DAY_MS / 1000});
     eventually("the time to live is defined", async || {
         api.send(&format!("PUT {path}"), &rule).await?;

@@ -23,7 +23,7 @@ pub async fn kill(world: &mut World) {
 pub async fn restart(world: &mut World, server: usize) {
     world.note(format_args!("kill server {server}"));
     world.servers[server].site.kill();
-    world.servers[server].site.start().await;
+    world.servers[server].recover().await;
 }
 
 /// A live database of a group. It is created if the group has none.

@@ -9,13 +9,16 @@ mod databases;
 mod faults;
 mod fleet;
 mod groups;
+mod machines;
 mod names;
+mod time;
 
 use super::deck::{self, Overlap, is_enabled, operation};
 use super::world::World;
 use rand::seq::IndexedRandom;
 
 pub use databases::undrop_this;
+pub use time::{check_garbage, check_history};
 
 pub type Operation = deck::Operation<World>;
 
@@ -54,6 +57,11 @@ pub static ALL: &[Operation] = &[
     operation!("end", 1, Never, groups::end),
     operation!("takeover", 1, Never, groups::takeover),
     operation!("kill", 1, WithMoves, groups::kill),
+    operation!("power-cut", 3, WithMoves, machines::cut_power),
+    operation!("pause", 1, WithMoves, machines::pause),
+    operation!("partition", 2, WithMoves, machines::partition),
+    operation!("store-outage", 1, WithMoves, machines::disturb_store),
+    operation!("weeks", 2, Never, time::pass_weeks),
 ];
 
 pub fn named(name: &str) -> &'static Operation {
@@ -62,7 +70,8 @@ pub fn named(name: &str) -> &'static Operation {
 }
 
 pub fn names() -> impl Iterator<Item = &'static str> {
-    ALL.iter().map(|operation| operation.name)
+    let operations = ALL.iter().map(|operation| operation.name);
+    operations.chain([super::server::FLAKY_STORE])
 }
 
 /// An operation to perform while databases move.

@@ -1,0 +1,69 @@
+//! The rounds of this binary in the simulation.
+
+use crate::simulation::{self, Hunt, Round};
+use orion_core::injected_bug::InjectedBug;
+use orion_testkit::{seed, tier};
+
+const ROOT: Round = Round {
+    name: "root",
+    test: "mixed::mixed_operations_match_the_model",
+};
+
+const CLOUDS: Round = Round {
+    name: "clouds",
+    test: "mixed::writes_survive_each_loss_that_their_level_covers",
+};
+
+const TRANSFERS: Round = Round {
+    name: "transfers",
+    test: "actions::transfers::transfers_keep_their_sum_through_kills_moves_and_a_takeover",
+};
+
+const PARTITION: Round = Round {
+    name: "partition",
+    test: "partition::a_partitioned_source_and_its_successor_never_serve_at_the_same_time",
+};
+
+#[test]
+fn simulated_seeds_pass() {
+    simulation::assert_pass(
+        &[ROOT, CLOUDS, TRANSFERS, PARTITION],
+        seed::of_rounds(tier::pick(2, 10)),
+    );
+}
+
+#[test]
+#[ignore = "long"]
+fn a_seed_of_the_mixed_test_always_gives_the_same_trace() {
+    simulation::assert_deterministic(ROOT, 1);
+    simulation::assert_deterministic(CLOUDS, 1);
+}
+
+#[test]
+#[ignore = "long"]
+fn the_simulation_finds_injected_bugs() {
+    let hunt = |bug, round, operations, symptom| Hunt {
+        symptom,
+        bug,
+        round,
+        operations,
+    };
+    let hunts = [
+        hunt(InjectedBug::TrustedListing, ROOT, "wrong-listings", "is corrupt"),
+        hunt(InjectedBug::TrustedClock, ROOT, "clock", "the row of"),
+        hunt(InjectedBug::SkippedCompensation, ROOT, "saga", "was not undone"),
+        hunt(
+            InjectedBug::UnsyncedLog,
+            ROOT,
+            "power-cut",
+            "acknowledged or shown writes",
+        ),
+        hunt(
+            InjectedBug::EarlyRelease,
+            CLOUDS,
+            "lose-cloud,move-and-loss",
+            "cannot be rescued",
+        ),
+    ];
+    simulation::assert_found(&hunts, 1..40);
+}
