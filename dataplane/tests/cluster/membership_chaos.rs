@@ -114,9 +114,8 @@ async fn strike(cluster: &mut Cluster, fault: Fault, rng: &mut SmallRng, began: 
         Fault::Deafen => cut(&|_, to| to == victim),
         Fault::Divide => cut(&|from, to| sides[from] != sides[to]),
         Fault::SlowLinks => cluster.links.change(|rules| {
-            for other in 0..size {
-                rules[victim][other].latency = Duration::from_millis(rng.random_range(0..200));
-                rules[other][victim].latency = Duration::from_millis(rng.random_range(0..200));
+            for (from, to) in (0..size).flat_map(|other| [(victim, other), (other, victim)]) {
+                rules[from][to].latency = Duration::from_millis(rng.random_range(0..200));
             }
         }),
         Fault::Freeze => cluster.nodes[victim].freeze(),

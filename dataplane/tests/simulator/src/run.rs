@@ -142,6 +142,8 @@ impl Run<'_> {
             // SAFETY: these system calls only change the new process.
             unsafe {
                 libc::sched_setaffinity(0, size_of_val(&core), &raw const core);
+                // Tests in real time run beside it, and only those mind a delay.
+                libc::sched_setscheduler(0, libc::SCHED_IDLE, &libc::sched_param { sched_priority: 0 });
                 libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
                 // Hash tables take their seeds from addresses, too.
                 match libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) {

@@ -256,7 +256,7 @@ pub async fn a_standby_is_declared_by_its_url(stage: &Stage) -> Result<String> {
     let copies = async |wanted: &[u64]| {
         until("the standby has its copies", WITHIN, || async {
             let following = admin.get_group(&"dr".parse()?).await?.following;
-            let counts = Vec::from_iter(following.iter().map(|source| u64::from(source.databases)));
+            let counts = Vec::from_iter(following.iter().map(|source| source.databases));
             ensure!(
                 counts == wanted,
                 "{following:?} {}",
