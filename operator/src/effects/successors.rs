@@ -105,9 +105,16 @@ async fn a_status_stays_off_it(shared: &Shared) {
     let reported = json!({"phase": "Ready"});
     let write = async |of| status::write(&databases, &shared.writes, of, None, &reported).await;
     write(&first).await.expect_err("it is gone");
-    assert_eq!(databases.get("x").await.expect("it is there").status, None);
+    let unobserved = orion_crds::DatabaseStatus {
+        observed_generation: Some(orion_crds::NOT_OBSERVED),
+        ..Default::default()
+    };
+    assert_eq!(
+        databases.get("x").await.expect("it is there").status,
+        Some(unobserved)
+    );
     let written = write(&next).await.expect("it is there");
-    assert!(written.and_then(|written| written.status).is_some());
+    assert!(written.and_then(|written| written.status?.phase).is_some());
 }
 
 async fn a_deleted_secret_is_not_made_again(shared: &Shared) {
