@@ -312,9 +312,11 @@ impl<'a> Reconciler<'a> {
         // No token can be signed until a new key replaces the lost one.
         let is_lost = keys.is_some_and(|keys| keys.ring.is_lost());
         let are_right = reconciler.objects_are_right();
-        // A Database with a missing Secret has no valid token, so it bypasses the rate limiter.
+        // Applications cannot connect if the Secret is missing, or if the Service still leads to a former
+        // group. Such a Database bypasses the rate limiter.
         let is_secret_missing = !are_right && reconciler.is_secret_missing();
-        reconciler.waits = (!are_right && !is_lost && !is_secret_missing)
+        let is_unreachable = is_secret_missing || reconciler.arrival().is_some();
+        reconciler.waits = (!are_right && !is_lost && !is_unreachable)
             .then(|| reconciler.signing_delay())
             .flatten();
         reconciler.observed.objects = Some(ObjectsSeen {

@@ -170,12 +170,7 @@ impl Reconciler<'_> {
     ///
     /// CRASH: this happens before the status records the new epoch, and before the group is told any keys.
     pub(super) async fn inherit_keys(&mut self) -> Result<bool, Error> {
-        let status = self.database.status.as_ref();
-        let known_epoch = status.and_then(|status| u64::try_from(status.epoch?).ok());
-        let arrived = self
-            .own()
-            .filter(|actual| actual.epoch.0 > known_epoch.unwrap_or(1));
-        let Some(trusted) = arrived.map(|actual| actual.token_keys.clone()) else {
+        let Some(trusted) = self.arrival().map(|actual| actual.token_keys.clone()) else {
             return Ok(false);
         };
         let Some(keys) = self.keys.as_mut().filter(|keys| keys.foreign.is_none()) else {
@@ -202,6 +197,14 @@ impl Reconciler<'_> {
                 .publish(&self.database.object_ref(&()), [moved_key_notice()]);
         }
         Ok(true)
+    }
+
+    /// The database, if it has changed its group since the status was written.
+    pub(super) fn arrival(&self) -> Option<&DatabaseInfo> {
+        let status = self.database.status.as_ref();
+        let known_epoch = status.and_then(|status| u64::try_from(status.epoch?).ok());
+        self.own()
+            .filter(|actual| actual.epoch.0 > known_epoch.unwrap_or(1))
     }
 
     /// The database, if the object's status records it and the object is not being deleted.
