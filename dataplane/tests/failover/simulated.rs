@@ -56,7 +56,7 @@ fn the_simulation_finds_injected_bugs() {
             InjectedBug::UnsyncedLog,
             ROOT,
             "power-cut",
-            "acknowledged or shown writes",
+            "the histories forked",
         ),
         hunt(
             InjectedBug::EarlyRelease,
